@@ -61,6 +61,7 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
     let option = |name: &str| options.and_then(|options| options.get(name));
     let first_id = |list: &String| list.split(',').next().and_then(|id| id.trim().parse().ok());
     let vni = option(VXLAN_OPTION).and_then(first_id).ok_or(Unusable::NoVxlanId)?;
+
     let mut subnets = Vec::new();
     for config in network.ipam.iter().flat_map(|ipam| &ipam.configs) {
         let subnet: Cidr = config.subnet.parse().map_err(|_| Unusable::Address(config.subnet.clone()))?;
@@ -71,10 +72,12 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
     if subnets.is_empty() {
         return Err(Unusable::NoSubnet);
     }
+
     let encrypted = option(ENCRYPTED_OPTION).is_some();
     let underlay: u32 = option(MTU_OPTION).and_then(|text| text.parse().ok()).unwrap_or(UNDERLAY_MTU);
     let plain_mtu = underlay.saturating_sub(VXLAN_BYTES);
     let encrypted_mtu = plain_mtu.saturating_sub(ESP_BYTES);
+
     Ok(OverlayNetwork {
         id: network.id.to_string(),
         vni,

@@ -56,6 +56,7 @@ impl DesiredOverlay {
             peers: self.peers.as_ref(),
             virtual_ips: virtual_ips.as_ref(),
         };
+
         let mut plan = overlay::namespace(&self.network, surroundings, self.ports.values());
         for veth in self.ports.values().map(|port| overlay::veth(&self.network, port)) {
             plan.links.extend(veth.links);
@@ -106,13 +107,5 @@ impl DesiredOverlay {
     /// the container changes the neighbour and forwarding tables.
     pub fn is_claimed(&self, port: &OverlayPort) -> bool {
         self.peers.iter().flatten().any(|peer| conflicts_with(peer, port))
-    }
-}
-
-impl DesiredOverlay {
-    /// The former name of `without_missing_veths`.
-    #[deprecated(since = "0.2.0", note = "renamed to `without_missing_veths`")]
-    pub fn without_missing_cables(&self, plan: NetPlan, observed: &Observed) -> NetPlan {
-        self.without_missing_veths(plan, observed)
     }
 }

@@ -49,20 +49,25 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
             steps.push(Step::Sysctl(key.clone(), value.clone()));
         }
     }
+
     let mut lost: BTreeMap<&str, Lost> = BTreeMap::new();
     for link in &plan.links {
         lost.insert(&link.name, link_steps(observed, link, &mut steps));
     }
     let lost = |link: &str| lost.get(link).copied().unwrap_or_default();
+
+    // Routes and table entries must also be added if the steps above make the kernel discard them.
     for route in &plan.routes {
         if !observed.routes.contains(route) || lost(&route.dev).all {
             steps.push(Step::AddRoute(route.clone()));
         }
     }
+
     let survives = |link: &str, _: &Neighbor| !lost(link).neighbors;
     for (link, remove, add) in tables(&observed.neighbors, &plan.neighbors, survives) {
         steps.push(Step::Neighbors(link, remove, add));
     }
+
     let survives = |link: &str, entry: &ForwardingEntry| match entry.to {
         ForwardTo::Port => !lost(link).port,
         ForwardTo::Remote(_) => !lost(link).all,
@@ -70,6 +75,7 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
     for (link, remove, add) in tables(&observed.forwarding, &plan.forwarding, survives) {
         steps.push(Step::Forwarding(link, remove, add));
     }
+
     steps
 }
 
@@ -97,26 +103,34 @@ fn settings(observed: &Observed, wanted: &[(String, String)], steps: &mut Vec<St
 
 /// Appends the steps for one link, and returns the state that the link loses as a result.
 fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lost {
-    let fresh = ObservedLink::default();
-    let name = || link.name.clone();
     let mut seen = observed.links.get(&link.name);
-    if let (Some(existing), LinkKind::Vxlan(wanted)) = (seen, &link.kind)
-        && existing.vxlan.as_ref() != Some(wanted)
+
+    // The parameters of a VXLAN link can't be changed in place.
+    if let Some(existing) = seen
+        && let LinkKind::Vxlan(wanted) = link.kind
+        && existing.vxlan != Some(wanted)
     {
-        steps.push(Step::Delete(name()));
+        steps.push(Step::Delete(link.name.clone()));
         seen = None;
     }
+
+    if let Some(seen) = seen {
+        return configure_link(observed, seen, link, steps);
+    }
+
+    // A new link starts with default settings and sysctls, so ignore what was observed.
+    if link.kind != LinkKind::Existing {
+        steps.push(Step::Create(link.clone()));
+    }
+    configure_link(&Observed::default(), &ObservedLink::default(), link, steps);
+    Lost { all: true, port: true, neighbors: true }
+}
+
+/// Appends the steps that turn the existing link `seen` into `link`, and returns the state that it loses as a result.
+fn configure_link(observed: &Observed, seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) -> Lost {
+    let name = || link.name.clone();
     let mut lost = Lost::default();
-    let seen = match seen {
-        Some(seen) => seen,
-        None => {
-            if link.kind != LinkKind::Existing {
-                steps.push(Step::Create(link.clone()));
-            }
-            lost = Lost { all: true, port: true, neighbors: true };
-            &fresh
-        }
-    };
+
     if let Some(mac) = link.mac
         && seen.mac != Some(mac)
     {
@@ -128,6 +142,7 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
     {
         steps.push(Step::SetMtu(name(), mtu));
     }
+
     if let Some(master) = &link.master {
         // Moving a port to another bridge resets its flags to the kernel's defaults.
         let mut port = seen.port;
@@ -140,9 +155,8 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
             steps.push(Step::SetPort(name(), link.port));
         }
     }
-    // A recreated link starts with default sysctls, so ignore the observed values.
-    let nothing = Observed::default();
-    settings(if lost.all { &nothing } else { observed }, &link.sysctls, steps);
+
+    settings(observed, &link.sysctls, steps);
     address_steps(seen, link, steps);
     if !seen.up {
         steps.push(Step::SetUp(name()));
@@ -161,6 +175,7 @@ fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     let (first, others): (Vec<&Cidr>, Vec<&Cidr>) =
         seen.addresses.iter().filter(|existing| !link.addresses.contains(existing)).partition(conflicts);
     let last = others.into_iter().filter(|_| link.only_these_addresses);
+
     steps.extend(first.into_iter().map(|cidr| Step::RemoveAddress(link.name.clone(), *cidr)));
     steps.extend(missing().map(|cidr| Step::AddAddress(link.name.clone(), *cidr)));
     steps.extend(last.map(|cidr| Step::RemoveAddress(link.name.clone(), *cidr)));
@@ -265,12 +280,14 @@ mod tests {
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1)]))]),
             ..NetPlan::default()
         };
+
         let link = ObservedLink { vxlan: Some(vxlan(4098)), up: true, ..ObservedLink::default() };
         let mut observed = Observed {
             links: BTreeMap::from([("vxlan0".into(), link)]),
             forwarding: plan.forwarding.clone(),
             ..Observed::default()
         };
+
         let steps = diff(&observed, &plan);
         assert!(
             matches!(
@@ -280,6 +297,7 @@ mod tests {
             ),
             "{steps:?}"
         );
+
         observed.links.get_mut("vxlan0").unwrap().vxlan = Some(vxlan(4097));
         assert_eq!(diff(&observed, &plan), vec![]);
     }
@@ -298,6 +316,7 @@ mod tests {
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1), port(1)]))]),
             ..NetPlan::default()
         };
+
         let observed_link = ObservedLink { vxlan: Some(vxlan(4097)), up: true, ..ObservedLink::default() };
         let observed = Observed {
             links: BTreeMap::from([("vxlan0".into(), observed_link)]),
@@ -305,6 +324,7 @@ mod tests {
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1), entry(2)]))]),
             ..Observed::default()
         };
+
         let expected = vec![
             Step::SetMaster("vxlan0".into(), "br0".into()),
             Step::Neighbors("vxlan0".into(), vec![neighbor(2)], vec![]),
@@ -369,6 +389,7 @@ mod tests {
         let isolated = BridgePort { isolated: true, ..BridgePort::default() };
         link.port = isolated;
         let plan = NetPlan { links: vec![link], ..NetPlan::default() };
+
         let observed_with = |master: &str, port| Observed {
             links: BTreeMap::from([(
                 "veth1".into(),
@@ -376,6 +397,7 @@ mod tests {
             )]),
             ..Observed::default()
         };
+
         assert_eq!(diff(&observed_with("br0", isolated), &plan), vec![]);
         let set = Step::SetPort("veth1".into(), isolated);
         assert_eq!(diff(&observed_with("br0", BridgePort::default()), &plan), vec![set.clone()]);

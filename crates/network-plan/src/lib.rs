@@ -9,6 +9,7 @@
 //! Nothing here reads or changes the kernel. The `overlay-network` crate applies plans on a node, and the simulator
 //! applies them to a model.
 
+mod compat;
 pub mod desired;
 mod desired_overlay;
 mod diff;
@@ -20,19 +21,11 @@ pub mod overlay;
 mod pools;
 pub mod rules;
 
+#[allow(deprecated)]
+pub use compat::{OverlayWish, wishes};
 pub use desired_overlay::{DesiredOverlay, Underlay};
 pub use diff::{Step, diff};
 pub use ipam::{AddressPool, Ipam, IpamError, Lease};
 pub use mac::Mac;
 pub use namespace::*;
 pub use pools::choose_local;
-
-/// The former name of `DesiredOverlay`.
-#[deprecated(since = "0.2.0", note = "renamed to `DesiredOverlay`")]
-pub type OverlayWish = DesiredOverlay;
-
-/// The former name of `desired`.
-#[deprecated(since = "0.2.0", note = "renamed to `desired`")]
-pub mod wishes {
-    pub use crate::desired::*;
-}

@@ -52,7 +52,10 @@ impl FromStr for Mac {
             let part = parts.next().filter(|part| part.len() == 2).ok_or_else(bad)?;
             *byte = u8::from_str_radix(part, 16).map_err(|_| bad())?;
         }
-        parts.next().is_none().then_some(Self(bytes)).ok_or_else(bad)
+        if parts.next().is_some() {
+            return Err(bad());
+        }
+        Ok(Self(bytes))
     }
 }
 

@@ -13,6 +13,11 @@ use super::{
     BridgePort, ForwardTo, ForwardingEntry, LinkKind, LinkPlan, Mac, Namespace, Neighbor, NetPlan, RoutePlan, VxlanPlan,
 };
 
+mod compat;
+
+#[allow(deprecated)]
+pub use compat::{Surroundings, cable, cable_name, ingress_cable, ingress_cable_name, speaks_of};
+
 /// The name of the bridge in an overlay's namespace.
 pub const BRIDGE: &str = "br0";
 /// The name of the VXLAN link in an overlay's namespace.
@@ -90,25 +95,39 @@ pub struct IngressLink {
     pub gateway: IpAddr,
 }
 
+/// The invalid part of an overlay network's configuration. The first field is always the network's ID.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidNetwork {
+    /// The ID is too short or isn't alphanumeric.
+    #[error("{0:?} is not a valid overlay network ID")]
+    Id(String),
+    /// The VXLAN network identifier is out of range.
+    #[error("overlay network {0}: its VXLAN id {1} is not between 1 and 16777215")]
+    Vni(String, u32),
+    /// The MTU is out of range.
+    #[error("overlay network {0}: an MTU of {1} bytes is out of range; set the network's MTU option to 1500")]
+    Mtu(String, u32),
+    /// A gateway is outside its subnet.
+    #[error("overlay network {0}: its gateway {1} is not in its subnet {2}")]
+    Gateway(String, IpAddr, Cidr),
+}
+
 impl OverlayNetwork {
-    /// Validates the configuration. The error is a message for the user.
-    pub fn check(&self) -> Result<(), String> {
-        let label = format!("overlay network {}", self.id);
+    /// Validates the configuration.
+    pub fn validate(&self) -> Result<(), InvalidNetwork> {
         if self.id.len() < 10 || !self.id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-            return Err(format!("{:?} is not a valid overlay network ID", self.id));
+            return Err(InvalidNetwork::Id(self.id.clone()));
         }
         if !(1..1 << 24).contains(&self.vni) {
-            return Err(format!("{label}: its VXLAN id {} is not between 1 and 16777215", self.vni));
+            return Err(InvalidNetwork::Vni(self.id.clone(), self.vni));
         }
         // IPv6 needs an MTU of at least 1280 (RFC 8200), and IPv4 at least 68 (RFC 791).
         if !(68..=65535).contains(&self.mtu) || (self.mtu < 1280 && self.has_ipv6()) {
-            return Err(format!(
-                "{label}: an MTU of {} bytes is out of range; set the network's MTU option to 1500",
-                self.mtu
-            ));
+            return Err(InvalidNetwork::Mtu(self.id.clone(), self.mtu));
         }
         if let Some(subnet) = self.subnets.iter().find(|subnet| !subnet.subnet.contains(subnet.gateway)) {
-            return Err(format!("{label}: its gateway {} is not in its subnet {}", subnet.gateway, subnet.subnet));
+            return Err(InvalidNetwork::Gateway(self.id.clone(), subnet.gateway, subnet.subnet));
         }
         Ok(())
     }
@@ -159,19 +178,33 @@ pub struct RemoteState<'a> {
     pub virtual_ips: Option<&'a BTreeSet<IpAddr>>,
 }
 
-/// The former name of `RemoteState`.
-#[deprecated(since = "0.2.0", note = "renamed to `RemoteState`")]
-pub type Surroundings<'a> = RemoteState<'a>;
-
 /// Returns the plan for the network's namespace, without the containers' veth pairs.
 pub fn namespace<'a>(
     network: &OverlayNetwork,
     surroundings: RemoteState<'_>,
     ports: impl IntoIterator<Item = &'a OverlayPort>,
 ) -> NetPlan {
+    let bridge = bridge_link(network, surroundings);
+    let vxlan = vxlan_link(network, surroundings);
+    let mut plan = NetPlan {
+        links: vec![LinkPlan::new("lo", LinkKind::Existing), bridge, vxlan],
+        sysctls: required_sysctls(),
+        sysctls_if_present: optional_sysctls(network),
+        ..NetPlan::default()
+    };
+
+    if let Some(peers) = surroundings.peers {
+        remote_tables(network, surroundings.data_path, peers, ports, &mut plan);
+    }
+    plan
+}
+
+/// Returns the plan for the bridge, which has the gateway, load balancer and virtual IP addresses.
+fn bridge_link(network: &OverlayNetwork, surroundings: RemoteState<'_>) -> LinkPlan {
     let mut bridge = LinkPlan::new(BRIDGE, LinkKind::Bridge);
     bridge.mac = bridge_mac(network);
     bridge.mtu = Some(network.mtu);
+
     let gateways = network.subnets.iter().map(|subnet| Cidr { address: subnet.gateway, prefix: subnet.subnet.prefix });
     let own_addresses = gateways.chain(network.load_balancer.iter().copied());
     let virtual_ips = surroundings.virtual_ips.into_iter().flatten().filter(|ip| network.subnet_of(**ip).is_some());
@@ -181,15 +214,21 @@ pub fn namespace<'a>(
         }
     }
     bridge.only_these_addresses = surroundings.virtual_ips.is_some();
+    bridge
+}
+
+fn vxlan_link(network: &OverlayNetwork, surroundings: RemoteState<'_>) -> LinkPlan {
     let local = surroundings.data_path;
     let mut vxlan =
         LinkPlan::new(VXLAN, LinkKind::Vxlan(VxlanPlan { vni: network.vni, port: surroundings.port, local }));
     vxlan.mtu = Some(network.mtu);
     vxlan.master = Some(BRIDGE.into());
     vxlan.port = STATIC;
-    let mut plan = NetPlan {
-        links: vec![LinkPlan::new("lo", LinkKind::Existing), bridge, vxlan],
-        sysctls: settings(&[
+    vxlan
+}
+
+fn required_sysctls() -> Vec<(String, String)> {
+    settings(&[
             ("net/ipv4/ip_forward", "1"),
             ("net/ipv4/conf/all/send_redirects", "0"),
             ("net/ipv4/conf/default/send_redirects", "0"),
@@ -197,8 +236,16 @@ pub fn namespace<'a>(
             ("net/ipv4/conf/default/rp_filter", "0"),
             // Removing a primary address must not remove the other addresses in its subnet.
             ("net/ipv4/conf/all/promote_secondaries", "1"),
-        ]),
-        sysctls_if_present: settings(&[
+    ])
+}
+
+/// Returns the sysctls that only exist with certain links or kernel features.
+fn optional_sysctls(network: &OverlayNetwork) -> Vec<(String, String)> {
+    // Without IPv6 subnets, disable IPv6 to suppress router solicitations and multicast membership reports.
+    let disable_ipv6 = if network.has_ipv6() { "0" } else { "1" };
+    let forwarding = if network.has_ipv6() { "1" } else { "0" };
+
+    settings(&[
             ("net/ipv4/conf/br0/send_redirects", "0"),
             ("net/ipv4/conf/br0/rp_filter", "0"),
             // Nearly all packets here are forwarded, so looking up a local socket before routing is wasted work (see
@@ -207,23 +254,13 @@ pub fn namespace<'a>(
             // Bridged traffic between containers bypasses netfilter.
             ("net/bridge/bridge-nf-call-iptables", "0"),
             ("net/bridge/bridge-nf-call-ip6tables", "0"),
-        ]),
-        ..NetPlan::default()
-    };
-    // Without IPv6 subnets, disable IPv6 to suppress router solicitations and multicast membership reports.
-    let (disable_ipv6, forwarding) = if network.has_ipv6() { ("0", "1") } else { ("1", "0") };
-    plan.sysctls_if_present.extend(settings(&[
         ("net/ipv6/conf/default/accept_dad", "0"),
         ("net/ipv6/conf/default/accept_ra", "0"),
         ("net/ipv6/conf/default/disable_ipv6", disable_ipv6),
         ("net/ipv6/conf/br0/disable_ipv6", disable_ipv6),
         ("net/ipv6/conf/vxlan0/disable_ipv6", disable_ipv6),
         ("net/ipv6/conf/all/forwarding", forwarding),
-    ]));
-    if let Some(peers) = surroundings.peers {
-        remote_tables(network, surroundings.data_path, peers, ports, &mut plan);
-    }
-    plan
+    ])
 }
 
 /// Returns the plan for a container's veth pair, to apply in the network's namespace. The pair's other end is created
@@ -251,23 +288,29 @@ pub fn interface(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     link.mac = Some(port.mac);
     link.mtu = Some(network.mtu);
     link.addresses = port.addresses.clone();
-    let mut routes = Vec::new();
-    for own_subnet in port.addresses.iter().filter_map(|cidr| network.subnet_of(cidr.address)) {
-        let same_family = |candidate: &&Subnet| candidate.subnet.is_ipv6() == own_subnet.subnet.is_ipv6();
-        for other in network.subnets.iter().filter(same_family).filter(|other| *other != own_subnet) {
-            let (destination, via) = (other.subnet.network(), Some(own_subnet.gateway));
-            if !port.addresses.iter().any(|cidr| destination.contains(cidr.address)) {
-                routes.push(RoutePlan { destination, via, dev: port.interface.clone() });
-            }
-        }
-    }
+
     let disable_ipv6 = if port.addresses.iter().any(|cidr| cidr.is_ipv6()) { "0" } else { "1" };
     NetPlan {
         links: vec![LinkPlan::new("lo", LinkKind::Existing), link],
-        routes,
+        routes: routes_to_other_subnets(network, port),
         sysctls_if_present: vec![(format!("net/ipv6/conf/{}/disable_ipv6", port.interface), disable_ipv6.into())],
         ..NetPlan::default()
     }
+}
+
+fn routes_to_other_subnets(network: &OverlayNetwork, port: &OverlayPort) -> Vec<RoutePlan> {
+    let mut routes = Vec::new();
+    for own in port.addresses.iter().filter_map(|cidr| network.subnet_of(cidr.address)) {
+        for other in network.subnets.iter().filter(|other| *other != own) {
+            let destination = other.subnet.network();
+            let same_family = other.subnet.is_ipv6() == own.subnet.is_ipv6();
+            let directly_attached = port.addresses.iter().any(|cidr| destination.contains(cidr.address));
+            if same_family && !directly_attached {
+                routes.push(RoutePlan { destination, via: Some(own.gateway), dev: port.interface.clone() });
+            }
+        }
+    }
+    routes
 }
 
 /// Returns the plan for the ingress veth pair, to apply in the node's namespace. `pin` is the path at which the ingress
@@ -326,6 +369,7 @@ fn remote_tables<'a>(
     ports: impl IntoIterator<Item = &'a OverlayPort>,
     plan: &mut NetPlan,
 ) {
+    // The addresses of the bridge and of local containers come before any peer's claim.
     let own_mac = bridge_mac(network);
     let mut taken_macs: BTreeSet<Mac> = own_mac.into_iter().collect();
     let mut taken_ips: BTreeSet<IpAddr> =
@@ -334,7 +378,9 @@ fn remote_tables<'a>(
         taken_macs.insert(port.mac);
         taken_ips.extend(port.addresses.iter().map(|cidr| cidr.address));
     }
-    let (mut neighbors, mut forwarding) = (BTreeSet::new(), BTreeSet::new());
+
+    let mut neighbors = BTreeSet::new();
+    let mut forwarding = BTreeSet::new();
     for peer in peers {
         let is_remote =
             peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
@@ -342,6 +388,7 @@ fn remote_tables<'a>(
         if !is_remote || multicast_or_zero || !taken_macs.insert(peer.mac) {
             continue;
         }
+
         forwarding.insert(ForwardingEntry { mac: peer.mac, to: ForwardTo::Port });
         forwarding.insert(ForwardingEntry { mac: peer.mac, to: ForwardTo::Remote(peer.vtep) });
         for ip in peer.addresses.iter().filter(|ip| network.subnet_of(**ip).is_some()) {
@@ -350,6 +397,7 @@ fn remote_tables<'a>(
             }
         }
     }
+
     plan.neighbors.insert(VXLAN.into(), neighbors);
     plan.forwarding.insert(VXLAN.into(), forwarding);
 }
@@ -361,36 +409,6 @@ fn is_remote_unicast(ip: IpAddr) -> bool {
 
 fn settings(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
-}
-
-/// The former name of `veth_name`.
-#[deprecated(since = "0.2.0", note = "renamed to `veth_name`")]
-pub fn cable_name(endpoint: &str) -> String {
-    veth_name(endpoint)
-}
-
-/// The former name of `ingress_veth_name`.
-#[deprecated(since = "0.2.0", note = "renamed to `ingress_veth_name`")]
-pub fn ingress_cable_name(network: &str) -> String {
-    ingress_veth_name(network)
-}
-
-/// The former name of `veth`.
-#[deprecated(since = "0.2.0", note = "renamed to `veth`")]
-pub fn cable(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
-    veth(network, port)
-}
-
-/// The former name of `ingress_veth`.
-#[deprecated(since = "0.2.0", note = "renamed to `ingress_veth`")]
-pub fn ingress_cable(network: &OverlayNetwork, ingress: &IngressLink, pin: &std::path::Path) -> NetPlan {
-    ingress_veth(network, ingress, pin)
-}
-
-/// The former name of `conflicts_with`.
-#[deprecated(since = "0.2.0", note = "renamed to `conflicts_with`")]
-pub fn speaks_of(peer: &RemotePort, port: &OverlayPort) -> bool {
-    conflicts_with(peer, port)
 }
 
 #[cfg(test)]
@@ -477,6 +495,7 @@ mod tests {
             peer(1, node(2)),
             peer(9, node(2)),
         ];
+
         // The address ending in .8 belongs to a local container, .1 to the gateway, and .9 to this node's load
         // balancer.
         let plan = planned(&peers, &[port(8)]);
@@ -564,7 +583,8 @@ mod tests {
         #[test]
         fn tables_stay_consistent_for_arbitrary_peers(peers in proptest::collection::vec(any_peer(), 0..40)) {
             let plan = planned(&peers, &[port(8)]);
-            let (neighbors, forwarding) = (&plan.neighbors[VXLAN], &plan.forwarding[VXLAN]);
+            let neighbors = &plan.neighbors[VXLAN];
+            let forwarding = &plan.forwarding[VXLAN];
             let macs: BTreeSet<Mac> = forwarding.iter().map(|entry| entry.mac).collect();
             prop_assert_eq!(forwarding.len(), 2 * macs.len(), "each MAC address has one port and one VTEP");
             prop_assert!(neighbors.iter().all(|neighbor| macs.contains(&neighbor.mac)), "every neighbour has an FDB entry");

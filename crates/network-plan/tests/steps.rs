@@ -32,26 +32,31 @@ fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError
         prop_assert!(observed_link.up);
         prop_assert!(link.mac.is_none() || observed_link.mac == link.mac);
         prop_assert!(link.mtu.is_none_or(|mtu| observed_link.mtu == mtu));
+
         if link.master.is_some() {
             prop_assert_eq!((&observed_link.master, observed_link.port), (&link.master, link.port));
         }
         if let LinkKind::Vxlan(vxlan) = link.kind {
             prop_assert_eq!(observed_link.vxlan, Some(vxlan));
         }
-        let (wanted, has): (BTreeSet<_>, BTreeSet<_>) =
-            (link.addresses.iter().collect(), observed_link.addresses.iter().collect());
+
+        let wanted: BTreeSet<_> = link.addresses.iter().collect();
+        let has: BTreeSet<_> = observed_link.addresses.iter().collect();
         prop_assert!(wanted.is_subset(&has), "{}: {wanted:?}, has {has:?}", link.name);
         prop_assert!(!link.only_these_addresses || wanted == has, "{}: {wanted:?}, has {has:?}", link.name);
+
         for (key, value) in &link.sysctls {
             prop_assert_eq!(seen.sysctls.get(key), Some(value), "{}", key);
         }
     }
+
     for (key, value) in &plan.sysctls {
         prop_assert_eq!(seen.sysctls.get(key), Some(value), "{}", key);
     }
     for (key, value) in &plan.sysctls_if_present {
         prop_assert!(seen.sysctls.get(key).is_none_or(|current| current == value), "{key}");
     }
+
     prop_assert!(plan.routes.iter().all(|route| seen.routes.contains(route)), "{:?}", seen.routes);
     prop_assert_eq!(&seen.neighbors, &plan.neighbors);
     prop_assert_eq!(&seen.forwarding, &plan.forwarding);
@@ -77,6 +82,7 @@ fn any_drift() -> impl Strategy<Value = Drift> {
         ForwardingEntry { mac, to }
     });
     let neighbor = (a_mac(), 1..4_u8).prop_map(|(mac, n)| Neighbor { ip: ip(10, n), mac });
+
     let change = prop_oneof![
         (name(), entry.clone()).prop_map(|(name, item)| Step::Forwarding(name.into(), vec![item], vec![])),
         (name(), entry).prop_map(|(name, item)| Step::Forwarding(name.into(), vec![], vec![item])),
@@ -87,6 +93,7 @@ fn any_drift() -> impl Strategy<Value = Drift> {
         (name(), a_mac()).prop_map(|(name, mac)| Step::SetMac(name.into(), mac)),
         (name(), Just(BridgePort::default())).prop_map(|(name, port)| Step::SetPort(name.into(), port)),
     ];
+
     prop_oneof![
         name().prop_map(Drift::Delete),
         name().prop_map(Drift::Unplug),

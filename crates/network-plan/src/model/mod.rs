@@ -24,6 +24,27 @@ use settings::Settings;
 /// The default MTU of a new link.
 const DEFAULT_MTU: u32 = 1500;
 
+/// The reason the kernel would reject a change. Each variant names the link or the sysctl.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Rejection {
+    #[error("link {0} already exists")]
+    LinkExists(String),
+    #[error("link {0} does not exist")]
+    NoSuchLink(String),
+    #[error("sysctl {0} does not exist")]
+    NoSuchSysctl(String),
+    #[error("{0} is down")]
+    LinkDown(String),
+    #[error("{0} is not a bridge")]
+    NotABridge(String),
+    #[error("{0} is not a bridge port")]
+    NotAPort(String),
+    #[error("{0} is not a VXLAN link")]
+    NotVxlan(String),
+    #[error("IPv6 is disabled on {0}")]
+    Ipv6Disabled(String),
+}
+
 /// The link types that plans can create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
@@ -49,6 +70,29 @@ struct Link {
     neighbors: BTreeMap<IpAddr, Mac>,
 }
 
+impl Link {
+    fn observe(&self) -> ObservedLink {
+        ObservedLink {
+            mac: self.mac,
+            mtu: self.mtu,
+            master: self.master.clone(),
+            port: self.port,
+            vxlan: self.vxlan(),
+            addresses: self.addresses.clone(),
+            up: self.up,
+            carrier: self.up,
+            ..ObservedLink::default()
+        }
+    }
+
+    fn vxlan(&self) -> Option<VxlanPlan> {
+        match self.kind {
+            Kind::Vxlan(vxlan, _) => Some(vxlan),
+            _ => None,
+        }
+    }
+}
+
 /// An in-memory model of a network namespace.
 #[derive(Debug, Clone)]
 pub struct ModelNamespace {
@@ -70,25 +114,12 @@ impl Default for ModelNamespace {
 impl ModelNamespace {
     /// Returns the parts of the namespace's state that are relevant to `plan`.
     pub fn observe(&self, plan: &NetPlan) -> Observed {
-        let link = |link: &Link| ObservedLink {
-            mac: link.mac,
-            mtu: link.mtu,
-            master: link.master.clone(),
-            port: link.port,
-            vxlan: match &link.kind {
-                Kind::Vxlan(vxlan, _) => Some(*vxlan),
-                _ => None,
-            },
-            addresses: link.addresses.clone(),
-            up: link.up,
-            carrier: link.up,
-            ..ObservedLink::default()
-        };
         let link_sysctls = plan.links.iter().flat_map(|link| &link.sysctls);
         let settings = plan.sysctls.iter().chain(&plan.sysctls_if_present).chain(link_sysctls);
         let exists = |name: &&String| self.links.contains_key(*name);
+
         Observed {
-            links: self.links.iter().map(|(name, state)| (name.clone(), link(state))).collect(),
+            links: self.links.iter().map(|(name, link)| (name.clone(), link.observe())).collect(),
             routes: self.routes.values().cloned().collect(),
             sysctls: settings.filter_map(|(key, _)| Some((key.clone(), self.settings.get(key)?.to_owned()))).collect(),
             neighbors: plan.neighbors.keys().filter(exists).map(|name| (name.clone(), self.neighbors(name))).collect(),
@@ -102,75 +133,40 @@ impl ModelNamespace {
     }
 
     /// Executes one step. A step that the kernel would reject returns an error and changes nothing.
-    pub fn execute(&mut self, step: &Step) -> Result<(), String> {
+    pub(crate) fn execute_step(&mut self, step: &Step) -> Result<(), Rejection> {
         match step {
-            Step::Create(plan) => self.create(plan),
-            Step::Delete(name) => {
-                self.delete_link(name);
-                Ok(())
-            }
-            Step::SetMac(name, mac) => {
-                let link = self.link(name)?;
-                link.mac = Some(*mac);
-                // When the MAC address changes, the kernel flushes all neighbours, even permanent ones
-                // (`neigh_changeaddr`, called by `arp_netdev_event` and `ndisc_netdev_event`).
-                link.neighbors.clear();
-                Ok(())
-            }
-            Step::SetMtu(name, mtu) => {
-                let link = self.link(name)?;
-                // Setting a bridge's MTU stops the bridge from following its ports' MTUs. The exception is setting the
-                // current value, which the kernel ignores (`dev_set_mtu`).
-                link.follows_ports &= link.mtu == *mtu;
-                link.mtu = *mtu;
-                if let Some(bridge) = link.master.clone() {
-                    self.follow_ports(&bridge);
-                }
-                Ok(())
-            }
-            Step::SetMaster(name, master) => self.set_master(name, master),
-            Step::SetPort(name, port) => {
-                let link = self.link(name)?;
-                if link.master.is_none() {
-                    return Err(format!("{name} is not a bridge port"));
-                }
-                link.port = *port;
-                Ok(())
-            }
-            Step::AddAddress(name, cidr) => self.add_address(name, *cidr),
-            Step::RemoveAddress(name, cidr) => self.remove_address(name, *cidr),
-            Step::SetUp(name) => {
-                self.link(name)?.up = true;
-                Ok(())
-            }
-            Step::AddRoute(route) => {
-                if !self.link(&route.dev)?.up {
-                    return Err(format!("{} is down", route.dev));
-                }
-                self.routes.insert(route.destination.network(), route.clone());
-                Ok(())
-            }
-            Step::Sysctl(key, value) => self.set(key, value),
+            Step::Create(plan) => self.create(plan)?,
+            Step::Delete(name) => _ = self.delete_link(name),
+            Step::SetMac(name, mac) => self.set_mac(name, *mac)?,
+            Step::SetMtu(name, mtu) => self.set_mtu(name, *mtu)?,
+            Step::SetMaster(name, master) => self.set_master(name, master)?,
+            Step::SetPort(name, port) => self.set_port_flags(name, *port)?,
+            Step::AddAddress(name, cidr) => self.add_address(name, *cidr)?,
+            Step::RemoveAddress(name, cidr) => self.remove_address(name, *cidr)?,
+            Step::SetUp(name) => self.link(name)?.up = true,
+            Step::AddRoute(route) => self.add_route(route)?,
+            Step::Sysctl(key, value) => self.set(key, value)?,
             Step::Neighbors(name, remove, add) => {
                 let link = self.link(name)?;
                 for neighbor in remove {
                     link.neighbors.remove(&neighbor.ip);
                 }
                 link.neighbors.extend(add.iter().map(|neighbor| (neighbor.ip, neighbor.mac)));
-                Ok(())
             }
             Step::Forwarding(name, remove, add) => {
+                // The link must exist even if both lists are empty.
                 self.link(name)?;
-                remove.iter().try_for_each(|entry| self.change_forwarding(name, entry, false))?;
-                add.iter().try_for_each(|entry| self.change_forwarding(name, entry, true))
+                remove.iter().try_for_each(|entry| self.remove_forwarding(name, entry))?;
+                add.iter().try_for_each(|entry| self.add_forwarding(name, entry))?;
             }
         }
+        Ok(())
     }
 
     /// Adds this namespace's end of a veth pair. The pair itself is created by another namespace's plan.
-    pub fn appear_far_end(&mut self, name: &str, mac: Option<Mac>, mtu: u32) -> Result<(), String> {
+    pub(crate) fn add_veth_end(&mut self, name: &str, mac: Option<Mac>, mtu: u32) -> Result<(), Rejection> {
         if self.links.contains_key(name) {
-            return Err(format!("link {name} already exists"));
+            return Err(Rejection::LinkExists(name.into()));
         }
         self.insert_link(name, Kind::Other, mac, mtu);
         Ok(())
@@ -180,7 +176,8 @@ impl ModelNamespace {
     pub fn delete_link(&mut self, name: &str) -> bool {
         self.leave_bridge(name);
         for link in self.links.values_mut().filter(|link| link.master.as_deref() == Some(name)) {
-            (link.master, link.port) = (None, BridgePort::default());
+            link.master = None;
+            link.port = BridgePort::default();
         }
         self.routes.retain(|_, route| route.dev != name);
         self.settings.link_deleted(name);
@@ -232,10 +229,7 @@ impl ModelNamespace {
 
     /// Returns the parameters of a VXLAN link.
     pub fn vxlan_of(&self, name: &str) -> Option<VxlanPlan> {
-        match &self.links.get(name)?.kind {
-            Kind::Vxlan(vxlan, _) => Some(*vxlan),
-            _ => None,
-        }
+        self.links.get(name)?.vxlan()
     }
 
     /// Returns the port through which `bridge` forwards frames for `mac`. `None` means that the frames are dropped,
@@ -280,8 +274,8 @@ impl ModelNamespace {
         entries
     }
 
-    fn link(&mut self, name: &str) -> Result<&mut Link, String> {
-        self.links.get_mut(name).ok_or_else(|| format!("link {name} does not exist"))
+    fn link(&mut self, name: &str) -> Result<&mut Link, Rejection> {
+        self.links.get_mut(name).ok_or_else(|| Rejection::NoSuchLink(name.into()))
     }
 
     fn insert_link(&mut self, name: &str, kind: Kind, mac: Option<Mac>, mtu: u32) {
@@ -300,10 +294,11 @@ impl ModelNamespace {
         self.settings.link_created(name);
     }
 
-    fn create(&mut self, plan: &LinkPlan) -> Result<(), String> {
+    fn create(&mut self, plan: &LinkPlan) -> Result<(), Rejection> {
         if self.links.contains_key(&plan.name) {
-            return Err(format!("link {} already exists", plan.name));
+            return Err(Rejection::LinkExists(plan.name.clone()));
         }
+
         let (kind, mtu) = match &plan.kind {
             // Plans never create a link of this kind, so there is nothing to do.
             LinkKind::Existing => return Ok(()),
@@ -315,11 +310,52 @@ impl ModelNamespace {
         Ok(())
     }
 
+    fn set_mac(&mut self, name: &str, mac: Mac) -> Result<(), Rejection> {
+        let link = self.link(name)?;
+        link.mac = Some(mac);
+        // When the MAC address changes, the kernel flushes all neighbours, even permanent ones (`neigh_changeaddr`,
+        // called by `arp_netdev_event` and `ndisc_netdev_event`).
+        link.neighbors.clear();
+        Ok(())
+    }
+
+    fn set_mtu(&mut self, name: &str, mtu: u32) -> Result<(), Rejection> {
+        let link = self.link(name)?;
+        // Setting a bridge's MTU stops the bridge from following its ports' MTUs. The exception is setting the current
+        // value, which the kernel ignores (`dev_set_mtu`).
+        if link.mtu != mtu {
+            link.mtu = mtu;
+            link.follows_ports = false;
+        }
+
+        if let Some(bridge) = link.master.clone() {
+            self.follow_ports(&bridge);
+        }
+        Ok(())
+    }
+
+    fn set_port_flags(&mut self, name: &str, port: BridgePort) -> Result<(), Rejection> {
+        let link = self.link(name)?;
+        if link.master.is_none() {
+            return Err(Rejection::NotAPort(name.into()));
+        }
+        link.port = port;
+        Ok(())
+    }
+
+    fn add_route(&mut self, route: &RoutePlan) -> Result<(), Rejection> {
+        if !self.link(&route.dev)?.up {
+            return Err(Rejection::LinkDown(route.dev.clone()));
+        }
+        self.routes.insert(route.destination.network(), route.clone());
+        Ok(())
+    }
+
     /// Attaches a link to a bridge. The link loses its port flags and its entries in the old bridge's forwarding
     /// database, but the rest of the link's state is unchanged.
-    fn set_master(&mut self, name: &str, master: &str) -> Result<(), String> {
+    fn set_master(&mut self, name: &str, master: &str) -> Result<(), Rejection> {
         if !matches!(self.link(master)?.kind, Kind::Bridge(_)) {
-            return Err(format!("{master} is not a bridge"));
+            return Err(Rejection::NotABridge(master.into()));
         }
         self.link(name)?;
         self.leave_bridge(name);
@@ -349,12 +385,13 @@ impl ModelNamespace {
     }
 
     /// Adds an address. Adding an existing IPv6 address doesn't change its prefix length (`inet6_addr_modify`).
-    fn add_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
+    fn add_address(&mut self, name: &str, cidr: Cidr) -> Result<(), Rejection> {
         let ipv6_disabled = self.settings.get(&format!("net/ipv6/conf/{name}/disable_ipv6")) == Some("1");
         let link = self.link(name)?;
         if cidr.is_ipv6() && ipv6_disabled {
-            return Err(format!("IPv6 is disabled on {name}"));
+            return Err(Rejection::Ipv6Disabled(name.into()));
         }
+
         let is_duplicate = |existing: &Cidr| *existing == cidr || (cidr.is_ipv6() && existing.address == cidr.address);
         if !link.addresses.iter().any(is_duplicate) {
             link.addresses.push(cidr);
@@ -364,10 +401,11 @@ impl ModelNamespace {
 
     /// Removes an address. Removing a primary IPv4 address also removes the secondary addresses in its subnet, unless
     /// the `promote_secondaries` sysctl is set (`__inet_del_ifa`).
-    fn remove_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
+    fn remove_address(&mut self, name: &str, cidr: Cidr) -> Result<(), Rejection> {
         let promotes =
             |scope: &str| self.settings.get(&format!("net/ipv4/conf/{scope}/promote_secondaries")) == Some("1");
         let promoted = cidr.is_ipv6() || promotes("all") || promotes(name);
+
         let link = self.link(name)?;
         let same_subnet = |existing: &Cidr| existing.prefix == cidr.prefix && existing.network() == cidr.network();
         let first = link.addresses.iter().find(|existing| same_subnet(existing)) == Some(&cidr);
@@ -376,7 +414,7 @@ impl ModelNamespace {
         Ok(())
     }
 
-    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+    fn set(&mut self, key: &str, value: &str) -> Result<(), Rejection> {
         self.settings.set(key, value)?;
         if let Some((link, "disable_ipv6")) = key.strip_prefix("net/ipv6/conf/").and_then(|rest| rest.split_once('/'))
             && value == "1"
@@ -388,32 +426,47 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Adds or removes a forwarding database (FDB) entry. Adding an entry replaces any entry for the same MAC address.
-    /// Removing an entry does nothing if the MAC address currently points to a different port or tunnel endpoint.
-    fn change_forwarding(&mut self, name: &str, entry: &ForwardingEntry, add: bool) -> Result<(), String> {
+    /// Adds a forwarding database (FDB) entry, replacing any entry for the same MAC address.
+    fn add_forwarding(&mut self, name: &str, entry: &ForwardingEntry) -> Result<(), Rejection> {
+        match entry.to {
+            ForwardTo::Remote(remote) => _ = self.vxlan_fdb(name)?.insert(entry.mac, remote),
+            ForwardTo::Port => _ = self.bridge_fdb(name)?.insert(entry.mac, name.to_owned()),
+        }
+        Ok(())
+    }
+
+    /// Removes an FDB entry, unless its MAC address currently points to a different port or tunnel endpoint.
+    fn remove_forwarding(&mut self, name: &str, entry: &ForwardingEntry) -> Result<(), Rejection> {
         match entry.to {
             ForwardTo::Remote(remote) => {
-                let Kind::Vxlan(_, table) = &mut self.link(name)?.kind else {
-                    return Err(format!("{name} is not a VXLAN link"));
-                };
-                if add {
-                    table.insert(entry.mac, remote);
-                } else if table.get(&entry.mac) == Some(&remote) {
+                let table = self.vxlan_fdb(name)?;
+                if table.get(&entry.mac) == Some(&remote) {
                     table.remove(&entry.mac);
                 }
             }
             ForwardTo::Port => {
-                let bridge = self.link(name)?.master.clone().ok_or_else(|| format!("{name} is not a bridge port"))?;
-                let Kind::Bridge(table) = &mut self.link(&bridge)?.kind else {
-                    return Err(format!("{bridge} is not a bridge"));
-                };
-                if add {
-                    table.insert(entry.mac, name.to_owned());
-                } else if table.get(&entry.mac).is_some_and(|port| port == name) {
+                let table = self.bridge_fdb(name)?;
+                if table.get(&entry.mac).is_some_and(|port| port == name) {
                     table.remove(&entry.mac);
                 }
             }
         }
         Ok(())
+    }
+
+    fn vxlan_fdb(&mut self, name: &str) -> Result<&mut BTreeMap<Mac, IpAddr>, Rejection> {
+        match &mut self.link(name)?.kind {
+            Kind::Vxlan(_, table) => Ok(table),
+            _ => Err(Rejection::NotVxlan(name.into())),
+        }
+    }
+
+    /// Returns the FDB of the bridge that `port` is attached to.
+    fn bridge_fdb(&mut self, port: &str) -> Result<&mut BTreeMap<Mac, String>, Rejection> {
+        let bridge = self.link(port)?.master.clone().ok_or_else(|| Rejection::NotAPort(port.into()))?;
+        match &mut self.link(&bridge)?.kind {
+            Kind::Bridge(table) => Ok(table),
+            _ => Err(Rejection::NotABridge(bridge)),
+        }
     }
 }

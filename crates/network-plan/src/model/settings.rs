@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Rejection;
+
 /// Per-link sysctls and their defaults in a new namespace.
 const PER_LINK: [(&str, &str, &str); 7] = [
     ("ipv4", "promote_secondaries", "0"),
@@ -47,20 +49,20 @@ impl Settings {
         self.values.get(key).map(String::as_str)
     }
 
-    pub fn set(&mut self, wanted: &str, value: &str) -> Result<(), String> {
-        let held = self.values.get_mut(wanted).ok_or_else(|| format!("sysctl {wanted} does not exist"))?;
+    pub fn set(&mut self, wanted: &str, value: &str) -> Result<(), Rejection> {
+        let held = self.values.get_mut(wanted).ok_or_else(|| Rejection::NoSuchSysctl(wanted.into()))?;
         value.clone_into(held);
         self.explicit.insert(wanted.to_owned());
+
         // Changing the default value of an IPv4 sysctl also changes that sysctl on existing links
         // (`devinet_copy_dflt_conf`). For IPv6, existing links keep their values.
         if let Some(name) = wanted.strip_prefix("net/ipv4/conf/default/") {
-            let is_link_key = |key: &String| {
-                let rest = key.strip_prefix("net/ipv4/conf/").and_then(|rest| rest.split_once('/'));
-                rest.is_some_and(|(scope, setting)| scope != "all" && setting == name)
-            };
-            for (_, held) in self.values.iter_mut().filter(|(key, _)| is_link_key(key) && !self.explicit.contains(*key))
-            {
-                value.clone_into(held);
+            for (key, held) in &mut self.values {
+                let Some(rest) = key.strip_prefix("net/ipv4/conf/") else { continue };
+                let Some((scope, setting)) = rest.split_once('/') else { continue };
+                if scope != "all" && setting == name && !self.explicit.contains(key) {
+                    value.clone_into(held);
+                }
             }
         }
         Ok(())

@@ -17,27 +17,34 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
     if faults.is_empty() {
         return None;
     }
-    let chain = |name: &str, hook, sides: &[Side]| {
-        let mut rules = Vec::new();
-        for side in sides {
-            let loopback = Match::Interface(*side, "lo".into(), false);
-            for matches in faults.iter().flat_map(|fault| drop_matches(fault, *side)) {
-                let rule = Rule::new([vec![loopback.clone()], matches].concat(), Action::Drop);
-                rules.push(rule);
-            }
-        }
-        Chain::base(name, false, hook, PRIORITY, rules)
-    };
+
     // A forwarded packet counts as both incoming and outgoing. To avoid applying a fault to the packet twice, faults
     // that treat both directions alike only get rules for the incoming direction.
-    let mut forward = chain("forward", Hook::Forward, &[Side::In]);
-    let out = faults.iter().filter(|fault| !is_symmetric(fault)).flat_map(|fault| drop_matches(fault, Side::Out));
-    forward.rules.extend(out.map(|matches| {
-        let loopback = Match::Interface(Side::Out, "lo".into(), false);
-        Rule::new([vec![loopback], matches].concat(), Action::Drop)
-    }));
-    let chains = vec![chain("input", Hook::Input, &[Side::In]), forward, chain("output", Hook::Output, &[Side::Out])];
+    let mut forward = drop_rules(faults, Side::In);
+    forward.extend(drop_rules(faults.iter().filter(|fault| !is_symmetric(fault)), Side::Out));
+
+    let chains = vec![
+        Chain::base("input", false, Hook::Input, PRIORITY, drop_rules(faults, Side::In)),
+        Chain::base("forward", false, Hook::Forward, PRIORITY, forward),
+        Chain::base("output", false, Hook::Output, PRIORITY, drop_rules(faults, Side::Out)),
+    ];
     Some(Table { name: TABLE.into(), sets: Vec::new(), chains })
+}
+
+/// Returns the rules that drop the faults' packets in one direction.
+fn drop_rules<'a>(faults: impl IntoIterator<Item = &'a FaultRule>, side: Side) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    for fault in faults {
+        let (FaultRule::Drop { peer, .. } | FaultRule::Loss { peer, .. }) = fault;
+        for condition in drop_conditions(fault, side) {
+            let not_loopback = Match::Interface(side, "lo".into(), false);
+            let mut matches = vec![not_loopback];
+            matches.extend(peer.map(|peer| peer_match(peer, side)));
+            matches.extend(condition);
+            rules.push(Rule::new(matches, Action::Drop));
+        }
+    }
+    rules
 }
 
 /// Returns whether a fault treats incoming and outgoing packets identically. This is never true of a fault that names a
@@ -49,33 +56,36 @@ fn is_symmetric(fault: &FaultRule) -> bool {
     }
 }
 
-/// Returns the lists of conditions for one direction. A packet is dropped if it satisfies all conditions in any one
-/// list.
-fn drop_matches(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
+fn peer_match(peer: IpAddr, side: Side) -> Match {
     let end = match side {
         Side::In => End::Source,
         Side::Out => End::Destination,
     };
-    let from = |peer: &Option<IpAddr>| -> Vec<Match> {
-        peer.iter().map(|peer| Match::Network(end, *peer, if peer.is_ipv4() { 32 } else { 128 })).collect()
-    };
+    Match::Network(end, peer, if peer.is_ipv4() { 32 } else { 128 })
+}
+
+/// Returns one entry for each rule that a fault needs in one direction: the rule's condition apart from the peer, or
+/// `None` if the rule drops all of the peer's packets.
+fn drop_conditions(fault: &FaultRule, side: Side) -> Vec<Option<Match>> {
     match fault {
-        FaultRule::Loss { peer, percent } => {
+        FaultRule::Loss { percent, .. } => {
             // Out-of-range values are clamped, and `as` converts NaN to 0.
             let chances = (percent.clamp(0.0, 100.0) * f64::from(CHANCES / 100)).round() as u32;
-            let drawn = if chances < CHANCES { vec![Match::Chance(chances)] } else { Vec::new() };
-            vec![[from(peer), drawn].concat()]
+            if chances < CHANCES { vec![Some(Match::Chance(chances))] } else { vec![None] }
         }
         FaultRule::Drop { direction, .. } if !applies_to(*direction, side) => Vec::new(),
-        FaultRule::Drop { peer, protocol, port: None, .. } => {
-            let transport = protocol.map(|protocol| Match::Transport(BTreeSet::from([protocol])));
-            vec![[from(peer), transport.into_iter().collect()].concat()]
+        FaultRule::Drop { protocol, port: None, .. } => {
+            vec![protocol.map(|protocol| Match::Transport(BTreeSet::from([protocol])))]
         }
-        FaultRule::Drop { peer, protocol, port: Some(port), .. } => {
-            let all = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
-            let protocols = all.into_iter().filter(|candidate| protocol.is_none_or(|protocol| protocol == *candidate));
-            let ends = |protocol| [End::Destination, End::Source].map(|end| Match::Port(protocol, end, *port));
-            protocols.flat_map(ends).map(|port| [from(peer), vec![port]].concat()).collect()
+        FaultRule::Drop { protocol, port: Some(port), .. } => {
+            let mut conditions = Vec::new();
+            for candidate in [Protocol::Tcp, Protocol::Udp, Protocol::Sctp] {
+                if protocol.is_none_or(|protocol| protocol == candidate) {
+                    conditions.push(Some(Match::Port(candidate, End::Destination, *port)));
+                    conditions.push(Some(Match::Port(candidate, End::Source, *port)));
+                }
+            }
+            conditions
         }
     }
 }

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::model::network;
 use super::table::*;
-use super::{BridgeRules, NodeRules, Protocol, PublishedPort};
+use super::{BridgeRules, IngressRules, NodeRules, Protocol, PublishedPort};
 
 /// The table's name.
 pub const TABLE: &str = "swarmlab";
@@ -30,28 +30,45 @@ pub fn table(rules: &NodeRules) -> Option<Table> {
     if rules.bridges.is_empty() && rules.published.is_empty() && ingress.is_none() {
         return None;
     }
+
     let bridges: BTreeMap<&str, &BridgeRules> =
         rules.bridges.iter().map(|bridge| (bridge.name.as_str(), bridge)).collect();
+    let sets = sets(rules, &bridges, ingress);
+    let chains = chains(&sets, &bridges, ingress);
+    Some(Table { name: TABLE.into(), sets, chains })
+}
+
+/// Returns the table's sets and maps, leaving out empty ones.
+fn sets(rules: &NodeRules, bridges: &BTreeMap<&str, &BridgeRules>, ingress: Option<&IngressRules>) -> Vec<Set> {
     let mut sets = Vec::new();
+
     let interfaces = open_bridges(rules);
     if !interfaces.is_empty() {
         sets.push(members(BRIDGES, [Kind::Interface], interfaces.iter().map(|name| vec![interface(name)])));
     }
+
     let internal = bridges.values().filter(|bridge| bridge.internal);
     let internal: Vec<Vec<Datum>> = internal.map(|bridge| vec![interface(&bridge.name)]).collect();
     if !internal.is_empty() {
         sets.push(members(INTERNAL, [Kind::Interface], internal));
     }
+
     if !bridges.is_empty() {
         let both = bridges.keys().map(|name| vec![interface(name), interface(name)]);
         sets.push(members(SAME, [Kind::Interface, Kind::Interface], both));
     }
+
     if let Some(ingress) = ingress {
         let ports = ingress.ports.iter().map(|(protocol, port)| vec![Datum::Protocol(*protocol), Datum::Port(*port)]);
         sets.push(members(INGRESS, [Kind::Protocol, Kind::Port], ports));
     }
-    sets.extend(published_maps(&rules.published));
 
+    sets.extend(published_maps(&rules.published));
+    sets
+}
+
+/// Returns the table's chains, whose rules refer only to the sets that exist.
+fn chains(sets: &[Set], bridges: &BTreeMap<&str, &BridgeRules>, ingress: Option<&IngressRules>) -> Vec<Chain> {
     let has = |name: &str| sets.iter().any(|set| set.name == name);
     let published = published(ingress.map_or(&[], |ingress| &ingress.to), &has);
     let mut chains = vec![
@@ -59,6 +76,7 @@ pub fn table(rules: &NodeRules) -> Option<Table> {
         Chain::base("raw-output", false, Hook::Output, RAW, vec![untracked()]),
         Chain::base("forward", false, Hook::Forward, FILTER, forward(&has)),
     ];
+
     if !published.is_empty() {
         let local = Rule::new([Match::LocalDestination], Action::Jump("published".into()));
         chains.extend([
@@ -66,14 +84,16 @@ pub fn table(rules: &NodeRules) -> Option<Table> {
             Chain::base("output", true, Hook::Output, DSTNAT, vec![local]),
         ]);
     }
-    let leaving = postrouting(&bridges, &has);
+
+    let leaving = postrouting(bridges, &has);
     if !leaving.is_empty() {
         chains.push(Chain::base("postrouting", true, Hook::Postrouting, SRCNAT, leaving));
     }
+
     if !published.is_empty() {
         chains.push(Chain::new("published", published));
     }
-    Some(Table { name: TABLE.into(), sets, chains })
+    chains
 }
 
 /// Returns the sysctls that the rules need, as (path under `/proc/sys`, value).
@@ -85,6 +105,7 @@ pub fn settings(rules: &NodeRules) -> Vec<(String, String)> {
     if table(rules).is_none() {
         return Vec::new();
     }
+
     let mut settings: Vec<(String, String)> = [
         ("net/ipv4/ip_forward", "1"),
         ("net/bridge/bridge-nf-call-iptables", "0"),
@@ -92,10 +113,12 @@ pub fn settings(rules: &NodeRules) -> Vec<(String, String)> {
     ]
     .map(|(key, value)| (key.into(), value.into()))
     .into();
-    let subnets = rules.bridges.iter().filter(|bridge| !bridge.internal).flat_map(|bridge| &bridge.subnets);
-    if subnets.map(|subnet| network(*subnet).0).any(|address| address.is_ipv6()) {
+
+    let mut subnets = rules.bridges.iter().filter(|bridge| !bridge.internal).flat_map(|bridge| &bridge.subnets);
+    if subnets.any(|subnet| subnet.is_ipv6()) {
         settings.push(("net/ipv6/conf/all/forwarding".into(), "1".into()));
     }
+
     for bridge in open_bridges(rules) {
         settings.push((format!("net/ipv4/conf/{bridge}/route_localnet"), "1".into()));
     }
@@ -121,48 +144,71 @@ fn members<const N: usize>(name: &str, key: [Kind; N], elements: impl IntoIterat
     Set { name: name.into(), key: key.into(), mapped: Mapped::Nothing, elements }
 }
 
-/// Returns the name of an nftables map of published ports. With `per_address`, it is the map of ports that are bound to
-/// one address. Otherwise it is the map of ports that are bound to all addresses.
-fn published_map(family: Family, per_address: bool) -> &'static str {
-    match (family, per_address) {
-        (Family::V4, false) => "published-ports",
-        (Family::V6, false) => "published-ports6",
-        (Family::V4, true) => "published-addresses",
-        (Family::V6, true) => "published-addresses6",
+/// The host addresses on which a port is published.
+#[derive(Clone, Copy)]
+enum Binding {
+    OneAddress,
+    AllAddresses,
+}
+
+/// Returns the name of an nftables map of published ports.
+fn published_map_name(family: Family, binding: Binding) -> &'static str {
+    match (family, binding) {
+        (Family::V4, Binding::AllAddresses) => "published-ports",
+        (Family::V6, Binding::AllAddresses) => "published-ports6",
+        (Family::V4, Binding::OneAddress) => "published-addresses",
+        (Family::V6, Binding::OneAddress) => "published-addresses6",
     }
 }
 
 fn published_maps(published: &[PublishedPort]) -> Vec<Set> {
     let mut published: Vec<&PublishedPort> = published.iter().collect();
     published.sort();
+
     let mut maps = Vec::new();
     for family in Family::ALL {
-        for at in [true, false] {
-            let mut key = vec![Kind::Protocol, Kind::Port];
-            if at {
-                key.insert(0, Kind::Address(family));
-            }
-            let mut elements = BTreeMap::new();
-            for port in published.iter().filter(|port| Family::of(port.to.ip()) == family) {
-                let host = port.host_ip.filter(|address| !address.is_unspecified());
-                let other = port.host_ip.is_some_and(|address| Family::of(address) != family);
-                if other || host.is_some() != at {
-                    continue;
-                }
-                let mut element = vec![Datum::Protocol(port.protocol), Datum::Port(port.host_port)];
-                if let Some(address) = host {
-                    element.insert(0, Datum::Address(address));
-                }
-                let to = vec![Datum::Address(port.to.ip()), Datum::Port(port.to.port())];
-                elements.entry(element).or_insert(Target::Values(to));
-            }
-            if !elements.is_empty() {
-                let mapped = Mapped::Values(vec![Kind::Address(family), Kind::Port]);
-                maps.push(Set { name: published_map(family, at).into(), key, mapped, elements });
-            }
-        }
+        maps.push(published_map(&published, family, Binding::OneAddress));
+        maps.push(published_map(&published, family, Binding::AllAddresses));
     }
+    maps.retain(|map| !map.elements.is_empty());
     maps
+}
+
+/// Returns the map from host ports to containers, for the ports of one family and binding. The first claim wins.
+fn published_map(published: &[&PublishedPort], family: Family, binding: Binding) -> Set {
+    let mut elements = BTreeMap::new();
+    for port in published {
+        if Family::of(port.to.ip()) != family || port.host_ip.is_some_and(|host| Family::of(host) != family) {
+            continue;
+        }
+
+        let host = port.host_ip.filter(|address| !address.is_unspecified());
+        let mut key = match (binding, host) {
+            (Binding::OneAddress, Some(address)) => vec![Datum::Address(address)],
+            (Binding::AllAddresses, None) => Vec::new(),
+            _ => continue,
+        };
+        key.extend([Datum::Protocol(port.protocol), Datum::Port(port.host_port)]);
+
+        let container = vec![Datum::Address(port.to.ip()), Datum::Port(port.to.port())];
+        elements.entry(key).or_insert(Target::Values(container));
+    }
+
+    Set {
+        name: published_map_name(family, binding).into(),
+        key: published_key(family, binding).into_iter().map(Field::kind).collect(),
+        mapped: Mapped::Values(vec![Kind::Address(family), Kind::Port]),
+        elements,
+    }
+}
+
+/// Returns the packet fields by which a published port is looked up.
+fn published_key(family: Family, binding: Binding) -> Vec<Field> {
+    let port = Field::Port(End::Destination);
+    match binding {
+        Binding::OneAddress => vec![Field::Address(family, End::Destination), Field::Protocol, port],
+        Binding::AllAddresses => vec![Field::Protocol, port],
+    }
 }
 
 /// Returns the DNAT rules for connections to the node's own addresses. Connections to `::1` aren't translated, because
@@ -173,18 +219,21 @@ fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let port = [Field::Protocol, Field::Port(End::Destination)];
     for family in Family::ALL {
         let before = rules.len();
+
+        // The routing mesh comes first, then the ports of individual containers.
         if let Some(to) = ingress.iter().find(|to| Family::of(**to) == family) {
             let matches = [Match::Family(family), Match::Member(port.into(), INGRESS.into())];
             rules.push(Rule::new(matches, Action::Destination(*to)));
         }
-        for at in [true, false] {
-            let map = published_map(family, at);
+        for binding in [Binding::OneAddress, Binding::AllAddresses] {
+            let map = published_map_name(family, binding);
             if has(map) {
-                let address = at.then_some(Field::Address(family, End::Destination));
-                let fields = address.into_iter().chain(port).collect();
+                let fields = published_key(family, binding);
                 rules.push(Rule::new([Match::Family(family)], Action::Translate(family, fields, map.into())));
             }
         }
+
+        // Exempt `::1` ahead of any IPv6 rules.
         if family == Family::V6 && rules.len() > before {
             let loopback = Match::Network(End::Destination, IpAddr::V6(Ipv6Addr::LOCALHOST), 128);
             rules.insert(before, Rule::new([loopback], Action::Return));
@@ -244,6 +293,7 @@ fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bo
         let to = Match::Member(vec![Field::Interface(Side::Out)], BRIDGES.into());
         rules.push(Rule::new([Match::Network(End::Source, loopback, 8), to], Action::Masquerade));
     }
+
     for bridge in bridges.values().filter(|bridge| !bridge.internal) {
         let nets: BTreeSet<(IpAddr, u8)> = bridge.subnets.iter().map(|subnet| network(*subnet)).collect();
         for (address, prefix) in nets {

@@ -28,15 +28,11 @@ const MAX_NAME_LENGTH: usize = 63;
 pub fn table(rules: &OverlayRules) -> Option<Table> {
     let mut services: Vec<&VirtualService> = rules.services.iter().collect();
     services.sort_by_key(|service| (service.backends.is_empty(), *service));
+
     let mut builder = Builder::default();
-    let balancers: BTreeSet<Family> = rules.load_balancer.iter().map(|address| Family::of(*address)).collect();
     for service in services {
         let name = builder.name(&service.name);
-        let backends = |family| {
-            let backends: BTreeSet<IpAddr> =
-                service.backends.iter().copied().filter(|backend| Family::of(*backend) == family).collect();
-            if balancers.contains(&family) { backends.into_iter().collect() } else { Vec::new() }
-        };
+        let backends = |family| reachable_backends(rules, service, family);
         builder.addresses(service, &name, &backends);
         if rules.ingress_interface.is_some() {
             builder.ports(service, &name, &backends);
@@ -45,6 +41,7 @@ pub fn table(rules: &OverlayRules) -> Option<Table> {
     if builder.sets.is_empty() {
         return None;
     }
+
     // Add the NAT chains even if there are no backends. The chains keep conntrack active, so existing connections
     // survive the removal of the last backend.
     let interface = rules.ingress_interface.as_deref();
@@ -56,6 +53,16 @@ pub fn table(rules: &OverlayRules) -> Option<Table> {
     chains.push(Chain::base("postrouting", true, Hook::Postrouting, SRCNAT, postrouting(rules)));
     chains.append(&mut builder.chains);
     Some(Table { name: TABLE.into(), sets: builder.sets, chains })
+}
+
+/// Returns a service's backends in one family, sorted. There are none if the load balancer has no such address.
+fn reachable_backends(rules: &OverlayRules, service: &VirtualService, family: Family) -> Vec<IpAddr> {
+    let in_family = |address: &IpAddr| Family::of(*address) == family;
+    if !rules.load_balancer.iter().any(in_family) {
+        return Vec::new();
+    }
+    let backends: BTreeSet<IpAddr> = service.backends.iter().copied().filter(in_family).collect();
+    backends.into_iter().collect()
 }
 
 const PORTS: &str = "ports";
@@ -113,19 +120,22 @@ impl Builder {
         }
     }
 
+    /// Sends a service's virtual IPs to a chain that balances them, or refuses them if there are no backends.
     fn addresses(&mut self, service: &VirtualService, name: &str, backends: &impl Fn(Family) -> Vec<IpAddr>) {
         let chain = format!("service-{name}");
         let mut rules = Vec::new();
         for family in Family::ALL {
-            let claimed: Vec<IpAddr> = service
-                .virtual_ips
-                .iter()
-                .copied()
-                .filter(|address| Family::of(*address) == family && self.addresses.insert(*address))
-                .collect();
+            // Claim the addresses that no earlier service has.
+            let mut claimed = Vec::new();
+            for &address in &service.virtual_ips {
+                if Family::of(address) == family && self.addresses.insert(address) {
+                    claimed.push(address);
+                }
+            }
             if claimed.is_empty() {
                 continue;
             }
+
             let backends = backends(family);
             let (set, target) = match backends.is_empty() {
                 true => (refused_set(family), Target::Nothing),
@@ -138,26 +148,30 @@ impl Builder {
                 rules.push(Rule::new([Match::Family(family)], Action::Balance(backends, None)));
             }
         }
+
         if !rules.is_empty() {
             self.chains.push(Chain::new(chain, rules));
         }
     }
 
+    /// Sends each published port to a chain that balances it, or refuses it if there are no backends. Skips the ports
+    /// that an earlier service has taken.
     fn ports(&mut self, service: &VirtualService, name: &str, backends: &impl Fn(Family) -> Vec<IpAddr>) {
         for port in &service.ports {
             if !self.taken.insert((port.protocol, port.published)) {
                 continue;
             }
+
             let chain = format!("port-{}-{}-{name}", protocol_keyword(port.protocol), port.published);
-            let rules: Vec<Rule> = Family::ALL
-                .into_iter()
-                .map(|family| (family, backends(family)))
-                .filter(|(_, backends)| !backends.is_empty())
-                .map(|(family, backends)| {
+            let mut rules = Vec::new();
+            for family in Family::ALL {
+                let backends = backends(family);
+                if !backends.is_empty() {
                     let matches = [Match::Family(family), Match::Transport(BTreeSet::from([port.protocol]))];
-                    Rule::new(matches, Action::Balance(backends, Some(port.target)))
-                })
-                .collect();
+                    rules.push(Rule::new(matches, Action::Balance(backends, Some(port.target))));
+                }
+            }
+
             let element = vec![Datum::Protocol(port.protocol), Datum::Port(port.published)];
             let key = vec![Kind::Protocol, Kind::Port];
             if rules.is_empty() {
@@ -213,19 +227,15 @@ fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
         let field = Field::Address(family, End::Destination);
         conditions.push(vec![Match::Member(vec![field], refused_set(family).into())]);
     }
-    let refuse = |matches: &Vec<Match>, protocols: &[Protocol], action| {
-        let transport = Match::Transport(protocols.iter().copied().collect());
-        Rule::new([matches.clone(), vec![transport]].concat(), action)
-    };
-    conditions
-        .iter()
-        .flat_map(|matches| {
-            [
-                refuse(matches, &[Protocol::Tcp], Action::Reset),
-                refuse(matches, &[Protocol::Udp, Protocol::Sctp], Action::Unreachable),
-            ]
-        })
-        .collect()
+
+    let mut rules = Vec::new();
+    for matches in conditions {
+        let tcp = Match::Transport([Protocol::Tcp].into());
+        let others = Match::Transport([Protocol::Udp, Protocol::Sctp].into());
+        rules.push(Rule::new([matches.clone(), vec![tcp]].concat(), Action::Reset));
+        rules.push(Rule::new([matches, vec![others]].concat(), Action::Unreachable));
+    }
+    rules
 }
 
 /// Returns the SNAT rules. The new source address is the load balancer address in the destination's subnet. If that
@@ -235,6 +245,8 @@ fn postrouting(rules: &OverlayRules) -> Vec<Rule> {
     for family in Family::ALL {
         let addresses: Vec<IpAddr> =
             rules.load_balancer.iter().copied().filter(|address| Family::of(*address) == family).collect();
+
+        // With a single address, the fallback rule below is enough.
         if addresses.len() > 1 {
             for address in &addresses {
                 for subnet in rules.subnets.iter().filter(|subnet| subnet.contains(*address)) {
@@ -244,6 +256,7 @@ fn postrouting(rules: &OverlayRules) -> Vec<Rule> {
                 }
             }
         }
+
         if let Some(first) = addresses.first() {
             found.push(Rule::new([Match::Family(family), Match::Translated], Action::Source(*first)));
         }

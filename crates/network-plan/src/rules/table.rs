@@ -263,10 +263,12 @@ impl Table {
     /// replaced by matches on the loopback network and on `addresses`, which must be all of the namespace's addresses.
     pub fn with_local_addresses(&self, addresses: &[IpAddr]) -> Self {
         let mut table = self.clone();
-        let is_local = |matched: &Match| *matched == Match::LocalDestination;
-        if !self.chains.iter().flat_map(|chain| &chain.rules).any(|rule| rule.matches.iter().any(is_local)) {
+        let mut rules = self.chains.iter().flat_map(|chain| &chain.rules);
+        if !rules.any(|rule| rule.matches.contains(&Match::LocalDestination)) {
             return table;
         }
+
+        // A destination is local if it is in the loopback network or in one of two new sets.
         let mut alternatives = vec![Match::Network(End::Destination, IpAddr::from([127, 0, 0, 0]), 8)];
         for (family, name) in [(Family::V4, "local-addresses"), (Family::V6, "local-addresses6")] {
             let own = addresses.iter().filter(|address| Family::of(**address) == family);
@@ -279,19 +281,9 @@ impl Table {
             });
             alternatives.push(Match::Member(vec![Field::Address(family, End::Destination)], name.into()));
         }
+
         for chain in &mut table.chains {
-            let expand = |rule: &Rule| match rule.matches.iter().position(is_local) {
-                None => vec![rule.clone()],
-                Some(at) => {
-                    let with = |alternative: &Match| {
-                        let mut rule = rule.clone();
-                        rule.matches[at] = alternative.clone();
-                        rule
-                    };
-                    alternatives.iter().map(with).collect()
-                }
-            };
-            chain.rules = chain.rules.iter().flat_map(expand).collect();
+            chain.rules = chain.rules.iter().flat_map(|rule| rule.expand_local_destination(&alternatives)).collect();
         }
         table
     }
@@ -313,6 +305,19 @@ impl Rule {
     /// Creates a rule.
     pub fn new(matches: impl Into<Vec<Match>>, action: Action) -> Self {
         Self { matches: matches.into(), action }
+    }
+
+    /// Returns one copy of the rule for each alternative to its [`Match::LocalDestination`], if it has that match.
+    fn expand_local_destination(&self, alternatives: &[Match]) -> Vec<Self> {
+        let Some(at) = self.matches.iter().position(|matched| *matched == Match::LocalDestination) else {
+            return vec![self.clone()];
+        };
+
+        let mut copies = vec![self.clone(); alternatives.len()];
+        for (copy, alternative) in copies.iter_mut().zip(alternatives) {
+            copy.matches[at] = alternative.clone();
+        }
+        copies
     }
 }
 

@@ -138,12 +138,14 @@ impl Display for Action {
             Self::Reset => f.write_str("reject with tcp reset"),
             Self::Unreachable => f.write_str("reject with icmpx port-unreachable"),
             Self::Untracked => f.write_str("notrack"),
+
             Self::Return => f.write_str("return"),
             Self::Jump(chain) => write!(f, "jump {chain}"),
             Self::Choose(fields, map) => {
                 joined(f, fields, " . ")?;
                 write!(f, " vmap @{map}")
             }
+
             Self::Masquerade => f.write_str("masquerade"),
             Self::Source(address) => write!(f, "snat {} to {address}", Family::of(*address).keyword()),
             Self::Destination(address) => write!(f, "dnat {} to {address}", Family::of(*address).keyword()),
@@ -200,6 +202,7 @@ impl Display for Set {
                 joined(f, kinds.iter().map(|kind| kind.keyword()), " . ")?;
             }
         }
+
         if !self.elements.is_empty() {
             f.write_str("\n\t\telements = { ")?;
             for (index, (key, target)) in self.elements.iter().enumerate() {
@@ -216,6 +219,7 @@ impl Display for Set {
             }
             f.write_str(" }")?;
         }
+
         f.write_str("\n\t}\n")
     }
 }

@@ -52,16 +52,21 @@ fn basics() -> impl Strategy<Value = Basics> {
 fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridges: &[&str]) -> LinkPlan {
     let (mac, addresses, only, localnet, bridge, port) = basics;
     let mut link = LinkPlan::new(name, kind);
-    (link.mac, link.mtu, link.only_these_addresses) = (mac, Some(mtu), only);
+    link.mac = mac;
+    link.mtu = Some(mtu);
+    link.only_these_addresses = only;
+
     for cidr in addresses.into_iter().filter(|cidr| ipv6 || !cidr.is_ipv6()) {
         if !link.addresses.iter().any(|existing| existing.address == cidr.address) {
             link.addresses.push(cidr);
         }
     }
+
     let setting = |localnet: bool| (format!("net/ipv4/conf/{name}/route_localnet"), u8::from(localnet).to_string());
     link.sysctls = vec![setting(localnet)];
     if let Some(bridge) = bridges.get(bridge).filter(|_| !bridges.contains(&name)) {
-        (link.master, link.port) = (Some((*bridge).to_owned()), port);
+        link.master = Some((*bridge).to_owned());
+        link.port = port;
     }
     link
 }
@@ -72,49 +77,59 @@ pub fn a_plan() -> impl Strategy<Value = NetPlan> {
         subsequence(VXLANS.to_vec(), 0..=VXLANS.len()),
         subsequence(VETHS.to_vec(), 0..=VETHS.len()),
     );
-    let vni = (1..3_u32, 1..3_u8, prop_oneof![Just(1400), Just(1450), Just(1500)]);
+    let numbers = (1..3_u32, 1..3_u8, prop_oneof![Just(1400), Just(1450), Just(1500)]);
     let entries = proptest::collection::vec((a_mac(), 0..8_usize, 1..4_u8), 0..12);
     let routes = proptest::collection::btree_map(0..3_u8, 0..7_usize, 0..3);
     let basics = proptest::collection::vec(basics(), BRIDGES.len() + VXLANS.len() + VETHS.len());
-    (names, vni, basics, entries, routes, any::<[bool; 2]>()).prop_map(
-        |(names, vni, basics, entries, routes, flags)| {
-            let (bridges, vxlans, veths) = names;
-            let [ipv6, forward] = flags;
-            let mut basics = basics.into_iter();
-            let mut links = vec![LinkPlan::new("lo", LinkKind::Existing)];
-            // VNIs must be unique within a namespace.
-            let id = |name: &str| vni.0 + if name == VXLANS[0] { 0 } else { 10 };
-            let vxlan = |name: &str| LinkKind::Vxlan(VxlanPlan { vni: id(name), port: 4789, local: ip(192, vni.1) });
-            let veth = |name: &str| LinkKind::Veth {
-                peer: format!("{name}-far"),
-                peer_mac: None,
-                peer_namespace: Namespace::Pid(1),
-            };
-            let wanted = bridges.iter().map(|name| (*name, LinkKind::Bridge));
-            let wanted = wanted.chain(vxlans.iter().map(|name| (*name, vxlan(name))));
-            let wanted = wanted.chain(veths.iter().map(|name| (*name, veth(name))));
-            for (name, kind) in wanted {
-                links.push(link(name, kind, vni.2, basics.next().unwrap(), ipv6, &bridges));
-            }
-            let mut plan = NetPlan { links, ..NetPlan::default() };
-            fill_tables(&mut plan, &entries, &vxlans);
-            for (network, dev) in routes {
-                let destination = Cidr { address: ip(11, network), prefix: 32 };
-                if let Some(dev) = plan.links.get(1 + dev) {
-                    plan.routes.push(RoutePlan { destination, via: None, dev: dev.name.clone() });
-                }
-            }
-            let on = |on: bool| u8::from(on).to_string();
-            plan.sysctls = vec![
-                ("net/ipv4/ip_forward".into(), on(forward)),
-                ("net/ipv4/conf/all/promote_secondaries".into(), "1".into()),
-            ];
-            let interfaces = ["default"].into_iter().chain(BRIDGES).chain(VXLANS).chain(VETHS);
-            plan.sysctls_if_present =
-                interfaces.map(|interface| (format!("net/ipv6/conf/{interface}/disable_ipv6"), on(!ipv6))).collect();
-            plan
-        },
-    )
+
+    let inputs = (names, numbers, basics, entries, routes, any::<[bool; 2]>());
+    inputs.prop_map(|((bridges, vxlans, veths), (vni, node, mtu), basics, entries, routes, [ipv6, forward])| {
+        let mut kinds = Vec::new();
+        kinds.extend(bridges.iter().map(|name| (name, LinkKind::Bridge)));
+        kinds.extend(vxlans.iter().map(|name| (name, vxlan(name, vni, node))));
+        kinds.extend(veths.iter().map(|name| (name, veth(name))));
+
+        let mut plan = NetPlan { links: vec![LinkPlan::new("lo", LinkKind::Existing)], ..NetPlan::default() };
+        for ((name, kind), basics) in kinds.into_iter().zip(basics) {
+            plan.links.push(link(name, kind, mtu, basics, ipv6, &bridges));
+        }
+
+        fill_tables(&mut plan, &entries, &vxlans);
+        fill_routes(&mut plan, routes);
+        fill_sysctls(&mut plan, ipv6, forward);
+        plan
+    })
+}
+
+fn vxlan(name: &str, vni: u32, node: u8) -> LinkKind {
+    // VNIs must be unique within a namespace.
+    let vni = if name == VXLANS[0] { vni } else { vni + 10 };
+    LinkKind::Vxlan(VxlanPlan { vni, port: 4789, local: ip(192, node) })
+}
+
+fn veth(name: &str) -> LinkKind {
+    LinkKind::Veth { peer: format!("{name}-far"), peer_mac: None, peer_namespace: Namespace::Pid(1) }
+}
+
+fn fill_routes(plan: &mut NetPlan, routes: BTreeMap<u8, usize>) {
+    for (network, dev) in routes {
+        let destination = Cidr { address: ip(11, network), prefix: 32 };
+        if let Some(dev) = plan.links.get(1 + dev) {
+            plan.routes.push(RoutePlan { destination, via: None, dev: dev.name.clone() });
+        }
+    }
+}
+
+fn fill_sysctls(plan: &mut NetPlan, ipv6: bool, forward: bool) {
+    let on = |on: bool| u8::from(on).to_string();
+    plan.sysctls = vec![
+        ("net/ipv4/ip_forward".into(), on(forward)),
+        ("net/ipv4/conf/all/promote_secondaries".into(), "1".into()),
+    ];
+
+    let interfaces = ["default"].into_iter().chain(BRIDGES).chain(VXLANS).chain(VETHS);
+    plan.sysctls_if_present =
+        interfaces.map(|interface| (format!("net/ipv6/conf/{interface}/disable_ipv6"), on(!ipv6))).collect();
 }
 
 pub fn ip(net: u8, n: u8) -> IpAddr {
@@ -125,6 +140,8 @@ pub fn ip(net: u8, n: u8) -> IpAddr {
 fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]) {
     let ports: Vec<(String, String)> =
         plan.links.iter().filter_map(|link| Some((link.name.clone(), link.master.clone()?))).collect();
+
+    // Key the entries by table and address, so that later ones replace earlier ones.
     let mut in_bridge: BTreeMap<(String, Mac), String> = BTreeMap::new();
     let mut remote: BTreeMap<(String, Mac), IpAddr> = BTreeMap::new();
     let mut neighbors: BTreeMap<(String, IpAddr), Mac> = BTreeMap::new();
@@ -137,12 +154,15 @@ fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]
             neighbors.insert(((*vxlan).to_owned(), ip(10, *n)), *mac);
         }
     }
+
+    // Every table is in the plan, even if it stays empty.
     for name in ports.iter().map(|(port, _)| port.as_str()).chain(vxlans.iter().copied()) {
         plan.forwarding.insert(name.to_owned(), BTreeSet::new());
     }
     for vxlan in vxlans {
         plan.neighbors.insert((*vxlan).to_owned(), BTreeSet::new());
     }
+
     for ((_, mac), port) in in_bridge {
         plan.forwarding.get_mut(&port).unwrap().insert(ForwardingEntry { mac, to: ForwardTo::Port });
     }

@@ -66,7 +66,8 @@ fn order_and_duplicates_do_not_change_the_table() {
 /// reassigned to another service. The first service's old tasks still advertised that IP, so both services claimed it.
 #[test]
 fn a_service_with_backends_wins_a_shared_address() {
-    let (old, new) = (service("api", &["10.0.1.2"], &[]), service("web", &["10.0.1.2"], &["10.0.1.7"]));
+    let old = service("api", &["10.0.1.2"], &[]);
+    let new = service("web", &["10.0.1.2"], &["10.0.1.7"]);
     let text = text(overlay_table(&overlay(vec![old, new])));
     assert!(text.contains("10.0.1.2 : goto service-web") && !text.contains("refused"), "{text}");
 }
@@ -128,7 +129,8 @@ fn bridge(name: &str, subnets: &[&str], internal: bool) -> BridgeRules {
 }
 
 fn port(protocol: Protocol, host_ip: Option<&str>, host_port: u16, to: &str) -> PublishedPort {
-    let (host_ip, to) = (host_ip.map(address), to.parse().unwrap());
+    let host_ip = host_ip.map(address);
+    let to = to.parse().unwrap();
     PublishedPort { protocol, host_ip, host_port, to, bridge: "docker0".into() }
 }
 
@@ -232,6 +234,7 @@ fn referenced(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
         Target::Chain(chain) => Some(chain.as_str()),
         _ => None,
     });
+
     let maps = rules().filter_map(|rule| match &rule.action {
         Action::Choose(_, set) | Action::Translate(_, _, set) => Some(set.as_str()),
         _ => None,
@@ -240,6 +243,7 @@ fn referenced(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
         Match::Member(_, set) => Some(set.as_str()),
         _ => None,
     });
+
     (by_rules.chain(by_maps).collect(), maps.chain(sets).collect())
 }
 
