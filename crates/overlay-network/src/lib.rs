@@ -9,6 +9,7 @@
 
 pub mod apply;
 mod bridge;
+mod compat;
 pub mod dns;
 pub mod esp;
 pub mod inspect;
@@ -24,19 +25,11 @@ pub use bridge::{
     BridgeDriver, BridgeNetwork, EndpointInfo, EndpointRequest, GATEWAY_BRIDGE, HostPorts, INGRESS_ENDPOINT,
     PortAllocator, PortError, protocol_name,
 };
+#[allow(deprecated)]
+pub use compat::{EndpointWish, look, probe};
 pub use dns::{DnsServers, DnsView, NameEntry, Names};
 pub use overlay::{IngressLink, OverlayDriver, OverlayNetwork, OverlayPort, RemotePort, Subnet};
 pub use overlay_config::OverlayConfig;
 pub use plan::Mac;
-pub use probe::{ABILITIES, STATISTIC, probe};
+pub use probe::{ABILITIES, STATISTIC};
 pub use swarm_types::Cidr;
-
-/// The former name of `EndpointRequest`.
-#[deprecated(since = "0.2.0", note = "renamed to `EndpointRequest`")]
-pub type EndpointWish = EndpointRequest;
-
-/// The former name of `inspect`.
-#[deprecated(since = "0.2.0", note = "renamed to `inspect`")]
-pub mod look {
-    pub use crate::inspect::*;
-}

@@ -2,6 +2,7 @@
 //! objects, so only run them in a throwaway network namespace.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use netlink::{Attributes, Error, Family, Socket, route};
@@ -11,7 +12,7 @@ use crate::rules::lower::Balancer;
 use crate::rules::support::Missing;
 use crate::rules::table::{Action, Base, Chain, DSTNAT, FILTER, Hook, Match, Rule, SRCNAT, Table};
 
-/// The features that [`probe`] tests, in order.
+/// The features that [`probe`](crate::probe()) tests, in order.
 pub const ABILITIES: [&str; 11] = [
     "bridge",
     "veth",
@@ -26,70 +27,98 @@ pub const ABILITIES: [&str; 11] = [
     "nft-conntrack",
 ];
 
-/// The substitute for `nft-numgen`. [`probe`] tests it last, and only if `nft-numgen` is unsupported.
+/// The substitute for `nft-numgen`. [`probe`](crate::probe()) tests it last, and only if `nft-numgen` is unsupported.
 pub const STATISTIC: &str = "xt-statistic";
 
-/// Tests each feature. Returns its name and, if it is unsupported, the kernel's error.
-pub async fn probe() -> Vec<(&'static str, Result<(), String>)> {
-    let mut found = links();
-    found.push(("tap", crate::apply::try_tap()));
-    let created = NetNamespace::current()
-        .and_then(|namespace| namespace.create_table(&table("probe", vec![]), Balancer::Numgen).map(|()| namespace));
-    match created {
-        Ok(namespace) => {
-            found.push(("nftables", Ok(())));
-            let create =
-                |name, chain, balancer| namespace.create_table(&table(name, vec![chain]), balancer).map_err(why);
-            let (imitated, mut substitute) = (Missing::known(), None);
-            for (name, chain) in chains() {
-                let result = match (name, imitated) {
-                    ("nft-fib", Missing { fib: true, .. }) | ("nft-numgen", Missing { numgen: true, .. }) => {
-                        Err(format!("turned off by {}", crate::rules::IMITATE_MISSING))
-                    }
-                    _ => create(name, chain.clone(), Balancer::Numgen),
-                };
-                if name == "nft-numgen" && result.is_err() {
-                    substitute = Some((STATISTIC, create(STATISTIC, chain, Balancer::Statistic)));
-                }
-                found.push((name, result));
-            }
-            found.extend(substitute);
-        }
+/// The reason a feature is unsupported.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum Unsupported {
+    #[error(transparent)]
+    Link(#[from] Error),
+    #[error(transparent)]
+    Tap(Arc<NetError>),
+    #[error("{}", kernel_message(.0))]
+    Nftables(#[source] Arc<NetError>),
+    #[error("turned off by {}", crate::rules::IMITATE_MISSING)]
+    Imitated,
+}
+
+/// A feature's name, and whether it is supported.
+type Finding = (&'static str, Result<(), Unsupported>);
+
+/// Tests each feature.
+pub(crate) fn test_features() -> Vec<Finding> {
+    let mut found = test_links();
+    found.push(("tap", crate::apply::try_tap().map_err(|error| Unsupported::Tap(error.into()))));
+
+    match test_nftables() {
+        Ok(findings) => found.extend(findings),
         Err(error) => {
-            let why = why(error);
+            // All remaining features need nftables.
+            let reason = Unsupported::Nftables(error.into());
             let rest = ABILITIES.into_iter().skip_while(|name| *name != "nftables");
-            found.extend(rest.map(|name| (name, Err(why.clone()))));
+            found.extend(rest.map(|name| (name, Err(reason.clone()))));
         }
     }
     found
 }
 
-fn links() -> Vec<(&'static str, Result<(), String>)> {
+/// Tests the features of nftables. Fails if not even an empty table can be created.
+fn test_nftables() -> Result<Vec<Finding>, NetError> {
+    let namespace = NetNamespace::current()?;
+    namespace.create_table(&table("probe", vec![]), Balancer::Numgen)?;
+    let mut found = vec![("nftables", Ok(()))];
+
+    let imitated = Missing::known();
+    let mut substitute = None;
+    for (name, chain) in chains() {
+        let result = match name {
+            "nft-fib" if imitated.fib => Err(Unsupported::Imitated),
+            "nft-numgen" if imitated.numgen => Err(Unsupported::Imitated),
+            _ => test_chain(&namespace, name, chain.clone(), Balancer::Numgen),
+        };
+        if name == "nft-numgen" && result.is_err() {
+            substitute = Some((STATISTIC, test_chain(&namespace, STATISTIC, chain, Balancer::Statistic)));
+        }
+        found.push((name, result));
+    }
+
+    found.extend(substitute);
+    Ok(found)
+}
+
+fn test_chain(namespace: &NetNamespace, name: &str, chain: Chain, balancer: Balancer) -> Result<(), Unsupported> {
+    namespace.create_table(&table(name, vec![chain]), balancer).map_err(|error| Unsupported::Nftables(error.into()))
+}
+
+fn test_links() -> Vec<Finding> {
     let vxlan = route::Vxlan { id: 4097, port: 4789, ..route::Vxlan::default() };
     let requests = [
         ("bridge", route::create_bridge("probe0")),
         ("veth", route::create_pair("probe1", Attributes::new(), "probe2", Attributes::new())),
         ("vxlan", route::create_vxlan("probe3", Attributes::new(), &vxlan)),
     ];
+
     let socket = Socket::open(Family::Route);
-    let ask = |ask: &dyn Fn(&Socket) -> Result<(), Error>| match &socket {
-        Ok(socket) => ask(socket).map_err(|error| error.to_string()),
-        Err(error) => Err(error.to_string()),
-    };
-    let mut found: Vec<_> =
-        requests.iter().map(|(name, request)| (*name, ask(&|socket| socket.execute(request)))).collect();
-    // Use the loopback interface, which always exists.
-    let netem = ask(&|socket| {
-        socket.execute(&route::set_delay(socket.index_of("lo")?, Duration::from_millis(1), Duration::ZERO, 1000))
-    });
-    found.push(("netem", netem));
+    let socket = socket.as_ref().map_err(|error| Unsupported::Link(error.clone()));
+    let mut found = Vec::new();
+    for (name, request) in requests {
+        found.push((name, socket.clone().and_then(|socket| Ok(socket.execute(&request)?))));
+    }
+    found.push(("netem", socket.and_then(test_netem)));
     found
 }
 
+fn test_netem(socket: &Socket) -> Result<(), Unsupported> {
+    // Use the loopback interface, which always exists.
+    let request = route::set_delay(socket.index_of("lo")?, Duration::from_millis(1), Duration::ZERO, 1000);
+    Ok(socket.execute(&request)?)
+}
+
 /// Returns only the kernel's message, because the feature's name already says what was attempted.
-fn why(error: NetError) -> String {
+fn kernel_message(error: &NetError) -> String {
     match error {
-        NetError::Netlink { why, .. } => why,
+        NetError::Netlink { why, .. } => why.clone(),
         other => other.to_string(),
     }
 }

@@ -11,6 +11,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::convert::Infallible;
 use std::fs::File;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
@@ -53,8 +54,14 @@ pub struct DelayLine {
     far: File,
 }
 
-/// A queued frame: its due time, a serial number that keeps ties in arrival order, and its bytes.
-type QueuedFrame = Reverse<(Instant, u64, Vec<u8>)>;
+/// A delayed frame. Frames are ordered by their due time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QueuedFrame {
+    due: Instant,
+    /// Keeps frames with the same due time in arrival order.
+    serial: u64,
+    bytes: Vec<u8>,
+}
 
 impl NetNamespace {
     /// Inserts a delay line (the userspace substitute for `netem`) between a bridge and one of its ports. The port is
@@ -73,16 +80,12 @@ impl NetNamespace {
 
     async fn try_insert(&self, names: &LineNames) -> Result<DelayLine, NetError> {
         let (near, far) = self.within(|| Ok::<_, NetError>((tap(&names.near)?, tap(&names.far)?)))??;
-        let member = |name: &str, master: &str| {
-            let mut link = LinkPlan::new(name, LinkKind::Existing);
-            link.master = Some(master.to_owned());
-            link
-        };
+
         let links = vec![
             LinkPlan::new(&names.between, LinkKind::Bridge),
-            member(&names.near, &names.between),
-            member(&names.port, &names.between),
-            member(&names.far, &names.bridge),
+            bridge_port(&names.near, &names.between),
+            bridge_port(&names.port, &names.between),
+            bridge_port(&names.far, &names.bridge),
         ];
         self.apply(&NetPlan { links, ..NetPlan::default() }).await?;
         Ok(DelayLine { near, far })
@@ -90,8 +93,7 @@ impl NetNamespace {
 
     /// Moves the port back to its bridge and removes the delay line's interfaces, if there are any.
     pub async fn remove_delay_line(&self, names: &LineNames) -> Result<(), NetError> {
-        let mut port = LinkPlan::new(&names.port, LinkKind::Existing);
-        port.master = Some(names.bridge.clone());
+        let port = bridge_port(&names.port, &names.bridge);
         self.apply(&NetPlan { links: vec![port], ..NetPlan::default() }).await?;
         for link in [&names.between, &names.near, &names.far] {
             self.delete_link(link).await?;
@@ -100,13 +102,18 @@ impl NetNamespace {
     }
 }
 
+/// Returns the plan that attaches an existing link to a bridge.
+fn bridge_port(name: &str, bridge: &str) -> LinkPlan {
+    LinkPlan { master: Some(bridge.to_owned()), ..LinkPlan::new(name, LinkKind::Existing) }
+}
+
 fn tap(name: &str) -> Result<File, NetError> {
     program::open(name, netlink::tap)
 }
 
 /// Checks that TAP devices are available by creating one.
-pub(crate) fn try_tap() -> Result<(), String> {
-    tap("probe4").map(drop).map_err(|error| error.to_string())
+pub(crate) fn try_tap() -> Result<(), NetError> {
+    tap("probe4").map(drop)
 }
 
 impl DelayLine {
@@ -119,46 +126,41 @@ impl DelayLine {
     /// Forwards frames until one of the devices fails or is removed, then returns the error. `seed` is the random seed
     /// for the jitter.
     pub fn run(mut self, delay: Delay, seed: u64) -> NetError {
+        let Err(error) = self.forward_frames(delay, seed);
+        error
+    }
+
+    fn forward_frames(&mut self, delay: Delay, seed: u64) -> Result<Infallible, NetError> {
         let mut random = IdSource::from_seed(seed);
-        let mut waiting = BinaryHeap::<QueuedFrame>::new();
+        let mut waiting = BinaryHeap::<Reverse<QueuedFrame>>::new();
         let mut buffer = vec![0; MAX_FRAME_SIZE];
         let mut serial = 0;
+
         loop {
-            while let Some(Reverse((due, ..))) = waiting.peek()
-                && *due <= Instant::now()
+            // Send the frames that are due, then sleep until another is due or arrives.
+            while let Some(Reverse(frame)) = waiting.peek()
+                && frame.due <= Instant::now()
             {
-                if let Some(Reverse((_, _, frame))) = waiting.pop()
-                    && let Err(error) = put(&mut self.far, &frame)
-                {
-                    return error;
-                }
+                put(&mut self.far, &frame.bytes)?;
+                waiting.pop();
             }
-            let timeout = waiting.peek().map(|Reverse((due, ..))| due.saturating_duration_since(Instant::now()));
-            if let Err(error) = self.wait(timeout) {
-                return error;
-            }
+            let timeout = waiting.peek().map(|Reverse(next)| next.due.saturating_duration_since(Instant::now()));
+            self.wait(timeout)?;
+
+            // Queue the frames that come from the port. A full queue drops them.
             for _ in 0..BATCH_SIZE {
-                match take(&mut self.near, &mut buffer) {
-                    Ok(Some(_)) if waiting.len() >= MAX_QUEUED_PACKETS as usize => {}
-                    Ok(Some(size)) => {
-                        serial += 1;
-                        let frame = buffer[..size].to_vec();
-                        waiting.push(Reverse((Instant::now() + delay.draw(&mut random), serial, frame)));
-                    }
-                    Ok(None) => break,
-                    Err(error) => return error,
+                let Some(size) = take(&mut self.near, &mut buffer)? else { break };
+                if waiting.len() < MAX_QUEUED_PACKETS as usize {
+                    serial += 1;
+                    let due = Instant::now() + delay.draw(&mut random);
+                    waiting.push(Reverse(QueuedFrame { due, serial, bytes: buffer[..size].to_vec() }));
                 }
             }
+
+            // Frames that go to the port aren't delayed.
             for _ in 0..BATCH_SIZE {
-                match take(&mut self.far, &mut buffer) {
-                    Ok(Some(size)) => {
-                        if let Err(error) = put(&mut self.near, &buffer[..size]) {
-                            return error;
-                        }
-                    }
-                    Ok(None) => break,
-                    Err(error) => return error,
-                }
+                let Some(size) = take(&mut self.far, &mut buffer)? else { break };
+                put(&mut self.near, &buffer[..size])?;
             }
         }
     }
@@ -170,6 +172,7 @@ impl DelayLine {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(io("wait for packets")(errno.into())),
         }
+
         let closed = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
         if ends.iter().any(|end| end.revents().is_some_and(|events| events.intersects(closed))) {
             return Err(NetError::Invalid("a TAP device of the delay line was removed".into()));

@@ -54,6 +54,8 @@ pub(super) fn change_forwarding(
     change(socket, link, remove, add, forwarding, |entry| format!("forwarding entry {}", entry.mac))
 }
 
+/// Removes and then adds a link's table entries, in batches. `describe` converts an entry for netlink, given the link's
+/// index, and `label` names it in error messages.
 fn change<T>(
     socket: &Socket,
     link: &str,
@@ -63,18 +65,19 @@ fn change<T>(
     label: impl Fn(&T) -> String,
 ) -> Result<(), NetError> {
     let index = socket.index_of(link).map_err(netlink(format!("find link {link}")))?;
+
     for entries in remove.chunks(BATCH) {
         let requests: Vec<_> = entries.iter().map(|entry| describe(index, entry).delete()).collect();
         let results = socket.execute_each(&requests).map_err(netlink(format!("remove entries of {link}")))?;
         for (entry, result) in entries.iter().zip(results) {
-            match result {
-                Err(error) if !error.is_not_found() => {
-                    return Err(netlink(format!("remove {} of {link}", label(entry)))(error));
-                }
-                _ => {}
+            if let Err(error) = result
+                && !error.is_not_found()
+            {
+                return Err(netlink(format!("remove {} of {link}", label(entry)))(error));
             }
         }
     }
+
     for entries in add.chunks(BATCH) {
         let requests: Vec<_> = entries.iter().map(|entry| describe(index, entry).create()).collect();
         let results = socket.execute_each(&requests).map_err(netlink(format!("add entries to {link}")))?;

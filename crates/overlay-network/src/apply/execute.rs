@@ -24,26 +24,10 @@ impl NetNamespace {
                 let request = route::change_link(name, route::of_link(Some(*mtu), None));
                 self.socket.execute(&request).map_err(netlink(format!("set mtu of {name} to {mtu}")))
             }
-            Step::SetMaster(name, master) => {
-                let what = || format!("attach {name} to bridge {master}");
-                let master = self.socket.index_of(master).map_err(netlink(what()))?;
-                self.socket.execute(&route::change_link(name, route::port_of(master))).map_err(netlink(what()))
-            }
-            Step::SetPort(name, port) => {
-                let BridgePort { isolated, learning, flooding, hairpin } = *port;
-                let flags = route::BridgePort { hairpin, learning, flooding, isolated };
-                self.execute_on_link(name, |index| route::change_port(index, flags))
-                    .map_err(netlink(format!("set the bridge port flags of {name} to {port:?}")))
-            }
+            Step::SetMaster(name, master) => self.set_master(name, master),
+            Step::SetPort(name, port) => self.set_port_flags(name, *port),
             Step::AddAddress(name, cidr) => self.add_address(name, *cidr),
-            Step::RemoveAddress(name, cidr) => {
-                match self.execute_on_link(name, |index| route::delete_address(index, cidr.address, cidr.prefix)) {
-                    Err(error) if error.errno != Errno::EADDRNOTAVAIL => {
-                        Err(netlink(format!("remove {cidr} from {name}"))(error))
-                    }
-                    _ => Ok(()),
-                }
-            }
+            Step::RemoveAddress(name, cidr) => self.remove_address(name, *cidr),
             Step::SetUp(name) => self.set_up(name, true).await,
             Step::AddRoute(route) => self.add_route(route),
             Step::Sysctl(..) => self.write_sysctls(std::slice::from_ref(step)),
@@ -73,11 +57,31 @@ impl NetNamespace {
         self.socket.execute(&request(self.socket.index_of(link)?))
     }
 
+    fn set_master(&self, name: &str, master: &str) -> Result<(), NetError> {
+        let what = format!("attach {name} to bridge {master}");
+        let index = self.socket.index_of(master).map_err(netlink(&what))?;
+        self.socket.execute(&route::change_link(name, route::port_of(index))).map_err(netlink(what))
+    }
+
+    fn set_port_flags(&self, name: &str, port: BridgePort) -> Result<(), NetError> {
+        let BridgePort { isolated, learning, flooding, hairpin } = port;
+        let flags = route::BridgePort { hairpin, learning, flooding, isolated };
+        self.execute_on_link(name, |index| route::change_port(index, flags))
+            .map_err(netlink(format!("set the bridge port flags of {name} to {port:?}")))
+    }
+
     fn add_address(&self, name: &str, cidr: Cidr) -> Result<(), NetError> {
         // IPv6 subnets and IPv4 /31 and /32 subnets have no broadcast address.
         let broadcast = Some(cidr.range().1).filter(|last| last.is_ipv4() && cidr.prefix < 31);
         self.execute_on_link(name, |index| route::set_address(index, cidr.address, cidr.prefix, broadcast))
             .map_err(netlink(format!("add {cidr} to {name}")))
+    }
+
+    fn remove_address(&self, name: &str, cidr: Cidr) -> Result<(), NetError> {
+        match self.execute_on_link(name, |index| route::delete_address(index, cidr.address, cidr.prefix)) {
+            Err(error) if error.errno == Errno::EADDRNOTAVAIL => Ok(()),
+            result => result.map_err(netlink(format!("remove {cidr} from {name}"))),
+        }
     }
 
     fn add_route(&self, route: &RoutePlan) -> Result<(), NetError> {
@@ -94,25 +98,26 @@ impl NetNamespace {
 
     fn create(&self, link: &LinkPlan, underlay: &NetNamespace) -> Result<(), NetError> {
         let what = format!("create link {}", link.name);
-        let common = || route::of_link(link.mtu, None);
+        let attributes = route::of_link(link.mtu, None);
+
         let result = match &link.kind {
             LinkKind::Existing => return Ok(()),
             LinkKind::Bridge => self.socket.execute(&route::create_bridge(&link.name)),
             LinkKind::Veth { peer, peer_mac, peer_namespace } => {
-                let of_peer = route::of_link(link.mtu, peer_mac.map(|mac| mac.0));
-                let pair = |peer_location: Attributes| {
-                    self.socket.execute(&route::create_pair(&link.name, common(), peer, of_peer.and(peer_location)))
-                };
-                match peer_namespace {
-                    Namespace::Pid(pid) => pair(route::in_namespace_of(*pid)),
+                // The namespace's file must stay open until the request has been sent.
+                let file;
+                let peer_location = match peer_namespace {
+                    Namespace::Pid(pid) => route::in_namespace_of(*pid),
                     Namespace::Path(path) => {
                         let what = format!("{what} with its other end in {}", path.display());
-                        let file = File::open(path).map_err(io(what))?;
-                        pair(route::in_namespace(file.as_fd()))
+                        file = File::open(path).map_err(io(what))?;
+                        route::in_namespace(file.as_fd())
                     }
-                }
+                };
+                let peer_attributes = route::of_link(link.mtu, peer_mac.map(|mac| mac.0)).and(peer_location);
+                self.socket.execute(&route::create_pair(&link.name, attributes, peer, peer_attributes))
             }
-            LinkKind::Vxlan(plan) => self.create_vxlan(&link.name, common(), plan, underlay),
+            LinkKind::Vxlan(plan) => self.create_vxlan(&link.name, attributes, plan, underlay),
         };
         result.map_err(netlink(what))
     }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use netlink::{Family, Socket, route};
 use swarm_types::Cidr;
 
+mod compat;
 mod delay;
 mod delay_line;
 mod entries;
@@ -21,7 +22,8 @@ mod observe;
 mod pin;
 pub(crate) mod program;
 
-pub use delay::{Delay, NETEM_REMEDY, tap_remedy};
+pub use compat::tap_remedy;
+pub use delay::{Delay, NETEM_REMEDY};
 pub(crate) use delay_line::try_tap;
 pub use delay_line::{DelayLine, LineNames};
 

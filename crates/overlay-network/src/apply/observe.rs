@@ -21,6 +21,8 @@ impl NetNamespace {
         for link in &links {
             observed.links.insert(link.name.clone(), observed_link(link, &name_of));
         }
+
+        // Add each address to its link. Plans never include the automatic link-local addresses.
         for address in self.list(&route::list_addresses(), route::Address::read, "list addresses")? {
             if matches!(address.ip, IpAddr::V6(ip) if ip.is_unicast_link_local()) {
                 continue;
@@ -32,12 +34,15 @@ impl NetNamespace {
                 link.addresses.push(cidr);
             }
         }
+
         if !plan.routes.is_empty() {
             let routes = self.list(&route::list_routes(), route::Route::read, "list routes")?;
             let routes = routes.iter().filter(|route| route.main);
             observed.routes.extend(routes.filter_map(|route| observed_route(route, &name_of)));
         }
-        self.observe_tables(plan, &mut observed)?;
+
+        self.observe_neighbors(plan, &mut observed)?;
+        self.observe_forwarding(plan, &mut observed)?;
         self.observe_sysctls(plan, &mut observed)?;
         Ok(observed)
     }
@@ -52,47 +57,39 @@ impl NetNamespace {
         Ok(self.socket.ask(request).map_err(netlink(what))?.iter().filter_map(read).collect())
     }
 
-    fn observe_tables(&self, plan: &NetPlan, observed: &mut Observed) -> Result<(), NetError> {
-        if !plan.neighbors.is_empty() {
-            let found = self.list(&route::list_neighbors(), route::Neighbor::read, "list neighbours")?;
-            for link in plan.neighbors.keys() {
-                let Some(index) = observed.links.get(link).map(|link| link.index) else { continue };
-                let known = found.iter().filter(|entry| entry.index == index && entry.state & libc::NUD_PERMANENT != 0);
-                // Skip multicast addresses, whose permanent entries the kernel creates itself.
-                let known = known.filter_map(|entry| {
-                    Some(Neighbor { ip: entry.ip.filter(|ip| !ip.is_multicast())?, mac: Mac(entry.mac?) })
-                });
-                observed.neighbors.insert(link.clone(), known.collect());
-            }
+    fn observe_neighbors(&self, plan: &NetPlan, observed: &mut Observed) -> Result<(), NetError> {
+        if plan.neighbors.is_empty() {
+            return Ok(());
         }
-        self.observe_forwarding(plan, observed)
+
+        let entries = self.list(&route::list_neighbors(), route::Neighbor::read, "list neighbours")?;
+        for name in plan.neighbors.keys() {
+            let Some(link) = observed.links.get(name) else { continue };
+            let on_link = entries.iter().filter(|entry| entry.index == link.index);
+            observed.neighbors.insert(name.clone(), on_link.filter_map(observed_neighbor).collect());
+        }
+        Ok(())
     }
 
     fn observe_forwarding(&self, plan: &NetPlan, observed: &mut Observed) -> Result<(), NetError> {
-        let wanted: BTreeMap<u32, &String> = plan
-            .forwarding
-            .keys()
-            .filter_map(|link| observed.links.get(link).map(|found| (found.index, link)))
-            .collect();
-        if wanted.is_empty() {
+        // Every planned link that exists gets a table, even if it has no entries.
+        let mut names_by_index = BTreeMap::new();
+        for name in plan.forwarding.keys() {
+            let Some(link) = observed.links.get(name) else { continue };
+            names_by_index.insert(link.index, name);
+            observed.forwarding.insert(name.clone(), BTreeSet::new());
+        }
+        if names_by_index.is_empty() {
             return Ok(());
         }
-        let mut known: BTreeMap<String, BTreeSet<ForwardingEntry>> =
-            wanted.values().map(|link| ((*link).clone(), BTreeSet::new())).collect();
+
         for entry in self.list(&route::list_forwarding(), route::Neighbor::read, "list forwarding entries")? {
-            let Some(table) = wanted.get(&entry.index).and_then(|link| known.get_mut(*link)) else { continue };
-            let Some(mac) = entry.mac.map(Mac) else { continue };
-            match entry.ip {
-                Some(remote) => table.insert(ForwardingEntry { mac, to: ForwardTo::Remote(remote) }),
-                // Keep only static entries (`NUD_NOARP`), which are the kind that plans add. Entries marked as
-                // permanent hold the bridge ports' own MAC addresses.
-                None if entry.bridge.is_some() && entry.state == libc::NUD_NOARP => {
-                    table.insert(ForwardingEntry { mac, to: ForwardTo::Port })
-                }
-                None => false,
-            };
+            if let Some(name) = names_by_index.get(&entry.index)
+                && let Some(table) = observed.forwarding.get_mut(*name)
+            {
+                table.extend(observed_forwarding(&entry));
+            }
         }
-        observed.forwarding = known;
         Ok(())
     }
 
@@ -103,13 +100,36 @@ impl NetNamespace {
         if keys.is_empty() {
             return Ok(());
         }
-        let found = self.within(|| {
-            let read = |key: &String| Some((key.clone(), std::fs::read_to_string(format!("/proc/sys/{key}")).ok()?));
-            keys.into_iter().filter_map(read).collect::<Vec<_>>()
-        })?;
-        observed.sysctls.extend(found.into_iter().map(|(key, value)| (key, value.trim().to_owned())));
-        Ok(())
+
+        self.within(|| {
+            for key in keys {
+                if let Ok(value) = std::fs::read_to_string(format!("/proc/sys/{key}")) {
+                    observed.sysctls.insert(key.clone(), value.trim().to_owned());
+                }
+            }
+        })
     }
+}
+
+/// Converts a neighbour entry, if it is of the kind that plans add.
+fn observed_neighbor(entry: &route::Neighbor) -> Option<Neighbor> {
+    let ip = entry.ip?;
+    // The kernel creates permanent entries for multicast addresses itself.
+    if entry.state & libc::NUD_PERMANENT == 0 || ip.is_multicast() {
+        return None;
+    }
+    Some(Neighbor { ip, mac: Mac(entry.mac?) })
+}
+
+/// Converts a forwarding entry, if it is of the kind that plans add.
+fn observed_forwarding(entry: &route::Neighbor) -> Option<ForwardingEntry> {
+    let to = match entry.ip {
+        Some(remote) => ForwardTo::Remote(remote),
+        // Plans add static entries (`NUD_NOARP`). Permanent entries hold the bridge ports' own MAC addresses.
+        None if entry.bridge.is_some() && entry.state == libc::NUD_NOARP => ForwardTo::Port,
+        None => return None,
+    };
+    Some(ForwardingEntry { mac: Mac(entry.mac?), to })
 }
 
 fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -> ObservedLink {
@@ -117,9 +137,11 @@ fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -
         let route::BridgePort { hairpin, learning, flooding, isolated } = port;
         BridgePort { hairpin, learning, flooding, isolated }
     });
+
     // This driver always creates VXLAN links with learning off and ARP proxying on. If a link is configured
     // differently, don't report its VXLAN parameters.
     let vxlan = link.vxlan.filter(|vxlan| vxlan.proxy && !vxlan.learning);
+
     ObservedLink {
         index: link.index,
         peer: link.peer,

@@ -32,6 +32,7 @@ impl NetNamespace {
         if Self::is_pinned(path) {
             return Self::at(path);
         }
+
         let what = format!("create network namespace {}", path.display());
         let file = match users {
             Some(users) => owned_by(&File::open(users).map_err(io(&what))?).map_err(io(&what))?,
@@ -40,6 +41,7 @@ impl NetNamespace {
                 File::open("/proc/thread-self/ns/net").map_err(io(&what))
             })?,
         };
+
         let namespace = Self::of_file(file, what)?;
         namespace.pin(path)?;
         Ok(namespace)
@@ -52,10 +54,13 @@ impl NetNamespace {
         if Self::is_pinned(path) {
             return Ok(());
         }
+
         let source = match &self.file {
             Some(file) => format!("/proc/self/fd/{}", file.as_raw_fd()),
             None => "/proc/thread-self/ns/net".to_owned(),
         };
+
+        // A bind mount needs an existing file as its target.
         if let Some(dir) = path.parent() {
             fs::create_dir_all(dir).map_err(io(&what))?;
         }
@@ -63,6 +68,7 @@ impl NetNamespace {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(io(what)(error)),
             _ => {}
         }
+
         mount(Some(source.as_str()), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
             .map_err(|errno| io(what)(errno.into()))
     }
@@ -79,6 +85,7 @@ impl NetNamespace {
                 Err(errno) => return Err(io(what)(Error::from(errno))),
             }
         }
+
         match fs::remove_file(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(io(what)(error)),
             _ => Ok(()),
@@ -92,21 +99,26 @@ impl NetNamespace {
 fn owned_by(users: &File) -> Result<File, Error> {
     let (status_read, status_write) = pipe2(OFlag::O_CLOEXEC)?;
     let (done_read, done_write) = pipe2(OFlag::O_CLOEXEC)?;
+
     // SAFETY: The child of a multithreaded process may only make async-signal-safe calls, and this child only makes
     // system calls.
     let child = match unsafe { fork() }? {
         ForkResult::Parent { child } => child,
         ForkResult::Child => unsafe {
+            // Create the namespace, and send the parent 0 or the error number.
             let entered =
                 libc::setns(users.as_raw_fd(), libc::CLONE_NEWUSER) == 0 && libc::unshare(libc::CLONE_NEWNET) == 0;
             let errno = if entered { 0 } else { *libc::__errno_location() }.to_ne_bytes();
             libc::write(status_write.as_raw_fd(), errno.as_ptr().cast(), errno.len());
+
             // Block until the parent closes the pipe or exits.
             libc::close(done_write.as_raw_fd());
             libc::read(done_read.as_raw_fd(), [0u8; 1].as_mut_ptr().cast(), 1);
             libc::_exit(0)
         },
     };
+
+    // Wait for the child's result, and open its namespace while it is still alive.
     drop(status_write);
     let mut errno = [0; 4];
     let read = File::from(status_read).read_exact(&mut errno);
@@ -114,6 +126,7 @@ fn owned_by(users: &File) -> Result<File, Error> {
         0 => read.and_then(|()| File::open(format!("/proc/{child}/ns/net"))),
         errno => Err(Error::from_raw_os_error(errno)),
     };
+
     drop(done_write);
     let _ = nix::sys::wait::waitpid(child, None);
     file

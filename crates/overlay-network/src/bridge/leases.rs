@@ -42,6 +42,7 @@ impl Leases {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => LeaseState::default(),
             Err(source) => return Err(NetError::Io { what: format!("read {}", file.display()), source }),
         };
+
         let mut state = LeaseState { pools: network.pools.iter().cloned().map(Ipam::new).collect(), macs: old.macs };
         for (owner, lease) in old.pools.iter().flat_map(Ipam::leases) {
             for pool in state.pools.iter_mut().filter(|pool| pool.pool().contains(lease.ip)) {
@@ -54,32 +55,42 @@ impl Leases {
     /// Leases one address from each pool to the endpoint. An existing lease is kept unless a different address is
     /// requested.
     pub(super) fn lease(&mut self, endpoint: &str, request: &EndpointRequest) -> Result<(), NetError> {
-        let known = self.state.pools.iter().all(|pool| {
-            let has = pool.of(endpoint);
-            has.is_some() && request.address(pool.pool()).is_none_or(|wanted| has == Some(wanted))
-        });
-        if known && self.state.macs.get(endpoint) == request.mac.as_ref() {
+        if self.satisfies(endpoint, request) {
             return Ok(());
         }
-        let mut change = || -> Result<(), IpamError> {
-            for pool in &mut self.state.pools {
-                match request.address(pool.pool()) {
-                    Some(ip) => pool.lease_exactly(endpoint, ip)?,
-                    None => pool.lease(endpoint)?,
-                };
-            }
-            Ok(())
-        };
-        if let Err(error) = change() {
+
+        if let Err(error) = self.lease_addresses(endpoint, request) {
             // Roll back, so that the endpoint isn't left with only one of its IPv4 and IPv6 addresses.
             self.forget(endpoint);
             return Err(error.into());
         }
+
         match request.mac {
             Some(mac) => self.state.macs.insert(endpoint.to_owned(), mac),
             None => self.state.macs.remove(endpoint),
         };
         self.save()
+    }
+
+    /// Returns whether the endpoint already has everything that it requests.
+    fn satisfies(&self, endpoint: &str, request: &EndpointRequest) -> bool {
+        for ipam in &self.state.pools {
+            let Some(leased) = ipam.of(endpoint) else { return false };
+            if request.address(ipam.pool()).is_some_and(|wanted| wanted != leased) {
+                return false;
+            }
+        }
+        self.state.macs.get(endpoint) == request.mac.as_ref()
+    }
+
+    fn lease_addresses(&mut self, endpoint: &str, request: &EndpointRequest) -> Result<(), IpamError> {
+        for ipam in &mut self.state.pools {
+            match request.address(ipam.pool()) {
+                Some(ip) => ipam.lease_exactly(endpoint, ip)?,
+                None => ipam.lease(endpoint)?,
+            };
+        }
+        Ok(())
     }
 
     /// Returns the endpoint's addresses.
@@ -92,6 +103,7 @@ impl Leases {
                 gateways.push(pool.pool().gateway);
             }
         }
+
         let derived = addresses.first().map(|cidr: &Cidr| Mac::of_ip(cidr.address));
         let mac = self.state.macs.get(endpoint).copied().or(derived)?;
         Some(EndpointInfo { addresses, gateways, mac })
@@ -110,9 +122,12 @@ impl Leases {
 
     fn forget(&mut self, endpoint: &str) -> bool {
         self.state.macs.remove(endpoint);
-        // Release the address in every pool. This uses `count` because `any` would stop after the first pool that has a
-        // lease.
-        self.state.pools.iter_mut().filter_map(|pool| pool.release(endpoint).then_some(())).count() > 0
+
+        let mut had_lease = false;
+        for pool in &mut self.state.pools {
+            had_lease |= pool.release(endpoint);
+        }
+        had_lease
     }
 
     /// Removes the file.
@@ -131,7 +146,10 @@ impl Leases {
 
 fn parse(text: &str) -> Option<LeaseState> {
     let (expected, json) = text.split_once('\n')?;
-    (expected == format!("{:016x}", checksum(json.as_bytes()))).then(|| serde_json::from_str(json).ok())?
+    if expected != format!("{:016x}", checksum(json.as_bytes())) {
+        return None;
+    }
+    serde_json::from_str(json).ok()
 }
 
 /// Computes the FNV-1a hash of `bytes`. This simple hash is enough, because it only has to detect partly written or

@@ -56,6 +56,7 @@ impl BridgeDriver {
         link.mtu = Some(network.mtu);
         link.mac = network.pools.first().map(|pool| Mac::of_ip(pool.gateway));
         link.addresses = network.pools.iter().map(|pool| on_interface(pool.gateway, pool.subnet)).collect();
+
         let mut plan = NetPlan {
             links: vec![LinkPlan::new("lo", LinkKind::Existing), link],
             sysctls: vec![("net/ipv4/ip_forward".into(), "1".into())],
@@ -65,6 +66,8 @@ impl BridgeDriver {
             plan.sysctls.push(("net/ipv6/conf/all/forwarding".into(), "1".into()));
         }
         self.namespace.apply(&plan).await?;
+
+        // Load the leases if the network is new or has changed.
         if self.networks.get(&network.id).is_none_or(|known| known.network != *network) {
             let leases = Leases::open(&self.dir, network)?;
             self.networks.insert(network.id.clone(), Bridge { network: network.clone(), leases });
@@ -93,6 +96,7 @@ impl BridgeDriver {
         let plan =
             NetPlan { routes: vec![default_route(IpAddr::V4(Ipv4Addr::UNSPECIFIED), "lo")], ..NetPlan::default() };
         let observed = self.namespace.observe(&plan).await?;
+
         let mut occupied: Vec<Cidr> =
             self.networks().flat_map(|network| network.pools.iter().map(|pool| pool.subnet)).collect();
         occupied.extend(observed.links.values().flat_map(|link| link.addresses.iter().map(|cidr| cidr.network())));
@@ -151,11 +155,14 @@ impl BridgeDriver {
         let info = self.reserve(network, endpoint, request)?;
         let known = self.networks.get(network).ok_or_else(|| unknown(network))?;
         let inside = NetNamespace::of_pid(pid)?;
+
         let host_veth = veth_name(network, endpoint);
         if !inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
             // Delete any stale veth pair that is left over from an earlier run of this container.
             self.namespace.delete_link(&host_veth).await?;
         }
+
+        // Create the veth pair between the bridge and the container, and configure the container's end.
         let kind =
             LinkKind::Veth { peer: interface.into(), peer_mac: Some(info.mac), peer_namespace: Namespace::Pid(pid) };
         let mut veth = LinkPlan::new(&host_veth, kind);
@@ -163,16 +170,8 @@ impl BridgeDriver {
         veth.master = Some(known.network.bridge.clone());
         veth.port.isolated = !known.network.icc;
         self.namespace.apply(&NetPlan { links: vec![veth], ..NetPlan::default() }).await?;
-        let mut container_link = LinkPlan::new(interface, LinkKind::Existing);
-        container_link.mac = Some(info.mac);
-        container_link.mtu = Some(known.network.mtu);
-        container_link.addresses = info.addresses.clone();
-        let links = vec![LinkPlan::new("lo", LinkKind::Existing), container_link];
-        // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise the container would respond on an
-        // automatic link-local address, which `docker inspect` doesn't show.
-        let off = if info.ipv6().is_some() { "0" } else { "1" };
-        let sysctls_if_present = vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), off.to_owned())];
-        inside.apply(&NetPlan { links, sysctls_if_present, ..NetPlan::default() }).await?;
+        inside.apply(&container_plan(interface, &info, known.network.mtu)).await?;
+
         inside.wait_operational(&[interface], &info.addresses).await?;
         self.namespace.wait_operational(&[&host_veth, &known.network.bridge], &[]).await?;
         Ok(info)
@@ -206,6 +205,23 @@ impl BridgeDriver {
     pub fn lookup(&self, network: &str, endpoint: &str) -> Option<EndpointInfo> {
         let known = self.networks.get(network)?;
         known.leases.get(endpoint, &known.network)
+    }
+}
+
+/// Returns the plan for the container's end of its veth pair.
+fn container_plan(interface: &str, info: &EndpointInfo, mtu: u32) -> NetPlan {
+    let mut link = LinkPlan::new(interface, LinkKind::Existing);
+    link.mac = Some(info.mac);
+    link.mtu = Some(mtu);
+    link.addresses = info.addresses.clone();
+
+    // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise the container would respond on an
+    // automatic link-local address, which `docker inspect` doesn't show.
+    let disable_ipv6 = if info.ipv6().is_some() { "0" } else { "1" };
+    NetPlan {
+        links: vec![LinkPlan::new("lo", LinkKind::Existing), link],
+        sysctls_if_present: vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), disable_ipv6.to_owned())],
+        ..NetPlan::default()
     }
 }
 

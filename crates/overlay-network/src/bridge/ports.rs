@@ -53,6 +53,23 @@ pub enum PortError {
     Exhausted,
 }
 
+/// The reason one particular port couldn't be taken. Unlike [`PortError`], it keeps the kernel's error code.
+enum TakeError {
+    Allocated(SocketAddr),
+    Bind { address: SocketAddr, protocol: PortProtocol, errno: Errno },
+}
+
+impl From<TakeError> for PortError {
+    fn from(error: TakeError) -> Self {
+        match error {
+            TakeError::Allocated(address) => Self::Allocated(address),
+            TakeError::Bind { address, protocol, errno } => {
+                Self::Bind { address, protocol: protocol_name(protocol), why: errno.desc().to_lowercase() }
+            }
+        }
+    }
+}
+
 /// The host port allocator of one node. Clones share state. Sockets are opened in the calling thread's network
 /// namespace.
 #[derive(Clone, Default)]
@@ -119,15 +136,17 @@ impl PortAllocator {
         let mut ports = self.ports();
         let (first, last) = match wanted {
             HostPorts::Any => ephemeral(),
-            HostPorts::Range(first, last) if first == last => {
-                ports.take(owner, protocol, addresses, first)?;
-                return Ok(first);
-            }
             HostPorts::Range(first, last) => (first, last),
         };
+
+        if first == last {
+            ports.take(owner, protocol, addresses, first)?;
+            return Ok(first);
+        }
+
+        // Try each port once, starting after the one that was given out last and wrapping around.
         let count = u32::from(last.saturating_sub(first)) + 1;
         let start = ports.last.get(&(first, last)).map_or(0, |given| u32::from(given.saturating_sub(first)) + 1);
-        let mut last_error = PortError::Exhausted;
         for step in 0..count {
             let offset = u16::try_from((start + step) % count).unwrap_or(0);
             let port = first.saturating_add(offset);
@@ -136,15 +155,12 @@ impl PortAllocator {
                     ports.last.insert((first, last), port);
                     return Ok(port);
                 }
-                Err(PortError::Bind { why, address, protocol }) if why != IN_USE => {
-                    // The error isn't specific to this port, so trying others won't help.
-                    return Err(PortError::Bind { why, address, protocol });
-                }
-                Err(error) if first == last => last_error = error,
-                Err(_) => {}
+                Err(TakeError::Allocated(_) | TakeError::Bind { errno: Errno::EADDRINUSE, .. }) => continue,
+                // The error isn't specific to this port, so trying others won't help.
+                Err(error) => return Err(error.into()),
             }
         }
-        Err(last_error)
+        Err(PortError::Exhausted)
     }
 
     /// Starts proxying the traffic that arrives on `port` to `target`. `owner` must have reserved the port. Must be
@@ -176,27 +192,19 @@ impl PortAllocator {
     }
 }
 
-/// The message for `EADDRINUSE`.
-const IN_USE: &str = "address already in use";
-
 impl Ports {
-    fn take(&mut self, owner: &str, protocol: PortProtocol, addresses: &[IpAddr], port: u16) -> Result<(), PortError> {
+    /// Reserves `port` on all of `addresses`, or on none.
+    fn take(&mut self, owner: &str, protocol: PortProtocol, addresses: &[IpAddr], port: u16) -> Result<(), TakeError> {
         let mut taken = Vec::new();
         for ip in addresses {
             let address = SocketAddr::new(*ip, port);
             if self.held.iter().any(|held| held.protocol == protocol && conflicts(held.address, address)) {
-                return Err(PortError::Allocated(address));
+                return Err(TakeError::Allocated(address));
             }
-            let socket = open(protocol, address).map_err(|errno| PortError::Bind {
-                address,
-                protocol: protocol_name(protocol),
-                why: match errno {
-                    Errno::EADDRINUSE => IN_USE.into(),
-                    other => other.desc().to_lowercase(),
-                },
-            })?;
+            let socket = open(protocol, address).map_err(|errno| TakeError::Bind { address, protocol, errno })?;
             taken.push(Reservation { owner: owner.to_owned(), protocol, address, socket, forwarder: None });
         }
+
         self.held.append(&mut taken);
         Ok(())
     }
@@ -210,6 +218,7 @@ fn conflicts(one: SocketAddr, other: SocketAddr) -> bool {
         && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
 }
 
+/// Opens the socket that holds a port. SCTP ports have none.
 fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, Errno> {
     let kind = match protocol {
         PortProtocol::Tcp => SockType::Stream,
@@ -218,6 +227,7 @@ fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, 
     };
     let family = if address.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
     let fd = socket(family, kind, SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK, None)?;
+
     if address.is_ipv6() {
         setsockopt(&fd.as_fd(), sockopt::Ipv6V6Only, &true)?;
     }
@@ -225,6 +235,7 @@ fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, 
         // Set `SO_REUSEADDR`, so that lingering connections of a previous container don't block the port.
         setsockopt(&fd.as_fd(), sockopt::ReuseAddr, &true)?;
     }
+
     bind(fd.as_raw_fd(), &SockaddrStorage::from(address))?;
     if protocol == PortProtocol::Tcp {
         // Start listening, because binding alone doesn't reserve the port. With `SO_REUSEADDR`, another program could
@@ -262,15 +273,18 @@ mod tests {
 
     #[test]
     fn a_port_is_held_by_a_socket_until_it_is_released() {
-        let (ports, port) = (PortAllocator::default(), free());
+        let ports = PortAllocator::default();
+        let port = free();
         assert_eq!(ports.reserve("a", TCP, &LOCAL, one(port)), Ok(port));
         assert!(
             std::net::TcpListener::bind(("127.0.0.1", port)).is_err(),
             "other programs should not be able to bind the port"
         );
+
         let refused = ports.reserve("b", TCP, &LOCAL, one(port)).unwrap_err();
         assert_eq!(refused.to_string(), format!("Bind for 127.0.0.1:{port} failed: port is already allocated"));
         assert!(ports.reserve("b", PortProtocol::Udp, &LOCAL, one(port)).is_ok(), "TCP and UDP ports are independent");
+
         ports.release("a");
         std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     }
@@ -302,7 +316,8 @@ mod tests {
 
     #[test]
     fn a_wildcard_address_conflicts_with_a_specific_one() {
-        let (any, local) = (SocketAddr::from(([0, 0, 0, 0], 80)), SocketAddr::from(([127, 0, 0, 1], 80)));
+        let any = SocketAddr::from(([0, 0, 0, 0], 80));
+        let local = SocketAddr::from(([127, 0, 0, 1], 80));
         let six = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), 80);
         assert!(conflicts(any, local) && conflicts(local, any) && !conflicts(any, six));
         assert!(!conflicts(local, SocketAddr::from(([127, 0, 0, 2], 80))));
@@ -310,7 +325,8 @@ mod tests {
 
     #[test]
     fn an_exhausted_range_says_so() {
-        let (ports, port) = (PortAllocator::default(), free());
+        let ports = PortAllocator::default();
+        let port = free();
         ports.reserve("a", PortProtocol::Sctp, &LOCAL, HostPorts::Range(port, port + 1)).unwrap();
         ports.reserve("a", PortProtocol::Sctp, &LOCAL, HostPorts::Range(port, port + 1)).unwrap();
         let full = ports.reserve("a", PortProtocol::Sctp, &LOCAL, HostPorts::Range(port, port + 1)).unwrap_err();
@@ -324,6 +340,7 @@ mod tests {
         let ports = PortAllocator::default();
         let port = ports.reserve("a", TCP, &LOCAL, one(free())).unwrap();
         ports.forward("a", TCP, port, target.local_addr().unwrap());
+
         let mut client = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
         client.write_all(b"ping").await.unwrap();
         let (mut server, _) = target.accept().await.unwrap();
@@ -334,12 +351,14 @@ mod tests {
         let mut answer = Vec::new();
         client.read_to_end(&mut answer).await.unwrap();
         assert_eq!((&four, answer.as_slice()), (b"ping", b"pong".as_slice()));
+
         ports.release("a");
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("the port should be free immediately");
 
         let echo = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         let port = ports.reserve("a", PortProtocol::Udp, &LOCAL, HostPorts::Any).unwrap();
         ports.forward("a", PortProtocol::Udp, port, echo.local_addr().unwrap());
+
         let client = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         client.send_to(b"ping", ("127.0.0.1", port)).await.unwrap();
         let mut buffer = [0; 16];

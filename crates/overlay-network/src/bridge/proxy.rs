@@ -111,29 +111,40 @@ async fn proxy_tcp(listener: Shared<TcpListener>, target: SocketAddr) {
     }
 }
 
+/// The proxy's state for one UDP client.
+struct UdpFlow {
+    /// A socket that only this client uses, so that the target's replies can be told apart.
+    to_target: Arc<UdpSocket>,
+    /// The task that relays the replies. It ends when the flow is idle.
+    relay: JoinHandle<()>,
+}
+
+/// Relays datagrams between clients and `target` until the socket is closed.
 async fn proxy_udp(socket: Shared<UdpSocket>, target: SocketAddr) {
-    let mut senders: HashMap<SocketAddr, (Arc<UdpSocket>, JoinHandle<()>)> = HashMap::new();
+    let mut flows: HashMap<SocketAddr, UdpFlow> = HashMap::new();
     let mut buffer = vec![0; MAX_DATAGRAM];
     loop {
-        let received = socket.wait(|socket, context| {
-            let mut read = ReadBuf::new(&mut buffer);
-            socket.poll_recv_from(context, &mut read).map(|from| from.map(|from| (read.filled().len(), from)))
-        });
-        let Some(received) = received.await else { return };
-        let Ok((length, from)) = received else { continue };
-        senders.retain(|_, (_, task)| !task.is_finished());
-        let out = match senders.get(&from) {
-            Some((out, _)) => out.clone(),
-            None if senders.len() >= MAX_UDP_CLIENTS => continue,
+        let mut datagram = ReadBuf::new(&mut buffer);
+        let client = match socket.wait(|socket, context| socket.poll_recv_from(context, &mut datagram)).await {
+            Some(Ok(client)) => client,
+            Some(Err(_)) => continue,
+            None => return,
+        };
+
+        // Find the client's flow, or start one.
+        flows.retain(|_, flow| !flow.relay.is_finished());
+        let to_target = match flows.get(&client) {
+            Some(flow) => flow.to_target.clone(),
+            None if flows.len() >= MAX_UDP_CLIENTS => continue,
             None => {
-                let Ok(out) = connected(target).await else { continue };
-                let out = Arc::new(out);
-                let task = tokio::spawn(relay_replies(out.clone(), socket.clone(), from));
-                senders.insert(from, (out.clone(), task));
-                out
+                let Ok(to_target) = connected(target).await.map(Arc::new) else { continue };
+                let relay = tokio::spawn(relay_replies(to_target.clone(), socket.clone(), client));
+                flows.insert(client, UdpFlow { to_target: to_target.clone(), relay });
+                to_target
             }
         };
-        let _ = out.send(&buffer[..length]).await;
+
+        let _ = to_target.send(datagram.filled()).await;
     }
 }
 

@@ -57,6 +57,7 @@ pub fn answer(names: &Names, view: &DnsView, query: &[u8], transport: Transport,
     if parsed.edns.as_ref().is_some_and(|edns| edns.version() != 0) {
         return reply(&parsed, query, ResponseCode::BADVERS, &[], transport);
     }
+
     match records(names, view, question, rotation) {
         Some(records) => reply(&parsed, query, ResponseCode::NoError, &records, transport),
         None if view.forward && !view.upstream.is_empty() => Answer::Forward,
@@ -80,15 +81,18 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
     if is_reply {
         return Err(Answer::Ignore);
     }
+
     let opcode = (header[2] >> 3) & 0xf;
     if opcode != u8::from(OpCode::Query) {
         return Err(Answer::Reply(header_only(header, ResponseCode::NotImp)));
     }
-    let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
+
     // A valid query has one question and no answer or authority records. It may have up to two records in its
     // additional section: EDNS and a signature.
-    let shape = count(4) == 1 && count(6) == 0 && count(8) == 0 && count(10) <= 2;
-    if shape
+    let [questions, answers, authorities, additionals] =
+        [4, 6, 8, 10].map(|at| u16::from_be_bytes([header[at], header[at + 1]]));
+    let has_valid_counts = questions == 1 && answers == 0 && authorities == 0 && additionals <= 2;
+    if has_valid_counts
         && wire::question(query).is_some()
         && let Ok(message) = Message::from_vec(query)
     {
@@ -110,12 +114,22 @@ fn header_only(header: &[u8; HEADER], code: ResponseCode) -> Vec<u8> {
 /// An answer record's type and its data in wire format.
 struct Data(RecordType, Vec<u8>);
 
+impl Data {
+    fn address(address: IpAddr) -> Self {
+        match address {
+            IpAddr::V4(ip) => Self(RecordType::A, ip.octets().to_vec()),
+            IpAddr::V6(ip) => Self(RecordType::AAAA, ip.octets().to_vec()),
+        }
+    }
+}
+
 /// Returns the records that answer the question. The list is empty if the name exists but has no records of the
 /// requested type. Returns `None` if the name is unknown.
 fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotation) -> Option<Vec<Data>> {
     if !matches!(question.query_class(), DNSClass::IN | DNSClass::ANY) {
         return None;
     }
+
     let name = question.name();
     let family = match question.query_type() {
         RecordType::A => Family::V4,
@@ -124,16 +138,14 @@ fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotat
             let target = names.reverse(view, arpa_address(name)?)?;
             return Some(vec![Data(RecordType::PTR, wire_name(target)?)]);
         }
-        _ => return names.knows(view, &text(name)?).then(Vec::new),
+        _ if names.knows(view, &text(name)?) => return Some(Vec::new()),
+        _ => return None,
     };
+
     let text = text(name)?;
     let mut addresses = names.resolve(view, &text, family)?;
     rotation.turn(&text, family, &mut addresses);
-    let data = |address| match address {
-        IpAddr::V4(ip) => Data(RecordType::A, ip.octets().to_vec()),
-        IpAddr::V6(ip) => Data(RecordType::AAAA, ip.octets().to_vec()),
-    };
-    Some(addresses.into_iter().map(data).collect())
+    Some(addresses.into_iter().map(Data::address).collect())
 }
 
 /// Normalizes a DNS name for lookup: lowercase, without a trailing dot. Returns `None` if the name can't be in the name
@@ -180,42 +192,66 @@ fn reply(parsed: &Message, query: &[u8], code: ResponseCode, records: &[Data], t
         Transport::Tcp => u16::MAX,
         Transport::Udp => edns.map_or(DEFAULT_UDP_SIZE, Edns::max_payload).clamp(DEFAULT_UDP_SIZE, MAX_UDP_SIZE),
     };
+    let room = usize::from(limit) - if edns.is_some() { OPT } else { 0 };
+
+    // The header is filled in last, because it counts the records.
     let mut reply = Vec::with_capacity(DEFAULT_UDP_SIZE.into());
     reply.extend([0; HEADER]);
     reply.extend(name);
     reply.extend(kind);
-    let room = usize::from(limit) - edns.map_or(0, |_| OPT);
-    let mut written = 0_u16;
-    let mut truncated = false;
+
+    let mut answers = 0_u16;
     for Data(kind, data) in records {
         if reply.len() + RECORD_HEADER + data.len() > room {
-            truncated = true;
             break;
         }
-        reply.extend(POINTER_TO_QUESTION);
-        reply.extend(u16::from(*kind).to_be_bytes());
-        reply.extend(u16::from(DNSClass::IN).to_be_bytes());
-        reply.extend(TTL.to_be_bytes());
-        // The length can't overflow, because the record fits in the message.
-        reply.extend(u16::try_from(data.len()).unwrap_or(0).to_be_bytes());
-        reply.extend(data);
-        written += 1;
+        append_record(&mut reply, *kind, data);
+        answers += 1;
     }
     if let Some(edns) = edns {
-        // Append the EDNS (OPT) record. Its fields are the empty DNS root name, the record type, our maximum payload
-        // size (in the class field), the extended response code, version 0, the query's DNSSEC OK bit and an empty list
-        // of options.
-        reply.push(0);
-        reply.extend(u16::from(RecordType::OPT).to_be_bytes());
-        reply.extend(MAX_UDP_SIZE.to_be_bytes());
-        reply.extend([code.high(), 0, u8::from(edns.flags().dnssec_ok) << 7, 0, 0, 0]);
+        append_opt_record(&mut reply, edns, code);
     }
-    reply[..2].copy_from_slice(&parsed.metadata.id.to_be_bytes());
-    reply[2] = QR | (u8::from(truncated) << 1) | u8::from(parsed.metadata.recursion_desired);
-    let recursion_available = u8::from(code == ResponseCode::NoError) << 7;
-    reply[3] = recursion_available | (u8::from(parsed.metadata.checking_disabled) << 4) | code.low();
-    reply[5] = 1;
-    reply[6..8].copy_from_slice(&written.to_be_bytes());
-    reply[11] = u8::from(edns.is_some());
+
+    let truncated = usize::from(answers) < records.len();
+    reply[..HEADER].copy_from_slice(&reply_header(parsed, code, answers, truncated));
     Answer::Reply(reply)
+}
+
+/// Builds the header of a reply to `query` (RFC 1035, 4.1.1).
+fn reply_header(query: &Message, code: ResponseCode, answers: u16, truncated: bool) -> [u8; HEADER] {
+    let truncated = u8::from(truncated) << 1;
+    let recursion_desired = u8::from(query.metadata.recursion_desired);
+    let recursion_available = u8::from(code == ResponseCode::NoError) << 7;
+    let checking_disabled = u8::from(query.metadata.checking_disabled) << 4;
+
+    let mut header = [0; HEADER];
+    header[..2].copy_from_slice(&query.metadata.id.to_be_bytes());
+    header[2] = QR | truncated | recursion_desired;
+    header[3] = recursion_available | checking_disabled | code.low();
+
+    // The numbers of questions, answers and additional records.
+    header[5] = 1;
+    header[6..8].copy_from_slice(&answers.to_be_bytes());
+    header[11] = u8::from(query.edns.is_some());
+    header
+}
+
+/// Appends an answer record for the question's name.
+fn append_record(reply: &mut Vec<u8>, kind: RecordType, data: &[u8]) {
+    reply.extend(POINTER_TO_QUESTION);
+    reply.extend(u16::from(kind).to_be_bytes());
+    reply.extend(u16::from(DNSClass::IN).to_be_bytes());
+    reply.extend(TTL.to_be_bytes());
+    // The length can't overflow, because the record fits in the message.
+    reply.extend(u16::try_from(data.len()).unwrap_or(0).to_be_bytes());
+    reply.extend(data);
+}
+
+/// Appends the EDNS (OPT) record. Its fields are the empty DNS root name, the record type, our maximum payload size (in
+/// the class field), the extended response code, version 0, the query's DNSSEC OK bit and an empty list of options.
+fn append_opt_record(reply: &mut Vec<u8>, edns: &Edns, code: ResponseCode) {
+    reply.push(0);
+    reply.extend(u16::from(RecordType::OPT).to_be_bytes());
+    reply.extend(MAX_UDP_SIZE.to_be_bytes());
+    reply.extend([code.high(), 0, u8::from(edns.flags().dnssec_ok) << 7, 0, 0, 0]);
 }

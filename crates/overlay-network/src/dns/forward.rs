@@ -23,9 +23,9 @@ const MAX_SERVERS: usize = 3;
 
 /// Returns whether `reply` answers `query`, which was sent with this ID.
 fn is_reply_to(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
-    let (Some(header), Some((query_name, kind))) = (reply.first_chunk::<HEADER>(), question(query)) else {
-        return false;
-    };
+    let Some(header) = reply.first_chunk::<HEADER>() else { return false };
+    let Some((query_name, kind)) = question(query) else { return false };
+
     let is_reply = header[2] & 0x80 != 0;
     let same_question = match question(reply) {
         Some((name, reply_kind)) => name.eq_ignore_ascii_case(query_name) && reply_kind == kind,
@@ -48,13 +48,18 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
                 Transport::Tcp => query_tcp(query, *server).await,
             }
         };
+
         match tokio::time::timeout(TIMEOUT, exchange).await {
             Ok(Ok(mut reply)) => {
                 let code = reply.get(3).map_or(0, |byte| byte & 0xf);
                 if code == ResponseCode::ServFail.low() || code == ResponseCode::Refused.low() {
                     continue;
                 }
-                if let (Some(id), Some(reply_id)) = (query.get(..2), reply.get_mut(..2)) {
+
+                // Restore the client's ID.
+                if let Some(id) = query.get(..2)
+                    && let Some(reply_id) = reply.get_mut(..2)
+                {
                     reply_id.copy_from_slice(id);
                 }
                 return Some(reply);
@@ -63,6 +68,7 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
             Err(_) => tracing::debug!(%server, "upstream DNS server timed out"),
         }
     }
+
     failure(query, ResponseCode::ServFail)
 }
 
@@ -76,6 +82,7 @@ fn with_new_id(query: &[u8]) -> (Vec<u8>, [u8; 2]) {
     (query, id)
 }
 
+/// Sends a query and waits for the matching reply, ignoring any other datagram.
 pub(super) async fn query_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
     let any: IpAddr = match server {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -83,12 +90,14 @@ pub(super) async fn query_udp(query: &[u8], server: SocketAddr) -> io::Result<Ve
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(server).await?;
+
     // Without this socket option, the kernel reports closed ports but not unreachable hosts. If the option can't be
     // set, a query to an unreachable host just times out.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
     };
+
     let (sent, id) = with_new_id(query);
     socket.send(&sent).await?;
     loop {
@@ -115,10 +124,12 @@ pub(super) async fn query_tcp(query: &[u8], server: SocketAddr) -> io::Result<Ve
     let mut stream = TcpStream::connect(server).await?;
     let (sent, id) = with_new_id(query);
     stream.write_all(&framed(&sent)).await?;
+
     let mut length = [0; 2];
     stream.read_exact(&mut length).await?;
     let mut reply = vec![0; usize::from(u16::from_be_bytes(length))];
     stream.read_exact(&mut reply).await?;
+
     if is_reply_to(&reply, query, id) {
         return Ok(reply);
     }

@@ -1,11 +1,14 @@
 //! Sends a single query to a single DNS server. The checks in lab exercises use this to test DNS from inside a
 //! container's network namespace. It is a diagnostic tool rather than a resolver, so it has no cache or search list.
 
-use std::net::{IpAddr, SocketAddr};
+use std::io;
+use std::net::{AddrParseError, IpAddr, SocketAddr};
 use std::time::Duration;
 
+use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
+use hickory_proto::serialize::binary::DecodeError;
 
 use super::forward::{query_tcp, query_udp};
 
@@ -25,58 +28,87 @@ pub enum Wanted {
     Ptr,
 }
 
-/// Queries `server` for `name`. For [`Wanted::Ptr`], `name` is an IP address. Returns the answers as text, in the
-/// server's order.
-///
-/// The list is empty if the name doesn't exist. A SERVFAIL reply also gives an empty list, because Docker's server
-/// sends that reply for unknown names when it has no upstream server. Any other failure is returned as an error
-/// message.
-pub async fn lookup(server: SocketAddr, name: &str, wanted: Wanted) -> Result<Vec<String>, String> {
+/// The reason a lookup failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LookupError {
+    #[error("{name:?} is not an IP address")]
+    InvalidAddress { name: String, source: AddrParseError },
+    #[error("{name:?} is not a valid DNS name: {source}")]
+    InvalidName { name: String, source: ProtoError },
+    #[error(transparent)]
+    Encode(ProtoError),
+    #[error("{server}: {source}")]
+    Io { server: SocketAddr, source: io::Error },
+    #[error("{server}: no answer within {} s", TIMEOUT.as_secs())]
+    UdpTimeout { server: SocketAddr },
+    #[error("{server}: no answer within {} s over TCP", TIMEOUT.as_secs())]
+    TcpTimeout { server: SocketAddr },
+    #[error("{server}: malformed DNS reply: {source}")]
+    MalformedReply { server: SocketAddr, source: DecodeError },
+    #[error("{server}: the DNS server returned {code}")]
+    Rejected { server: SocketAddr, code: ResponseCode },
+}
+
+/// Queries `server` for `name`, and returns the answers as text.
+pub(super) async fn answers(server: SocketAddr, name: &str, wanted: Wanted) -> Result<Vec<String>, LookupError> {
+    let query = encode_query(name, wanted)?;
+    let reply = ask(server, &query).await?;
+
+    let reply = Message::from_vec(&reply).map_err(|source| LookupError::MalformedReply { server, source })?;
+    match reply.metadata.response_code {
+        ResponseCode::NoError => Ok(reply.answers.iter().filter_map(|record| text(&record.data)).collect()),
+        ResponseCode::NXDomain | ResponseCode::ServFail => Ok(Vec::new()),
+        code => Err(LookupError::Rejected { server, code }),
+    }
+}
+
+fn encode_query(name: &str, wanted: Wanted) -> Result<Vec<u8>, LookupError> {
     let (name, kind) = match wanted {
         Wanted::A => (absolute(name)?, RecordType::A),
         Wanted::Aaaa => (absolute(name)?, RecordType::AAAA),
         Wanted::Ptr => {
-            let address: IpAddr = name.parse().map_err(|_| format!("{name:?} is not an IP address"))?;
+            let address: IpAddr = name.parse().map_err(|source| LookupError::InvalidAddress { name: name.into(), source })?;
             (Name::from(address), RecordType::PTR)
         }
     };
+
     let mut query = Message::query();
     query.metadata.recursion_desired = true;
     query.add_query(Query::query(name, kind));
-    let query = query.to_vec().map_err(|error| error.to_string())?;
-    let reply = ask(server, &query).await?;
-    let reply = Message::from_vec(&reply).map_err(|error| format!("{server}: malformed DNS reply: {error}"))?;
-    match reply.metadata.response_code {
-        ResponseCode::NoError => Ok(reply.answers.iter().filter_map(|record| text(&record.data)).collect()),
-        ResponseCode::NXDomain | ResponseCode::ServFail => Ok(Vec::new()),
-        other => Err(format!("{server}: the DNS server returned {other}")),
-    }
+    query.to_vec().map_err(LookupError::Encode)
 }
 
-fn absolute(name: &str) -> Result<Name, String> {
-    let mut parsed = Name::from_ascii(name).map_err(|error| format!("{name:?} is not a valid DNS name: {error}"))?;
+fn absolute(name: &str) -> Result<Name, LookupError> {
+    let mut parsed = Name::from_ascii(name).map_err(|source| LookupError::InvalidName { name: name.into(), source })?;
     parsed.set_fqdn(true);
     Ok(parsed)
 }
 
 /// Sends a query over UDP, and retries over TCP if the reply is truncated.
-async fn ask(server: SocketAddr, query: &[u8]) -> Result<Vec<u8>, String> {
-    let mut why = String::new();
-    for _ in 0..ATTEMPTS {
+async fn ask(server: SocketAddr, query: &[u8]) -> Result<Vec<u8>, LookupError> {
+    let reply = ask_over_udp(server, query).await?;
+    // This is the TC flag (RFC 1035, 4.1.1).
+    let truncated = reply.get(2).is_some_and(|byte| byte & 0x02 != 0);
+    if !truncated {
+        return Ok(reply);
+    }
+
+    match tokio::time::timeout(TIMEOUT, query_tcp(query, server)).await {
+        Ok(reply) => reply.map_err(|source| LookupError::Io { server, source }),
+        Err(_) => Err(LookupError::TcpTimeout { server }),
+    }
+}
+
+async fn ask_over_udp(server: SocketAddr, query: &[u8]) -> Result<Vec<u8>, LookupError> {
+    let mut attempt = 1;
+    loop {
         match tokio::time::timeout(TIMEOUT, query_udp(query, server)).await {
-            // Check the TC (truncated) flag (RFC 1035, 4.1.1).
-            Ok(Ok(reply)) if reply.get(2).is_some_and(|byte| byte & 0x02 != 0) => {
-                return match tokio::time::timeout(TIMEOUT, query_tcp(query, server)).await {
-                    Ok(reply) => reply.map_err(|error| format!("{server}: {error}")),
-                    Err(_) => Err(format!("{server}: no answer within {} s over TCP", TIMEOUT.as_secs())),
-                };
-            }
             Ok(Ok(reply)) => return Ok(reply),
-            Ok(Err(error)) => why = format!("{server}: {error}"),
-            Err(_) => why = format!("{server}: no answer within {} s", TIMEOUT.as_secs()),
+            _ if attempt < ATTEMPTS => attempt += 1,
+            Ok(Err(source)) => return Err(LookupError::Io { server, source }),
+            Err(_) => return Err(LookupError::UdpTimeout { server }),
         }
     }
-    Err(why)
 }
 
 fn text(data: &RData) -> Option<String> {
@@ -92,6 +124,7 @@ fn text(data: &RData) -> Option<String> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::dns::lookup;
     use hickory_proto::op::MessageType;
     use hickory_proto::rr::Record;
     use hickory_proto::rr::rdata::A;

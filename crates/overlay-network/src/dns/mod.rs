@@ -27,6 +27,7 @@
 use std::net::SocketAddr;
 
 mod answer;
+mod compat;
 mod forward;
 mod lookup;
 mod names;
@@ -37,7 +38,8 @@ mod tests;
 mod wire;
 
 pub use answer::{Answer, Transport, answer};
-pub use lookup::{Wanted, lookup};
+pub use compat::lookup;
+pub use lookup::Wanted;
 pub use names::{NameEntry, Names, Rotation};
 pub use server::{ADDRESS, DnsServers};
 

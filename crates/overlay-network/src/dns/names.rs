@@ -61,12 +61,14 @@ impl Names {
                     }
                 }
             }
+
             if let Some(text) = &entry.reverse {
                 for address in &entry.addresses {
                     table.reverse.entry(*address).or_insert_with(|| text.clone());
                 }
             }
         }
+
         self.networks.insert(network.to_owned(), table);
     }
 
@@ -98,28 +100,31 @@ impl Names {
     /// Resolves `name`, which must be lowercase and have no trailing dot. Returns an empty list if the name has no
     /// addresses in this family, and `None` if it is unknown on the container's networks.
     pub(super) fn resolve(&self, view: &DnsView, name: &str, family: Family) -> Option<Vec<IpAddr>> {
+        if let Some(addresses) = self.resolve_on(view, None, name, family) {
+            return Some(addresses);
+        }
+
+        // The name may end in a network's name. For `a.b.c`, try the name `a.b` on network `c`, then the name `a` on
+        // network `b.c`.
+        name.rmatch_indices('.').find_map(|(dot, _)| self.resolve_on(view, Some(&name[dot + 1..]), &name[..dot], family))
+    }
+
+    /// Resolves `host` on the named network or, without one, on all of the container's networks.
+    fn resolve_on(&self, view: &DnsView, network: Option<&str>, host: &str, family: Family) -> Option<Vec<IpAddr>> {
         let mut known = false;
-        // The name may end in a network's name. For `a.b.c`, try the name `a.b.c` on any network, then the name `a.b`
-        // on network `c`, then the name `a` on network `b.c`.
-        let splits =
-            name.rmatch_indices('.').filter_map(|(dot, _)| Some((name.get(..dot)?, Some(name.get(dot + 1..)?))));
-        for (host, network_name) in std::iter::once((name, None)).chain(splits) {
-            for (key, its_name) in &view.networks {
-                if network_name.is_some_and(|wanted| !wanted.eq_ignore_ascii_case(its_name)) {
-                    continue;
-                }
-                let Some(addresses) = self.addresses(key, host) else { continue };
-                known = true;
-                let found: Vec<IpAddr> = addresses.iter().filter(|address| family.has(address)).copied().collect();
-                if !found.is_empty() {
-                    return Some(found);
-                }
+        for (key, name) in &view.networks {
+            if network.is_some_and(|wanted| !wanted.eq_ignore_ascii_case(name)) {
+                continue;
             }
-            if known {
-                return Some(Vec::new());
+            let Some(addresses) = self.addresses(key, host) else { continue };
+            known = true;
+
+            let found: Vec<IpAddr> = addresses.iter().filter(|address| family.has(address)).copied().collect();
+            if !found.is_empty() {
+                return Some(found);
             }
         }
-        None
+        known.then(Vec::new)
     }
 
     /// Returns whether the name (lowercase, no trailing dot) exists on any of the container's networks.

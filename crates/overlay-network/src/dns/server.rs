@@ -114,6 +114,7 @@ impl DnsServers {
             // The old server's tokio task was aborted, so ignore the cancellation error.
             let _ = task.await;
         }
+
         let namespace = NetNamespace::of_pid(pid)?;
         namespace.set_up("lo", true).await?;
 
@@ -125,11 +126,11 @@ impl DnsServers {
             }
         };
 
-        let what = || format!("listen on {ADDRESS}:{port} in container {container}");
-        let io = |source| NetError::Io { what: what(), source };
+        let io = |source| NetError::Io { what: format!("listen on {ADDRESS}:{port} in container {container}"), source };
         let (udp, tcp) = namespace.within(|| bind(port))?.map_err(io)?;
         let udp = UdpSocket::from_std(udp).map_err(io)?;
         let tcp = TcpListener::from_std(tcp).map_err(io)?;
+
         let state = Arc::new(ServerState {
             names: Arc::clone(&self.shared.names),
             view: Mutex::new(Arc::new(view)),
@@ -161,9 +162,7 @@ impl DnsServers {
 
     fn take_stopping(&self, container: &str) -> Vec<JoinHandle<()>> {
         let mut stopping = lock(&self.shared.stopping);
-        let (matching, others) = std::mem::take(&mut *stopping).into_iter().partition(|(owner, _)| owner == container);
-        *stopping = others;
-        matching.into_iter().map(|(_, task): (String, _)| task).collect()
+        stopping.extract_if(.., |(owner, _)| owner == container).map(|(_, task)| task).collect()
     }
 }
 
@@ -198,30 +197,37 @@ async fn serve_udp(socket: Arc<UdpSocket>, state: &Arc<ServerState>) {
                 if ready.is_err() {
                     return;
                 }
-                for _ in 0..BATCH {
-                    let Ok((query, from)) = received(&socket) else { break };
-                    match state.answer(&query, Transport::Udp) {
-                        // If the send buffer is full, drop the reply. The client will retry.
-                        Answer::Reply(reply) => drop(socket.try_send_to(&reply, from)),
-                        Answer::Ignore => {}
-                        Answer::Forward if forwards.len() >= MAX_OUTSTANDING => {
-                            if let Some(reply) = failure(&query, ResponseCode::Refused) {
-                                let _ = socket.try_send_to(&reply, from);
-                            }
-                        }
-                        Answer::Forward => {
-                            let (socket, state) = (Arc::clone(&socket), Arc::clone(state));
-                            forwards.spawn(async move {
-                                if let Some(reply) = state.forward(&query, Transport::Udp).await {
-                                    let _ = socket.send_to(&reply, from).await;
-                                }
-                            });
-                        }
-                    }
-                }
+                answer_batch(&socket, state, &mut forwards);
                 tokio::task::yield_now().await;
             }
         }
+    }
+}
+
+/// Answers up to [`BATCH`] waiting queries. A query for an upstream server becomes a task in `forwards`.
+fn answer_batch(socket: &Arc<UdpSocket>, state: &Arc<ServerState>, forwards: &mut JoinSet<()>) {
+    for _ in 0..BATCH {
+        let Ok((query, client)) = received(socket) else { break };
+        let reply = match state.answer(&query, Transport::Udp) {
+            Answer::Reply(reply) => Some(reply),
+            Answer::Ignore => None,
+            Answer::Forward if forwards.len() >= MAX_OUTSTANDING => failure(&query, ResponseCode::Refused),
+            Answer::Forward => {
+                forwards.spawn(forward_udp(Arc::clone(socket), Arc::clone(state), query, client));
+                None
+            }
+        };
+
+        if let Some(reply) = reply {
+            // If the send buffer is full, drop the reply. The client will retry.
+            let _ = socket.try_send_to(&reply, client);
+        }
+    }
+}
+
+async fn forward_udp(socket: Arc<UdpSocket>, state: Arc<ServerState>, query: Vec<u8>, client: SocketAddr) {
+    if let Some(reply) = state.forward(&query, Transport::Udp).await {
+        let _ = socket.send_to(&reply, client).await;
     }
 }
 
@@ -236,12 +242,13 @@ async fn serve_tcp(listener: &TcpListener, state: &Arc<ServerState>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
+            // Reap finished connections, so that they don't count towards the limit.
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) if connections.len() < MAX_CONNECTIONS => {
                     connections.spawn(serve_connection(stream, Arc::clone(state)));
                 }
-                Ok(_) => {}
+                Ok(excess) => drop(excess),
                 Err(error) => {
                     // We are probably out of file descriptors. The connection is still pending, so `accept` would fail
                     // again immediately. Wait before retrying.
@@ -263,6 +270,7 @@ async fn serve_connection(mut stream: TcpStream, state: Arc<ServerState>) {
         }
         let mut query = vec![0; length];
         let Ok(Ok(_)) = timeout(TRANSFER_TIMEOUT, stream.read_exact(&mut query)).await else { return };
+
         let reply = match state.answer(&query, Transport::Tcp) {
             Answer::Reply(reply) => Some(reply),
             Answer::Forward => state.forward(&query, Transport::Tcp).await,

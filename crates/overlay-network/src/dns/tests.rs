@@ -205,31 +205,32 @@ fn a_reply_has_the_expected_wire_format() {
     assert_eq!(bytes, expected);
 }
 
+fn edns_with_payload(size: u16) -> Edns {
+    let mut edns = Edns::new();
+    edns.set_max_payload(size);
+    edns
+}
+
+/// Asks for `many.`, and returns the reply's length, its number of answers, and whether it is truncated.
+fn ask_for_many(names: &Names, payload: Option<u16>, transport: Transport) -> (usize, usize, bool) {
+    let mut query = question("many.", A);
+    query.edns = payload.map(edns_with_payload);
+
+    let answered = answer(names, &view(), &query.to_vec().unwrap(), transport, &mut Rotation::new(0));
+    let Answer::Reply(bytes) = answered else { panic!("{answered:?}") };
+
+    let reply = Message::from_vec(&bytes).unwrap();
+    assert_eq!(reply.edns.is_some(), payload.is_some(), "the reply should use EDNS exactly if the query does");
+    (bytes.len(), reply.answers.len(), reply.metadata.truncation)
+}
+
 #[test]
 fn a_long_reply_is_truncated_to_the_clients_limit() {
     let mut names = Names::default();
     let addresses: Vec<IpAddr> = (0..6000_u32).map(|n| IpAddr::V4((0x0a00_0000 + n).into())).collect();
     names.set_network("net1", vec![NameEntry { names: vec!["many".into()], addresses, reverse: None }]);
-    let ask = |payload: Option<u16>, transport| {
-        let mut query = question("many.", A);
-        query.edns = payload.map(|size| {
-            let mut edns = Edns::new();
-            edns.set_max_payload(size);
-            edns
-        });
-        match answer(&names, &view(), &query.to_vec().unwrap(), transport, &mut Rotation::new(0)) {
-            Answer::Reply(bytes) => {
-                let reply = Message::from_vec(&bytes).unwrap();
-                assert_eq!(
-                    reply.edns.is_some(),
-                    payload.is_some(),
-                    "the reply should use EDNS exactly if the query does"
-                );
-                (bytes.len(), reply.answers.len(), reply.metadata.truncation)
-            }
-            other => panic!("{other:?}"),
-        }
-    };
+
+    let ask = |payload, transport| ask_for_many(&names, payload, transport);
     assert_eq!(ask(None, Transport::Udp), (502, 30, true));
     assert_eq!(ask(Some(100), Transport::Udp), (497, 29, true), "a payload size below 512 is treated as 512");
     assert_eq!(ask(Some(1232), Transport::Udp), (1217, 74, true));
@@ -280,26 +281,30 @@ fn a_dot_within_a_label_is_not_a_separator() {
     assert_eq!(ask_message(&query, Transport::Udp, &mut Rotation::new(0)), Answer::Forward);
 }
 
-#[test]
-fn invalid_queries_are_rejected_or_ignored() {
-    let code = |bytes: &[u8]| match answer(&names(), &view(), bytes, Transport::Udp, &mut Rotation::new(0)) {
+/// Returns the response code of the header-only reply to `bytes`, or the name of the action that is taken instead.
+fn code(bytes: &[u8]) -> String {
+    match answer(&names(), &view(), bytes, Transport::Udp, &mut Rotation::new(0)) {
         Answer::Reply(reply) => {
             assert_eq!((reply.len(), &reply[..2], reply[2] & 0x80), (12, &bytes[..2], 0x80));
             format!("{:?}", Message::from_vec(&reply).unwrap().metadata.response_code)
         }
         other => format!("{other:?}"),
-    };
+    }
+}
+
+#[test]
+fn invalid_queries_are_rejected_or_ignored() {
     let good = question("web.", A).to_vec().unwrap();
-    let with = |at: usize, value: u8| {
-        let mut bytes = good.clone();
-        bytes[at] = value;
-        bytes
-    };
+    // Returns the good query with one byte replaced.
+    let with = |at: usize, value: u8| [&good[..at], &[value], &good[at + 1..]].concat();
+
     assert_eq!(code(&[]), "Ignore");
     assert_eq!(code(&good[..11]), "Ignore");
     assert_eq!(code(&with(2, 0x81)), "Ignore", "answering a response could make two servers loop forever");
+
     assert_eq!(code(&with(2, 0x21)), "NotImp", "NOTIFY");
     assert_eq!(code(&with(2, 0x29)), "NotImp", "UPDATE");
+
     assert_eq!(code(&good[..12]), "FormErr");
     assert_eq!(code(&good[..good.len() - 1]), "FormErr");
     assert_eq!(code(&with(5, 0)), "FormErr", "no question");
@@ -308,6 +313,8 @@ fn invalid_queries_are_rejected_or_ignored() {
     assert_eq!(code(&with(11, 1)), "FormErr", "a missing additional record");
     assert_eq!(code(&with(12, 0xc0)), "FormErr", "a compressed question name");
     assert_eq!(code(&with(12, 64)), "FormErr", "a label of an unknown kind");
+
+    // Repeat the OPT record (the last 11 bytes), and count it in the header.
     let mut two_opt = question("web.", A);
     two_opt.edns = Some(Edns::new());
     let mut two_opt = two_opt.to_vec().unwrap();
@@ -328,6 +335,7 @@ fn a_name_of_255_bytes_is_understood_and_a_longer_one_is_not() {
         bytes.extend([0, 0, 1, 0, 1]);
         bytes
     };
+
     let ask = |bytes: &[u8]| answer(&names(), &view(), bytes, Transport::Udp, &mut Rotation::new(0));
     assert_eq!(ask(&query(&[63, 63, 63, 61])), Answer::Forward);
     assert!(matches!(ask(&query(&[63, 63, 63, 62])), Answer::Reply(reply) if reply[3] & 0xf == 1));
@@ -382,20 +390,24 @@ proptest! {
         let addresses: Vec<IpAddr> = addresses.into_iter().collect();
         let entry = NameEntry { names: vec!["x".into()], addresses: addresses.clone(), reverse: None };
         names.set_network("net1", vec![entry]);
+
         let mut query = question("x.", if v6 { AAAA } else { A });
-        query.edns = payload.map(|size| { let mut edns = Edns::new(); edns.set_max_payload(size); edns });
+        query.edns = payload.map(edns_with_payload);
         let transport = if tcp { Transport::Tcp } else { Transport::Udp };
         let Answer::Reply(bytes) =
             answer(&names, &view(), &query.to_vec().unwrap(), transport, &mut Rotation::new(start)) else {
             return Err(TestCaseError::fail("not a reply"));
         };
+
         let limit = if tcp { 65_535 } else { usize::from(payload.unwrap_or(512).clamp(512, 4096)) };
         prop_assert!(bytes.len() <= limit, "{} bytes", bytes.len());
+
         let reply = Message::from_vec(&bytes).unwrap();
         let wanted: Vec<IpAddr> = addresses.iter().filter(|address| address.is_ipv6() == v6).copied().collect();
         let got: Vec<IpAddr> = reply.answers.iter().filter_map(|record| record.data.ip_addr()).collect();
         prop_assert_eq!(reply.metadata.truncation, got.len() < wanted.len());
         prop_assert!(got.iter().all(|address| wanted.contains(address)));
+
         let room = limit - bytes.len();
         prop_assert!(!reply.metadata.truncation || room < 28, "{room} bytes of room were not used");
         prop_assert!(reply.answers.iter().all(|record| record.ttl == 600 && matches!(record.data, RData::A(_) | RData::AAAA(_))));

@@ -18,6 +18,7 @@ pub(super) fn question(message: &[u8]) -> Option<(&[u8], &[u8; 4])> {
             return None;
         }
     }
+
     let (name, rest) = rest.split_at(end + 1);
     Some((name, rest.first_chunk()?))
 }

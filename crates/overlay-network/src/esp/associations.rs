@@ -74,6 +74,7 @@ impl Associations {
             let new = self.new_outgoing(to)?;
             self.to.insert(to, new);
         }
+
         let one = self.to.get_mut(&to)?;
         one.sequence += 1;
         one.iv = one.iv.wrapping_add(1);
@@ -90,6 +91,7 @@ impl Associations {
                 break spi;
             }
         };
+
         let association = derive(secret, self.local, to, spi)?;
         Some(Outgoing { association, sequence: 0, iv: u64::from_be_bytes(*drawn.last_chunk()?) })
     }
@@ -99,30 +101,39 @@ impl Associations {
     pub fn open(&mut self, from: IpAddr, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
         let (spi, sequence) = spi_and_sequence(packet)?;
         let known = self.from.get_mut(&from).into_iter().flatten().find(|one| one.association.spi() == spi);
-        if let Some(one) = known {
-            let opened = one.window.is_new(sequence).then(|| one.association.open(packet))??;
-            one.window.mark_seen(sequence);
-            return Some(opened);
+        let Some(incoming) = known else { return self.open_first(from, spi, sequence, packet) };
+
+        if !incoming.window.is_new(sequence) {
+            return None;
         }
+        let opened = incoming.association.open(packet)?;
+        incoming.window.mark_seen(sequence);
+        Some(opened)
+    }
+
+    /// Decrypts a packet with an unknown security parameter index (SPI), and remembers its association. The sender has
+    /// restarted or switched secrets, so each secret is tried.
+    fn open_first(&mut self, from: IpAddr, spi: u32, sequence: u32, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
         let mut window = Window::default();
         if !window.is_new(sequence) {
             return None;
         }
-        // An unknown security parameter index (SPI) means that the sender restarted or switched secrets, so try each
-        // secret. Decrypt a copy of the packet, because a wrong key destroys the data.
-        let (opened, incoming, right) = self.secrets.iter().find_map(|secret| {
-            let association = derive(secret, from, self.local, spi)?;
-            let mut tried = packet.to_vec();
-            let opened = association.open(&mut tried)?;
-            Some((opened, (association, secret.clone()), tried))
-        })?;
-        packet.copy_from_slice(&right);
         window.mark_seen(sequence);
-        let (association, secret) = incoming;
-        let known = self.from.entry(from).or_default();
-        known.push_front(Incoming { association, secret, window });
-        known.truncate(MAX_INCOMING);
-        Some(opened)
+
+        for secret in &self.secrets {
+            let Some(association) = derive(secret, from, self.local, spi) else { continue };
+
+            // Decrypt a copy of the packet, because a wrong key destroys the data.
+            let mut copy = packet.to_vec();
+            let Some(opened) = association.open(&mut copy) else { continue };
+            packet.copy_from_slice(&copy);
+
+            let known = self.from.entry(from).or_default();
+            known.push_front(Incoming { association, secret: secret.clone(), window });
+            known.truncate(MAX_INCOMING);
+            return Some(opened);
+        }
+        None
     }
 }
 
@@ -136,15 +147,18 @@ impl hkdf::KeyType for Length {
 
 /// Derives the security association (the key) with index `spi` for packets from node `from` to node `to`.
 fn derive(secret: &SecretBytes, from: IpAddr, to: IpAddr, spi: u32) -> Option<Association> {
-    let octets = |ip: IpAddr| match ip {
-        IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
-        IpAddr::V6(ip) => ip.octets(),
-    };
     let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab esp 1").extract(&secret.0);
     let mut drawn = [0; KEY + SALT];
     let info = [&octets(from)[..], &octets(to), &spi.to_be_bytes()];
     root.expand(&info, Length(KEY + SALT)).ok()?.fill(&mut drawn).ok()?;
     Association::new(spi, drawn.first_chunk()?, *drawn.last_chunk()?)
+}
+
+fn octets(ip: IpAddr) -> [u8; 16] {
+    match ip {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
+        IpAddr::V6(ip) => ip.octets(),
+    }
 }
 
 #[cfg(test)]
@@ -180,7 +194,10 @@ mod tests {
 
     #[test]
     fn a_packet_decrypts_once_and_only_at_its_destination() {
-        let (mut one, mut two, mut three) = (node(1, &[1]), node(2, &[1]), node(3, &[1]));
+        let mut one = node(1, &[1]);
+        let mut two = node(2, &[1]);
+        let mut three = node(3, &[1]);
+
         let packet = seal(&mut one, 2);
         assert!(!opens(&mut three, 1, &packet), "the packet is for another node");
         assert!(!opens(&mut two, 3, &packet), "the packet is from another sender");
@@ -195,16 +212,21 @@ mod tests {
     fn a_rotation_loses_no_packet_whichever_side_rotates_first() {
         // Order the secrets as the managers do: the second-newest secret comes first and is used for encryption. The
         // newest secret isn't used for encryption yet.
-        let (before, after) = ([2, 3, 1], [3, 4, 2]);
-        let (mut one, mut two) = (node(1, &before), node(2, &before));
+        let before = [2, 3, 1];
+        let after = [3, 4, 2];
+        let mut one = node(1, &before);
+        let mut two = node(2, &before);
+
         let early = seal(&mut one, 2);
         two.rotate(secrets(&after));
         assert!(opens(&mut two, 1, &early), "sent before, received after");
         assert!(opens(&mut two, 1, &seal(&mut one, 2)), "the sender has not rotated yet");
         let by_new = seal(&mut two, 1);
         assert!(opens(&mut one, 2, &by_new), "the receiver has not rotated yet");
+
         one.rotate(secrets(&after));
         assert!(opens(&mut one, 2, &seal(&mut two, 1)) && opens(&mut two, 1, &seal(&mut one, 2)));
+
         two.rotate(secrets(&[5, 6, 4]));
         assert!(!opens(&mut two, 1, &seal(&mut one, 2)), "the packet's secret has been removed");
     }
@@ -223,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_new_association_starts_when_sequence_numbers_run_out() {
-        let (mut one, mut two) = (node(1, &[1]), node(2, &[1]));
+        let mut one = node(1, &[1]);
+        let mut two = node(2, &[1]);
         let first = seal(&mut one, 2);
         one.to.get_mut(&ip(2)).unwrap().sequence = u32::MAX;
         let next = seal(&mut one, 2);

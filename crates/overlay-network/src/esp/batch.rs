@@ -68,9 +68,12 @@ impl SendBatch {
             let bytes = &mut self.bytes[range.clone()];
             parts.push(libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() });
         }
-        let names = self.packets.iter().map(|(_, to)| (to.as_ptr().cast_mut().cast(), to.len()));
-        let mut messages: Vec<_> =
-            parts.iter_mut().zip(names).map(|(part, (name, len))| message(part, name, len)).collect();
+        let mut messages = Vec::with_capacity(parts.len());
+        for (part, (_, to)) in parts.iter_mut().zip(&self.packets) {
+            messages.push(message(part, to.as_ptr().cast_mut().cast(), to.len()));
+        }
+
+        // One call may send only some of the packets. An error concerns the first packet, which is then skipped.
         let mut rest = messages.as_mut_slice();
         while !rest.is_empty() {
             // SAFETY: The messages point to iovecs, addresses and bytes that outlive the call. The kernel only writes
@@ -82,6 +85,7 @@ impl SendBatch {
             });
             rest = rest.get_mut(done.max(1) as usize..).unwrap_or_default();
         }
+
         self.packets.clear();
         self.filled = 0;
     }
@@ -114,7 +118,9 @@ impl ReceiveBatch {
         for message in &mut self.messages {
             message.msg_hdr.msg_namelen = size_of::<libc::sockaddr_in6>() as u32;
         }
-        let (messages, flags) = (self.messages.as_mut_ptr(), libc::MSG_DONTWAIT as _); // the flags' type differs between C libraries
+
+        let messages = self.messages.as_mut_ptr();
+        let flags = libc::MSG_DONTWAIT as _; // the flags' type differs between C libraries
         debug_assert_eq!(self.parts.len(), MAX_BATCH);
         // SAFETY: The messages point to iovecs, addresses and slots that `self` owns, with the stated lengths. The
         // timeout is null.
@@ -125,7 +131,8 @@ impl ReceiveBatch {
 
     /// Returns the sender and bytes of the packet at index `number`.
     pub fn packet(&mut self, number: usize) -> Option<(IpAddr, &mut [u8])> {
-        let (name, length) = (self.names.get(number)?, self.messages.get(number)?.msg_len as usize);
+        let name = self.names.get(number)?;
+        let length = self.messages.get(number)?.msg_len as usize;
         let from = match libc::c_int::from(name.sin6_family) {
             libc::AF_INET6 => IpAddr::from(Ipv6Addr::from(name.sin6_addr.s6_addr)),
             // For an IPv4 sender, the kernel wrote a `sockaddr_in` into this `sockaddr_in6`. The IPv4 address then sits

@@ -1,7 +1,7 @@
 //! Strips the outer IP header of a VXLAN packet before encryption, and rebuilds the header after decryption. Rebuilding
 //! it takes only the two addresses and the length, because ESP transport mode carries the rest of the packet unchanged.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
 /// The number of bytes to reserve before a payload, so that the largest IP header can be prepended.
@@ -47,32 +47,39 @@ pub(super) fn received(from: IpAddr, packet: &[u8]) -> Option<usize> {
 /// room before the payload, or if one address is IPv4 and the other is IPv6.
 pub(super) fn write(from: IpAddr, to: IpAddr, buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
     match (from, to) {
-        (IpAddr::V4(from), IpAddr::V4(to)) => {
-            let start = payload.start.checked_sub(V4)?;
-            let header: &mut [u8; V4] = buffer.get_mut(start..)?.first_chunk_mut()?;
-            *header = [0; V4];
-            header[0] = 0x45;
-            header[2..4].copy_from_slice(&u16::try_from(V4 + payload.len()).ok()?.to_be_bytes());
-            header[8..10].copy_from_slice(&[TIME_TO_LIVE, UDP]);
-            header[12..16].copy_from_slice(&from.octets());
-            header[16..].copy_from_slice(&to.octets());
-            let sum = checksum(header);
-            header[10..12].copy_from_slice(&sum.to_be_bytes());
-            Some(start..payload.end)
-        }
-        (IpAddr::V6(from), IpAddr::V6(to)) => {
-            let start = payload.start.checked_sub(V6)?;
-            let header: &mut [u8; V6] = buffer.get_mut(start..)?.first_chunk_mut()?;
-            *header = [0; V6];
-            header[0] = 0x60;
-            header[4..6].copy_from_slice(&u16::try_from(payload.len()).ok()?.to_be_bytes());
-            header[6..8].copy_from_slice(&[UDP, TIME_TO_LIVE]);
-            header[8..24].copy_from_slice(&from.octets());
-            header[24..].copy_from_slice(&to.octets());
-            Some(start..payload.end)
-        }
+        (IpAddr::V4(from), IpAddr::V4(to)) => prepend(&ipv4_header(from, to, payload.len())?, buffer, payload),
+        (IpAddr::V6(from), IpAddr::V6(to)) => prepend(&ipv6_header(from, to, payload.len())?, buffer, payload),
         _ => None,
     }
+}
+
+fn prepend(header: &[u8], buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
+    let start = payload.start.checked_sub(header.len())?;
+    buffer.get_mut(start..payload.start)?.copy_from_slice(header);
+    Some(start..payload.end)
+}
+
+fn ipv4_header(from: Ipv4Addr, to: Ipv4Addr, payload_length: usize) -> Option<[u8; V4]> {
+    let mut header = [0; V4];
+    header[0] = 0x45; // version 4, five words long
+    header[2..4].copy_from_slice(&u16::try_from(V4 + payload_length).ok()?.to_be_bytes());
+    header[8..10].copy_from_slice(&[TIME_TO_LIVE, UDP]);
+    header[12..16].copy_from_slice(&from.octets());
+    header[16..].copy_from_slice(&to.octets());
+
+    let sum = checksum(&header);
+    header[10..12].copy_from_slice(&sum.to_be_bytes());
+    Some(header)
+}
+
+fn ipv6_header(from: Ipv6Addr, to: Ipv6Addr, payload_length: usize) -> Option<[u8; V6]> {
+    let mut header = [0; V6];
+    header[0] = 0x60; // version 6
+    header[4..6].copy_from_slice(&u16::try_from(payload_length).ok()?.to_be_bytes());
+    header[6..8].copy_from_slice(&[UDP, TIME_TO_LIVE]);
+    header[8..24].copy_from_slice(&from.octets());
+    header[24..].copy_from_slice(&to.octets());
+    Some(header)
 }
 
 /// Computes the Internet checksum (RFC 1071).
@@ -93,7 +100,8 @@ mod tests {
     #[test]
     fn headers_round_trip() {
         for (from, to) in [("10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2")] {
-            let (from, to) = (from.parse().unwrap(), to.parse().unwrap());
+            let from = from.parse().unwrap();
+            let to = to.parse().unwrap();
             let mut buffer = [vec![0; HEADROOM], b"payload".to_vec()].concat();
             let packet = write(from, to, &mut buffer, HEADROOM..HEADROOM + 7).unwrap();
             let (seen, payload) = read(&buffer[packet.clone()]).unwrap();

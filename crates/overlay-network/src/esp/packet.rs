@@ -67,20 +67,25 @@ impl Association {
         buffer: &mut [u8],
         payload: Range<usize>,
     ) -> Option<Range<usize>> {
+        // Lay out the packet around the payload: header | payload, padding, trailer | ICV.
         let padding = (ALIGNMENT - (payload.len() + TRAILER) % ALIGNMENT) % ALIGNMENT;
-        let sealed = payload.len() + padding + TRAILER;
+        let sealed_length = payload.len() + padding + TRAILER;
         let start = payload.start.checked_sub(HEADER_SIZE)?;
-        let range = start..start + HEADER_SIZE + sealed + ICV;
+        let range = start..start + HEADER_SIZE + sealed_length + ICV;
         let (head, rest) = buffer.get_mut(range.clone())?.split_at_mut_checked(HEADER_SIZE)?;
+        let (sealed, icv) = rest.split_at_mut_checked(sealed_length)?;
+
         let iv = iv.to_be_bytes();
         head[..4].copy_from_slice(&self.spi.to_be_bytes());
         head[4..AUTHENTICATED].copy_from_slice(&sequence.to_be_bytes());
         head[AUTHENTICATED..].copy_from_slice(&iv);
-        let (sealed, icv) = rest.split_at_mut_checked(sealed)?;
+
+        // The padding bytes count up from 1, and the trailer follows them.
         for (byte, number) in sealed[payload.len()..].iter_mut().zip(1..=padding as u8) {
             *byte = number;
         }
         sealed[payload.len() + padding..].copy_from_slice(&[padding as u8, protocol]);
+
         let tag = self.key.seal_in_place_separate_tag(self.nonce(iv), Aad::from(&head[..AUTHENTICATED]), sealed);
         icv.copy_from_slice(tag.ok()?.as_ref());
         Some(range)
@@ -92,7 +97,8 @@ impl Association {
         let (head, sealed) = packet.split_at_mut_checked(HEADER_SIZE)?;
         let iv = head.last_chunk::<IV>()?;
         let opened = self.key.open_in_place(self.nonce(*iv), Aad::from(&head[..AUTHENTICATED]), sealed).ok()?;
-        let (&[padding, protocol], rest) = opened.split_last_chunk::<TRAILER>().map(|(rest, last)| (last, rest))?;
+
+        let (rest, &[padding, protocol]) = opened.split_last_chunk::<TRAILER>()?;
         let length = rest.len().checked_sub(usize::from(padding))?;
         Some((protocol, HEADER_SIZE..HEADER_SIZE + length))
     }
@@ -162,11 +168,13 @@ mod tests {
              deb22cd9 b07c72c1 6e3a65be eb8df304 a5a5897d 33ae530f 1ba76d5d 114d2a5c 3de81827 c10e9a4f 51330d0e ec416642
              cfbb85a5 b47e48a4 ec3b9ba9 5d918bd1 83b70d3a a8bc6ee4 c309e9d8 5a41ad4a",
         );
+
         let mut buffer = [vec![0; HEADER_SIZE], payload.clone(), vec![0; MAX_TRAILER_SIZE]].concat();
         let range = HEADER_SIZE..HEADER_SIZE + payload.len();
         let packet = association.seal(10, 0xfaced_baddecaf888, 1, &mut buffer, range.clone()).unwrap();
         assert_eq!(buffer[packet.clone()], expected);
         assert_eq!(spi_and_sequence(&buffer[packet.clone()]), Some((0xa5f8, 10)));
+
         assert_eq!(association.open(&mut buffer[packet]), Some((1, range.clone())));
         assert_eq!(buffer[range], payload);
     }
@@ -181,6 +189,7 @@ mod tests {
             }
             new
         };
+
         assert!(!take(0), "sequence numbers start at 1");
         assert!(take(1) && !take(1) && take(3) && take(2) && !take(2) && !take(3));
         assert!(take(66) && take(4) && !take(3), "numbers older than the window are rejected");
@@ -199,9 +208,11 @@ mod tests {
             let packet = association.seal(1, 2, 17, &mut buffer, HEADER_SIZE..HEADER_SIZE + payload.len()).unwrap();
             prop_assert_eq!((packet.len() - HEADER_SIZE) % ALIGNMENT, 0);
             let packet = buffer[packet].to_vec();
+
             let mut same = packet.clone();
             let (protocol, range) = association.open(&mut same).unwrap();
             prop_assert_eq!((protocol, &same[range]), (17, &payload[..]));
+
             let mut damaged = packet.clone();
             // Corrupt one randomly chosen byte. It may be in the security parameter index (SPI), which the receiver
             // would normally use to select the key.

@@ -78,6 +78,7 @@ impl Offload {
         let Some((at, offset)) = self.sum else { return vnet_header };
         word(6, start + at);
         word(8, offset);
+
         if self.segment > 0 {
             let head = Headers::read(datagram, at).map_or(0, |head| head.end);
             word(2, start + head);
@@ -164,29 +165,59 @@ fn update_checksum(sum: u16, old: u16, new: u16) -> u16 {
 /// one.
 pub(super) fn split(datagram: &mut [u8], offload: Offload, mut each: impl FnMut(u8, &[u8], &[u8])) {
     let Some((at, offset)) = offload.sum else { return each(UDP, datagram, &[]) };
-    // If `at` is 0, the only checksum left to compute is the outer UDP checksum. That checksum can be omitted, because
-    // ESP authenticates the packet.
-    let missing = if at == 0 { Some(0) } else { u16::try_from(at << 6 | offset & 63).ok() };
-    let Some(missing) = missing else { return };
-    put(datagram, UDP_CHECKSUM, missing);
-    if offload.segment == 0 || at == 0 {
-        return each(if at == 0 { UDP } else { PARTIAL_CHECKSUM }, datagram, &[]);
+
+    // If only the outer UDP checksum is left to compute, omit it, because ESP authenticates the packet.
+    if at == 0 {
+        put(datagram, UDP_CHECKSUM, 0);
+        return each(UDP, datagram, &[]);
     }
-    let Some(head) = Headers::read(datagram, at) else { return };
+
+    // Tell the receiver where the missing inner checksum is.
+    let Some(location) = pack_checksum_location(at, offset) else { return };
+    put(datagram, UDP_CHECKSUM, location);
+
+    if offload.segment == 0 {
+        each(PARTIAL_CHECKSUM, datagram, &[]);
+    } else if let Some(head) = Headers::read(datagram, at) {
+        split_tcp(datagram, head, offload.segment, each);
+    }
+}
+
+/// Packs [`Offload::sum`] into 16 bits, to travel in the outer UDP checksum field.
+fn pack_checksum_location(at: usize, offset: usize) -> Option<u16> {
+    u16::try_from((at << 6) | (offset & 63)).ok()
+}
+
+fn unpack_checksum_location(packed: u16) -> (usize, usize) {
+    (usize::from(packed >> 6), usize::from(packed & 63))
+}
+
+/// Cuts the TCP payload into pieces of `segment_size` bytes, and calls `each` with every piece and its own headers.
+fn split_tcp(datagram: &[u8], head: Headers, segment_size: usize, mut each: impl FnMut(u8, &[u8], &[u8])) {
     let (headers, payload) = datagram.split_at(head.end);
-    let (first, last) = (head.sequence(headers), payload.len().saturating_sub(1) / offload.segment);
-    for (index, piece) in payload.chunks(offload.segment).enumerate() {
+    let first_sequence = head.sequence(headers);
+    let last_index = payload.len().saturating_sub(1) / segment_size;
+
+    for (index, piece) in payload.chunks(segment_size).enumerate() {
         let mut segment_headers = headers.to_vec();
         head.fit(&mut segment_headers, piece.len());
+
+        // Advance the IPv4 packet ID and the TCP sequence number.
         if !head.ipv6 {
             let id = number(headers, IP + 4).unwrap_or(0);
             head.change(&mut segment_headers, IP + 4, id.wrapping_add(index as u16));
         }
-        let sequence = first.wrapping_add((index * offload.segment) as u32);
+        let sequence = first_sequence.wrapping_add((index * segment_size) as u32);
         segment_headers[head.tcp + 4..head.tcp + 8].copy_from_slice(&sequence.to_be_bytes());
-        let later = if index > 0 { WINDOW_REDUCED } else { 0 };
-        let earlier = if index < last { FIN | PUSH } else { 0 };
-        segment_headers[head.tcp + FLAGS] &= !(later | earlier);
+
+        // Some flags belong only to the first or the last segment.
+        if index > 0 {
+            segment_headers[head.tcp + FLAGS] &= !WINDOW_REDUCED;
+        }
+        if index < last_index {
+            segment_headers[head.tcp + FLAGS] &= !(FIN | PUSH);
+        }
+
         each(PARTIAL_CHECKSUM, &segment_headers, piece);
     }
 }
@@ -200,62 +231,96 @@ pub(super) struct Coalescer {
     length: usize,
     from: Option<IpAddr>,
     offload: Offload,
-    /// What a segment must match to be appended to the pending datagram: the header layout, the shared header fields,
-    /// and the next TCP sequence number. `None` if no more segments can be appended.
-    open: Option<(Headers, Vec<u8>, u32)>,
+    /// `None` if no more segments can be appended to the pending datagram.
+    expected: Option<ExpectedSegment>,
     /// Whether the kernel accepts coalesced packets.
     enabled: bool,
+}
+
+/// What a segment must match to be appended to the pending datagram.
+struct ExpectedSegment {
+    head: Headers,
+    common_fields: Vec<u8>,
+    sequence: u32,
+}
+
+impl ExpectedSegment {
+    /// Describes the successor of a datagram's first segment. Returns `None` if that segment's flags allow none.
+    fn after(datagram: &[u8], head: Headers) -> Option<Self> {
+        if datagram[head.tcp + FLAGS] & (FIN | PUSH | WINDOW_REDUCED) != 0 {
+            return None;
+        }
+        let (headers, payload) = datagram.split_at(head.end);
+        let sequence = head.sequence(headers).wrapping_add(payload.len() as u32);
+        Some(Self { head, common_fields: head.common_fields(headers), sequence })
+    }
 }
 
 impl Coalescer {
     /// Creates an empty coalescer that leaves `room` bytes of headroom before each datagram.
     pub fn new(room: usize, enabled: bool) -> Self {
         let buffer = vec![0; room + MAX_DATAGRAM];
-        Self { buffer, room, length: 0, from: None, offload: Offload::default(), open: None, enabled }
+        Self { buffer, room, length: 0, from: None, offload: Offload::default(), expected: None, enabled }
     }
 
     /// Starts a new datagram with this segment, or appends the segment to the pending datagram. Returns `false` if the
     /// pending datagram must be flushed first.
     pub fn take(&mut self, from: IpAddr, protocol: u8, datagram: &[u8]) -> bool {
-        let sum = match (protocol, number(datagram, UDP_CHECKSUM)) {
-            (PARTIAL_CHECKSUM, Some(missing)) => Some((usize::from(missing >> 6), usize::from(missing & 63))),
+        let sum = match protocol {
+            PARTIAL_CHECKSUM => number(datagram, UDP_CHECKSUM).map(unpack_checksum_location),
             _ => None,
         };
-        let of_tcp = sum.filter(|(_, offset)| *offset == TCP_CHECKSUM && self.enabled);
-        let head = of_tcp.and_then(|(at, _)| Headers::read(datagram, at)).filter(|head| head.end < datagram.len());
+        // Only TCP segments with a payload can be merged.
+        let head = match sum {
+            Some((at, TCP_CHECKSUM)) if self.enabled => Headers::read(datagram, at).filter(|head| head.end < datagram.len()),
+            _ => None,
+        };
+
         if self.length == 0 {
-            let Some(copy) = self.buffer.get_mut(self.room..self.room + datagram.len()) else { return true };
-            copy.copy_from_slice(datagram);
-            if sum.is_some() {
-                put(copy, UDP_CHECKSUM, 0);
-            }
-            self.length = datagram.len();
-            self.from = Some(from);
-            self.offload = Offload { sum, segment: 0 };
-            self.open =
-                head.filter(|head| datagram[head.tcp + FLAGS] & (FIN | PUSH | WINDOW_REDUCED) == 0).map(|head| {
-                    let next = head.sequence(datagram).wrapping_add((datagram.len() - head.end) as u32);
-                    (head, head.common_fields(&datagram[..head.end]), next)
-                });
+            self.start(from, datagram, sum, head);
             return true;
         }
-        let (Some(head), Some((first, common_fields, next))) = (head, &mut self.open) else { return false };
-        let payload = &datagram[head.end..];
-        let segment = if self.offload.segment > 0 { self.offload.segment } else { self.length - first.end };
+        head.is_some_and(|head| self.append(from, datagram, head))
+    }
+
+    /// Makes `datagram` the pending datagram, or drops it if it is too long.
+    fn start(&mut self, from: IpAddr, datagram: &[u8], sum: Option<(usize, usize)>, head: Option<Headers>) {
+        let Some(copy) = self.buffer.get_mut(self.room..self.room + datagram.len()) else { return };
+        copy.copy_from_slice(datagram);
+        if sum.is_some() {
+            put(copy, UDP_CHECKSUM, 0);
+        }
+
+        self.length = datagram.len();
+        self.from = Some(from);
+        self.offload = Offload { sum, segment: 0 };
+        self.expected = head.and_then(|head| ExpectedSegment::after(datagram, head));
+    }
+
+    /// Appends a TCP segment's payload to the pending datagram. Returns `false` if it doesn't continue that datagram.
+    fn append(&mut self, from: IpAddr, datagram: &[u8], head: Headers) -> bool {
+        let Some(expected) = &mut self.expected else { return false };
+        let (headers, payload) = datagram.split_at(head.end);
+        // The first segment's payload sets the size of all segments.
+        let segment = if self.offload.segment > 0 { self.offload.segment } else { self.length - expected.head.end };
+
         let continues = self.from == Some(from)
-            && head == *first
-            && head.sequence(datagram) == *next
+            && head == expected.head
+            && head.sequence(headers) == expected.sequence
             && payload.len() <= segment
             && self.length + payload.len() <= MAX_DATAGRAM
-            && head.common_fields(&datagram[..head.end]) == *common_fields;
+            && head.common_fields(headers) == expected.common_fields;
         if !continues {
             return false;
         }
+
         let end = self.room + self.length;
         self.buffer[end..end + payload.len()].copy_from_slice(payload);
         self.length += payload.len();
         self.offload.segment = segment;
-        *next = next.wrapping_add(payload.len() as u32);
+        expected.sequence = expected.sequence.wrapping_add(payload.len() as u32);
+
+        // A segment that is short or has one of these flags is the datagram's last.
         let flags = datagram[head.tcp + FLAGS] & (FIN | PUSH);
         self.buffer[self.room + head.tcp + FLAGS] |= flags;
         if flags != 0 || payload.len() < segment {
@@ -265,7 +330,7 @@ impl Coalescer {
     }
 
     fn close(&mut self) {
-        if let Some((head, ..)) = self.open.take()
+        if let Some(ExpectedSegment { head, .. }) = self.expected.take()
             && self.offload.segment > 0
         {
             head.fit(&mut self.buffer[self.room..], self.length - head.end);
@@ -303,30 +368,39 @@ mod tests {
     /// Builds a VXLAN datagram as the kernel would. The TCP checksum covers only the pseudo-header.
     fn datagram(ipv6: bool, options: usize, payload: &[u8], flags: u8) -> (Vec<u8>, Offload) {
         let tcp_length = 20 + options * 4 + payload.len();
-        let mut ip = match ipv6 {
-            false => {
-                [&[0x45, 0][..], &((20 + tcp_length) as u16).to_be_bytes(), &[1, 255, 0x40, 0, 64, 6, 0, 0]].concat()
-            }
-            true => [&[0x60, 0, 0, 0][..], &(tcp_length as u16).to_be_bytes(), &[6, 64]].concat(),
-        };
-        ip.extend(&ADDRESSES[..if ipv6 { 32 } else { 8 }]);
-        if !ipv6 {
-            let sum = !folded(&ip);
-            put(&mut ip, 10, sum);
-        }
-        let pseudo = [&ADDRESSES[..if ipv6 { 32 } else { 8 }], &[0, 6], &(tcp_length as u16).to_be_bytes()].concat();
-        let mut tcp = [
-            &[1, 2, 3, 4, 255, 255, 255, 0, 9, 9, 9, 9, (5 + options as u8) << 4, flags, 1, 1][..],
-            &folded(&pseudo).to_be_bytes(),
-            &[0, 0],
-        ]
-        .concat();
-        tcp.resize(20 + options * 4, 1);
-        let offload = Offload { sum: Some((IP + ip.len(), TCP_CHECKSUM)), segment: 0 };
+        let ip = ip_header(ipv6, tcp_length);
+        let tcp = tcp_header(ipv6, tcp_length, options, flags);
+
+        // The UDP ports, length and checksum, then filler for the VXLAN header and the MAC addresses.
         let length = (IP + ip.len() + tcp_length) as u16;
-        let ethernet = if ipv6 { [0x86, 0xdd] } else { [8, 0] };
-        let udp = [&[5, 5, 18, 181][..], &length.to_be_bytes(), &[0, 0], &[8; 8 + 12], &ethernet];
-        ([udp.concat(), ip, tcp, payload.to_vec()].concat(), offload)
+        let ether_type = if ipv6 { [0x86, 0xdd] } else { [8, 0] };
+        let outer = [&[5, 5, 18, 181][..], &length.to_be_bytes(), &[0, 0], &[8; 8 + 12], &ether_type].concat();
+
+        let offload = Offload { sum: Some((IP + ip.len(), TCP_CHECKSUM)), segment: 0 };
+        ([outer, ip, tcp, payload.to_vec()].concat(), offload)
+    }
+
+    fn ip_header(ipv6: bool, tcp_length: usize) -> Vec<u8> {
+        if ipv6 {
+            return [&[0x60, 0, 0, 0][..], &(tcp_length as u16).to_be_bytes(), &[6, 64], &ADDRESSES].concat();
+        }
+
+        let length = ((20 + tcp_length) as u16).to_be_bytes();
+        let mut header = [&[0x45, 0][..], &length, &[1, 255, 0x40, 0, 64, 6, 0, 0], &ADDRESSES[..8]].concat();
+        let sum = !folded(&header);
+        put(&mut header, 10, sum);
+        header
+    }
+
+    fn tcp_header(ipv6: bool, tcp_length: usize, options: usize, flags: u8) -> Vec<u8> {
+        let addresses = &ADDRESSES[..if ipv6 { 32 } else { 8 }];
+        let pseudo_header = [addresses, &[0, 6], &(tcp_length as u16).to_be_bytes()].concat();
+
+        let mut header = vec![1, 2, 3, 4, 255, 255, 255, 0, 9, 9, 9, 9, (5 + options as u8) << 4, flags, 1, 1];
+        header.extend(folded(&pseudo_header).to_be_bytes());
+        header.extend([0, 0]);
+        header.resize(20 + options * 4, 1);
+        header
     }
 
     fn segments_of(whole: &[u8], offload: Offload) -> Vec<Vec<u8>> {
@@ -353,6 +427,7 @@ mod tests {
             let mut coalescer = Coalescer::new(9, true);
             let count = payload.len().div_ceil(segment);
             prop_assert_eq!(pieces.len(), count);
+
             for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
                 // The segment must equal a segment built by the kernel, apart from the sequence number, the IP ID and
                 // the marker for a pending checksum.
@@ -367,9 +442,12 @@ mod tests {
                     let sum = !folded(&expected[IP..IP + 20]);
                     put(&mut expected, IP + 10, sum);
                 }
+
                 prop_assert_eq!(piece, &expected);
                 prop_assert!(coalescer.take(FROM, PARTIAL_CHECKSUM, piece), "{}", index);
             }
+
+            // Merging all segments restores the original.
             let (from, length, back) = coalescer.finish().unwrap();
             prop_assert_eq!(from, FROM);
             prop_assert_eq!(&coalescer.buffer[9..9 + length], &whole[..]);
@@ -402,15 +480,18 @@ mod tests {
         let (whole, offload) = datagram(false, 3, &[1; 300], 0x10);
         let pieces = segments_of(&whole, Offload { segment: 100, ..offload });
         let after = |change: &dyn Fn(&mut Vec<u8>)| {
-            let (mut coalescer, mut next) = (Coalescer::new(0, true), pieces[1].clone());
+            let mut coalescer = Coalescer::new(0, true);
+            let mut next = pieces[1].clone();
             change(&mut next);
             coalescer.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && coalescer.take(FROM, PARTIAL_CHECKSUM, &next)
         };
+
         assert!(after(&|_| {}));
         assert!(!after(&|next| next[0] ^= 1), "the outer UDP port differs");
         assert!(!after(&|next| next[51] ^= 1), "the TCP port differs");
         assert!(!after(&|next| *next = pieces[2].clone()), "a segment is missing");
         assert!(!after(&|next| next.push(1)), "the segment is longer than the first");
+
         let mut coalescer = Coalescer::new(0, true);
         assert!(coalescer.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && !coalescer.take(FROM, UDP, &pieces[1]));
         let mut single = Coalescer::new(0, false);

@@ -21,7 +21,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use swarm_types::{Cidr, SecretBytes};
 
 use super::worker::{DEVICE, Worker};
-use crate::apply::{NetError, NetNamespace, io, program, tap_remedy};
+use crate::apply::{NetError, NetNamespace, io, program};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::{LinkKind, LinkPlan, NetPlan, RoutePlan};
 
@@ -51,9 +51,8 @@ pub fn can_encrypt() -> Result<(), NetError> {
 }
 
 fn unsupported(error: NetError) -> NetError {
-    let why = error.to_string();
-    let remedy = tap_remedy(&why);
-    NetError::Invalid(format!("this machine cannot encrypt networks, which requires a tun device ({why}): {remedy}"))
+    let remedy = error.tap_remedy();
+    NetError::Invalid(format!("this machine cannot encrypt networks, which requires a tun device ({error}): {remedy}"))
 }
 
 impl EspTunnel {
@@ -85,16 +84,13 @@ impl EspTunnel {
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
         let socket = node.within(|| esp_socket(local))?.map_err(io(format!("open a socket for ESP at {local}")))?;
+
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
         let wake = Arc::new(wake.map_err(|errno| io("create an eventfd")(errno.into()))?);
         let (sender, rotations) = channel();
         let worker = Worker::new(local, tun, socket, secrets, rotations, Arc::clone(&wake));
-        let run = || {
-            if let Err(error) = worker.run() {
-                tracing::warn!("traffic on encrypted networks has stopped: {error}");
-            }
-        };
-        let thread = std::thread::Builder::new().name("esp".into()).spawn(run).map_err(io("start a thread"))?;
+        let thread = std::thread::Builder::new().name("esp".into()).spawn(|| run_worker(worker)).map_err(io("start a thread"))?;
+
         let tunnel = Self { namespace, pin: pin.to_owned(), local, secrets: Some(sender), wake, thread: Some(thread) };
         tunnel.settle().await?;
         Ok(tunnel)
@@ -144,6 +140,12 @@ impl Drop for EspTunnel {
     }
 }
 
+fn run_worker(worker: Worker) {
+    if let Err(error) = worker.run() {
+        tracing::warn!("traffic on encrypted networks has stopped: {error}");
+    }
+}
+
 /// Opens a raw socket for ESP packets (IP protocol 50), bound to `local`.
 fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
     let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
@@ -152,6 +154,7 @@ fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
     let file = Errno::result(unsafe { libc::socket(family, kind, libc::IPPROTO_ESP) })?;
     // SAFETY: The descriptor was just created, and nothing else owns it.
     let file = unsafe { OwnedFd::from_raw_fd(file) };
+
     // As with plain VXLAN, fragment packets that exceed the MTU instead of rejecting them.
     let (level, option, never) = match local {
         IpAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DONT),
@@ -162,10 +165,12 @@ fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
         libc::setsockopt(file.as_raw_fd(), level, option, (&raw const never).cast(), size_of_val(&never) as u32)
     };
     Errno::result(set)?;
+
     // Exceeding the system's limit on the receive buffer size requires privileges. If that fails, use the largest size
     // that the system allows.
     let _ = setsockopt(&file, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE)
         .or_else(|_| setsockopt(&file, sockopt::RcvBuf, &RECEIVE_BUFFER_SIZE));
+
     nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(local, 0)))?;
     // This is a raw socket, but `UdpSocket` can wrap it because the send and receive calls are the same.
     Ok(UdpSocket::from(file))

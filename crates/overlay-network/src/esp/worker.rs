@@ -62,6 +62,7 @@ impl Worker {
         // Merge TCP segments only over IPv4, because VXLAN over IPv6 requires a UDP checksum.
         let coalesce = local.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
         let associations = Associations::new(local, secrets);
+
         Self {
             local,
             tun,
@@ -77,9 +78,14 @@ impl Worker {
     /// Forwards packets until the sending end of the `rotations` channel is dropped. Fails if the TUN device is
     /// removed.
     pub fn run(mut self) -> Result<(), NetError> {
-        let (mut taken, mut outgoing, mut incoming) = (vec![0; MAX_PACKET], SendBatch::new(), ReceiveBatch::new());
+        let mut taken = vec![0; MAX_PACKET];
+        let mut outgoing = SendBatch::new();
+        let mut incoming = ReceiveBatch::new();
+
         loop {
             let [tun_readable, socket_readable] = self.wait()?;
+
+            // Switch to any new secrets before handling packets.
             loop {
                 match self.rotations.try_recv() {
                     Ok(secrets) => self.associations.rotate(secrets),
@@ -87,29 +93,44 @@ impl Worker {
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
-            let turns = if tun_readable { BATCH_SIZE } else { 0 };
-            for _ in 0..turns {
-                let Some(size) = program::take(&mut self.tun, &mut taken)? else { break };
-                self.seal(&mut taken[..size], &mut outgoing);
+
+            if tun_readable {
+                self.send_batch(&mut taken, &mut outgoing)?;
             }
-            outgoing.send(&self.socket);
-            if !socket_readable {
-                continue;
-            }
-            match incoming.receive(&self.socket) {
-                Ok(count) => {
-                    for number in 0..count {
-                        if let Some((from, packet)) = incoming.packet(number) {
-                            self.open(from, packet)?;
-                        }
-                    }
-                    self.flush()?;
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                // The socket is reporting an ICMP error about a packet that we sent earlier, so just log the error.
-                Err(error) => tracing::debug!(%error, "failed to receive ESP packets"),
+            if socket_readable {
+                self.receive_batch(&mut incoming)?;
             }
         }
+    }
+
+    /// Encrypts and sends the packets that wait at the TUN device.
+    fn send_batch(&mut self, buffer: &mut [u8], outgoing: &mut SendBatch) -> Result<(), NetError> {
+        for _ in 0..BATCH_SIZE {
+            let Some(size) = program::take(&mut self.tun, buffer)? else { break };
+            self.seal(&mut buffer[..size], outgoing);
+        }
+        outgoing.send(&self.socket);
+        Ok(())
+    }
+
+    /// Decrypts and delivers the packets that wait at the ESP socket.
+    fn receive_batch(&mut self, incoming: &mut ReceiveBatch) -> Result<(), NetError> {
+        let count = match incoming.receive(&self.socket) {
+            Ok(count) => count,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+            Err(error) => {
+                // The socket is reporting an ICMP error about a packet that we sent earlier, so just log the error.
+                tracing::debug!(%error, "failed to receive ESP packets");
+                return Ok(());
+            }
+        };
+
+        for number in 0..count {
+            if let Some((from, packet)) = incoming.packet(number) {
+                self.open(from, packet)?;
+            }
+        }
+        self.flush()
     }
 
     /// Waits for packets. Returns whether the TUN device and the ESP socket are readable, in that order.
@@ -120,10 +141,12 @@ impl Worker {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(io("wait for packets")(errno.into())),
         }
+
         let closed = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
         if ends[0].revents().is_some_and(|events| events.intersects(closed)) {
             return Err(NetError::Invalid(format!("the tun device {DEVICE} was removed")));
         }
+
         if ends[2].any() == Some(true) {
             let _ = self.woken.read();
         }
@@ -135,9 +158,11 @@ impl Worker {
         let Some((vnet_header, packet)) = taken.split_at_mut_checked(VNET_HEADER_SIZE) else { return };
         let Some((to, range)) = datagram::read(packet) else { return };
         let Some(offload) = Offload::read(vnet_header, range.start) else { return };
+
         let Self { associations, socket, .. } = self;
         split(&mut packet[range], offload, |protocol, head, payload| {
-            let (middle, end) = (HEADER_SIZE + head.len(), HEADER_SIZE + head.len() + payload.len());
+            let middle = HEADER_SIZE + head.len();
+            let end = HEADER_SIZE + head.len() + payload.len();
             outgoing.add(socket, to, end + MAX_TRAILER_SIZE, |room| {
                 room[HEADER_SIZE..middle].copy_from_slice(head);
                 room[middle..end].copy_from_slice(payload);
@@ -165,18 +190,26 @@ impl Worker {
     /// Writes the pending, possibly coalesced, packet to the TUN device.
     fn flush(&mut self) -> Result<(), NetError> {
         let Some((from, length, offload)) = self.coalescer.finish() else { return Ok(()) };
+
+        // The buffer has room before the datagram for the virtio-net header and the IP header.
         let start = VNET_HEADER_SIZE + HEADROOM;
         let buffer = &mut self.coalescer.buffer;
         let Some(packet) = datagram::write(from, self.local, buffer, start..start + length) else { return Ok(()) };
         let with_header = packet.start - VNET_HEADER_SIZE..packet.end;
-        while let Some(more) = self.offsets.first() {
-            let vnet_header = offload.vnet_header(start - packet.start, *more, &buffer[start..packet.end]);
+
+        // Kernels differ in the virtio-net header that they expect for a coalesced packet, so try each correction.
+        while let Some(correction) = self.offsets.first() {
+            let vnet_header = offload.vnet_header(start - packet.start, *correction, &buffer[start..packet.end]);
             buffer[with_header.start..packet.start].copy_from_slice(&vnet_header);
-            if program::put(&mut self.tun, &buffer[with_header.clone()])? || offload.segment == 0 {
+
+            let accepted = program::put(&mut self.tun, &buffer[with_header.clone()])?;
+            let coalesced = offload.segment > 0;
+            if accepted || !coalesced {
                 return Ok(());
             }
             self.offsets = &self.offsets[1..];
         }
+
         // The kernel rejected the coalesced packet with every correction in `OFFSETS`, so stop coalescing. The packet
         // is dropped, and TCP will retransmit its data.
         self.offsets = &OFFSETS[..1];

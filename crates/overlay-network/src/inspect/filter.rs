@@ -27,6 +27,7 @@ impl NetNamespace {
 }
 
 fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
+    // Anonymous sets aren't listed, but shown inside the rules that use them.
     let mut sets = Vec::new();
     let mut anonymous = BTreeMap::new();
     for info in socket.sets(found)? {
@@ -37,6 +38,7 @@ fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
             sets.push(set(&info, &members));
         }
     }
+
     let rules = socket.rules(found)?;
     let chains = socket.chains(found)?.into_iter().map(|chain| {
         let rules = rules.iter().filter(|rule| rule.chain == chain.name);
@@ -47,6 +49,7 @@ fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
         }
     });
     let chains = chains.collect();
+
     Ok(Table { family: family(found.family), name: found.name.clone(), sets, chains })
 }
 
@@ -72,6 +75,7 @@ fn base(hook: &Hook, drops: bool) -> String {
         libc::NF_INET_POST_ROUTING => "postrouting".to_owned(),
         other => other.to_string(),
     };
+
     let priority = match (hook.priority, point.as_str()) {
         (-300, _) => "raw".to_owned(),
         (-100, "prerouting") => "dstnat".to_owned(),
@@ -79,6 +83,7 @@ fn base(hook: &Hook, drops: bool) -> String {
         (100, "postrouting") => "srcnat".to_owned(),
         (other, _) => other.to_string(),
     };
+
     let policy = if drops { "drop" } else { "accept" };
     format!("type {} hook {point} priority {priority}; policy {policy};", hook.kind)
 }
@@ -90,20 +95,24 @@ fn chain_rules<'r>(
     anonymous: &AnonymousSets,
     is_ours: bool,
 ) -> Vec<String> {
-    let turn = |rule: &filter::Rule| raise::turn(&rule.expressions, anonymous).filter(|_| is_ours);
-    let (mut rules, mut lines) = (rules.peekable(), Vec::new());
+    let mut rules = rules.peekable();
+    let mut lines = Vec::new();
     while let Some(next) = rules.next() {
-        let Some(Rule { matches, action: Action::Balance(mut backends, port) }) = turn(next) else {
+        let stand_in = if is_ours { raise::turn(&next.expressions, anonymous) } else { None };
+        let Some(Rule { matches, action: Action::Balance(mut backends, port) }) = stand_in else {
             lines.push(rule(&next.expressions, anonymous));
             continue;
         };
-        while let Some(following) = rules.peek().and_then(|rule| turn(rule))
+
+        // Each stand-in has one backend. Collect those of the following rules that have the same conditions.
+        while let Some(following) = rules.peek().and_then(|rule| raise::turn(&rule.expressions, anonymous))
             && following.matches == matches
             && let Action::Balance(more, _) = following.action
         {
             backends.extend(more);
             rules.next();
         }
+
         lines.push(Rule::new(matches, Action::Balance(backends, port)).to_string());
         lines.push(
             "# this kernel has no numgen, so the rule above is loaded as one `statistic` rule per address".into(),
@@ -142,6 +151,7 @@ fn set(info: &filter::Set, members: &[Element]) -> Set {
         holds =
             format!("{holds} : {}", if value == Some(VERDICT) { "verdict".to_owned() } else { type_names(&values) });
     }
+
     let mut elements: Vec<(&[u8], String)> =
         members.iter().map(|one| (one.key.as_slice(), member(one, &key, &values))).collect();
     elements.sort();
@@ -185,7 +195,11 @@ fn types(number: u32) -> Vec<u32> {
 }
 
 fn type_names(types: &[u32]) -> String {
-    let word = |kind: &u32| match *kind {
+    types.iter().copied().map(type_name).collect::<Vec<_>>().join(" . ")
+}
+
+fn type_name(kind: u32) -> String {
+    match kind {
         INTEGER => "integer".to_owned(),
         IPV4 => "ipv4_addr".to_owned(),
         IPV6 => "ipv6_addr".to_owned(),
@@ -195,8 +209,7 @@ fn type_names(types: &[u32]) -> String {
         MARK => "mark".to_owned(),
         IFNAME => "ifname".to_owned(),
         other => format!("type {other}"),
-    };
-    types.iter().map(word).collect::<Vec<_>>().join(" . ")
+    }
 }
 
 /// Returns the size of a field in bytes, or `None` if it takes up the remaining data.
@@ -224,6 +237,7 @@ fn datum(bytes: &[u8], types: &[u32]) -> String {
     if fields.len() == types.len() && !fields.is_empty() { fields.join(" . ") } else { hex(bytes) }
 }
 
+/// Formats one field of the nftables type `kind`. A field that can't be decoded is shown in hex.
 fn field(bytes: &[u8], kind: u32) -> String {
     let text = match kind {
         IPV4 => bytes.try_into().ok().map(|ip: [u8; 4]| Ipv4Addr::from(ip).to_string()),

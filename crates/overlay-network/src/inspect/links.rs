@@ -47,19 +47,28 @@ impl NetNamespace {
         name: &impl Fn(u32) -> Option<String>,
     ) -> Result<Vec<Forwarding>, NetError> {
         let found = self.list(&route::list_forwarding(), route::Neighbor::read, "list forwarding entries")?;
-        let tables = |index: u32| {
-            links.iter().any(|link| link.index == index && (link.kind == "bridge" || link.kind == "vxlan"))
-        };
+        let fdb_owners: BTreeSet<u32> =
+            links.iter().filter(|link| link.kind == "bridge" || link.kind == "vxlan").map(|link| link.index).collect();
+
         let mut all = BTreeSet::new();
-        for entry in found.iter().filter(|entry| tables(entry.index) || entry.bridge.is_some_and(tables)) {
-            let (Some(mac), remote) = (entry.mac, entry.ip) else { continue };
+        for entry in found {
+            let in_bridge = entry.bridge.is_some_and(|bridge| fdb_owners.contains(&bridge));
+            if !in_bridge && !fdb_owners.contains(&entry.index) {
+                continue;
+            }
+            let Some(mac) = entry.mac else { continue };
+            let Some(dev) = name(entry.index) else { continue };
+            let remote = entry.ip;
+
             // Skip multicast addresses and the bridge ports' own MAC addresses, which the kernel marks as permanent.
-            let permanent = entry.state & libc::NUD_PERMANENT != 0;
-            let is_local = remote.is_none() && permanent;
             let multicast = mac[0] & 1 == 1;
-            let Some(dev) = name(entry.index).filter(|_| !is_local && !multicast) else { continue };
+            let permanent = entry.state & libc::NUD_PERMANENT != 0;
+            if multicast || (permanent && remote.is_none()) {
+                continue;
+            }
+
             let state = if permanent || entry.state == libc::NUD_NOARP { "static" } else { "learned" };
-            let bridge = entry.bridge.and_then(name).filter(|_| remote.is_none());
+            let bridge = if remote.is_none() { entry.bridge.and_then(name) } else { None };
             all.insert(Forwarding { dev, bridge, mac: Mac(mac).to_string(), remote, state });
         }
         Ok(all.into_iter().collect())

@@ -173,11 +173,3 @@ impl NetNamespace {
         Ok(entries.into_iter().collect())
     }
 }
-
-impl NetNamespace {
-    /// The former name of `inspect`.
-    #[deprecated(since = "0.2.0", note = "renamed to `inspect`")]
-    pub async fn look(&self) -> Result<View, NetError> {
-        self.inspect().await
-    }
-}

@@ -11,7 +11,7 @@ use crate::overlay_config::OverlayConfig;
 use crate::plan::overlay::{
     self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, RemotePort, ingress_veth_name, veth_name,
 };
-use crate::plan::{DesiredOverlay, NetPlan, Observed, diff};
+use crate::plan::{DesiredOverlay, Mac, NetPlan, Observed, diff};
 use crate::rules::conntrack::only_adds_backends;
 use crate::rules::{OverlayRules, Protocol, VirtualService};
 
@@ -130,6 +130,7 @@ impl Joined {
         if self.desired.ingress.is_some() {
             self.connect_ingress(node).await?;
         }
+
         let near = self.namespace.observe(&NetPlan::default()).await.map_err(self.context())?;
         let has_carrier = |endpoint: &str| near.links.get(&veth_name(endpoint)).is_some_and(|link| link.carrier);
         let broken = self.desired.ports.values().filter(|port| !has_carrier(&port.endpoint));
@@ -148,6 +149,7 @@ impl Joined {
         let Some(rules) = self.desired.rules() else { return Ok(()) };
         let before = self.applied.take();
         let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.context())?;
+
         if changed && !before.is_some_and(|before| only_adds_backends(&before, &rules)) {
             let connected = self.namespace.flush_stale_backends(&rules).map_err(self.context())?;
             // Stop tracking backends that have no connections and no longer belong to any service, because they can't
@@ -168,41 +170,53 @@ impl Joined {
         let ports = self.desired.ports.values().flat_map(|port| &port.addresses).map(|cidr| cidr.address);
         let current: BTreeSet<IpAddr> = peers.chain(ports).chain(serving.iter().copied()).collect();
         let gone: BTreeSet<IpAddr> = self.backends.difference(&current).copied().collect();
+
         self.namespace.flush_backends(&[Protocol::Tcp, Protocol::Sctp], &gone).await.map_err(self.context())?;
         self.backends.retain(|backend| !gone.contains(backend));
         self.backends.extend(serving);
         Ok(())
     }
 
+    /// Connects a container to the network's bridge with a veth pair.
     pub async fn attach(&mut self, config: &OverlayConfig, port: &OverlayPort) -> Result<(), NetError> {
         check(port).map_err(|error| NetError::Invalid(format!("network {}: {error}", self.desired.network.id)))?;
         let inside = NetNamespace::of_pid(port.pid)?;
         let identity = namespace_id(port.pid)?;
+
         let name = veth_name(&port.endpoint);
-        let near = self.namespace.observe(&NetPlan::default()).await?;
-        let far = inside.observe(&NetPlan::default()).await?;
-        if !is_pair(&near, &name, &far, &port.interface) {
-            if far.links.contains_key(&port.interface) {
-                let (interface, pid) = (&port.interface, port.pid);
-                return Err(NetError::Invalid(format!(
-                    "network {}: the container of process {pid} already has another interface named {interface}",
-                    self.desired.network.id
-                )));
-            }
-            // Delete any stale veth pair whose other end was renamed or belonged to an earlier container process.
-            self.namespace.delete_link(&name).await?;
-        }
+        self.remove_stale_veth(&name, &inside, port).await?;
         self.namespace.apply(&overlay::veth(&self.desired.network, port)).await.map_err(self.context())?;
         inside.apply(&overlay::interface(&self.desired.network, port)).await.map_err(self.context())?;
         inside.wait_operational(&[&port.interface], &port.addresses).await.map_err(self.context())?;
         self.namespace.wait_operational(&[&name, BRIDGE], &[]).await.map_err(self.context())?;
+
         self.inside.insert(port.endpoint.clone(), identity);
         let before = self.desired.ports.insert(port.endpoint.clone(), port.clone());
+
+        // A local container overrides another node's claim to its addresses, which changes the tables.
         let unchanged = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
         if !unchanged && self.desired.is_claimed(port) {
             self.settle(config).await?;
         }
         Ok(())
+    }
+
+    /// Deletes the veth `name` unless it already leads to the port's interface. Its other end may have been renamed, or
+    /// belong to an earlier container process.
+    async fn remove_stale_veth(&self, name: &str, inside: &NetNamespace, port: &OverlayPort) -> Result<(), NetError> {
+        let near = self.namespace.observe(&NetPlan::default()).await?;
+        let far = inside.observe(&NetPlan::default()).await?;
+        if is_pair(&near, name, &far, &port.interface) {
+            return Ok(());
+        }
+
+        if far.links.contains_key(&port.interface) {
+            return Err(NetError::Invalid(format!(
+                "network {}: the container of process {} already has another interface named {}",
+                self.desired.network.id, port.pid, port.interface
+            )));
+        }
+        self.namespace.delete_link(name).await
     }
 
     pub async fn detach(&mut self, config: &OverlayConfig, endpoint: &str) -> Result<(), NetError> {
@@ -219,6 +233,7 @@ impl Joined {
     pub async fn connect_ingress(&self, node: &NetNamespace) -> Result<(), NetError> {
         let Some(ingress) = &self.desired.ingress else { return Ok(()) };
         let name = ingress_veth_name(&self.desired.network.id);
+
         let near = node.observe(&NetPlan::default()).await?;
         let far = self.namespace.observe(&NetPlan::default()).await?;
         if !is_pair(&near, &name, &far, INGRESS) {
@@ -226,6 +241,7 @@ impl Joined {
             // We own the whole namespace, so it is safe to delete whichever link has this name.
             self.namespace.delete_link(INGRESS).await?;
         }
+
         node.apply(&overlay::ingress_veth(&self.desired.network, ingress, &self.pin)).await.map_err(self.context())?;
         self.namespace.apply(&overlay::ingress_interface(ingress)).await.map_err(self.context())?;
         self.namespace.wait_operational(&[INGRESS], &[]).await.map_err(self.context())?;
@@ -257,18 +273,27 @@ fn is_pair(near: &Observed, near_name: &str, far: &Observed, far_name: &str) -> 
     }
 }
 
-fn check(port: &OverlayPort) -> Result<(), String> {
+/// The part of an [`OverlayPort`] that can't be used.
+#[derive(Debug, thiserror::Error)]
+enum InvalidPort {
+    #[error("{0:?} is not a valid interface name: use 1 to 15 bytes without whitespace, '/' or ':'")]
+    Interface(String),
+    #[error("{0:?} is not a valid endpoint ID")]
+    Endpoint(String),
+    #[error("{0} is not a unicast MAC address")]
+    Mac(Mac),
+}
+
+fn check(port: &OverlayPort) -> Result<(), InvalidPort> {
     let name = &port.interface;
     if name.is_empty() || name.len() > 15 || name.contains(|c: char| c == '/' || c == ':' || c.is_whitespace()) {
-        return Err(format!(
-            "{name:?} is not a valid interface name: use 1 to 15 bytes without whitespace, '/' or ':'"
-        ));
+        return Err(InvalidPort::Interface(name.clone()));
     }
     if !port.endpoint.contains(|c: char| c.is_ascii_alphanumeric()) {
-        return Err(format!("{:?} is not a valid endpoint ID", port.endpoint));
+        return Err(InvalidPort::Endpoint(port.endpoint.clone()));
     }
     if port.mac.0[0] & 1 == 1 || port.mac.0 == [0; 6] {
-        return Err(format!("{} is not a unicast MAC address", port.mac));
+        return Err(InvalidPort::Mac(port.mac));
     }
     Ok(())
 }

@@ -82,10 +82,12 @@ impl OverlayDriver {
                 "the network is encrypted and this node has no key yet; the managers send one once they have a leader";
             return Err(NetError::Invalid(why.into()));
         }
+
         if let Some(tunnel) = self.tunnel.as_ref().filter(|tunnel| tunnel.is_running()) {
             tunnel.settle().await?;
             return Ok(tunnel.namespace());
         }
+
         // Drop the old tunnel first, because the new tunnel's TUN device will have the same name.
         self.tunnel = None;
         let tunnel = EspTunnel::start(&self.config, &self.node, self.secrets.clone()).await?;
@@ -106,45 +108,63 @@ impl OverlayDriver {
     /// Creates or updates the network's namespace, bridge and VXLAN link. Also reapplies the rest of its desired state,
     /// which repairs external changes.
     pub async fn ensure(&mut self, network: &OverlayNetwork) -> Result<(), NetError> {
-        network.check().map_err(NetError::Invalid)?;
+        network.validate().map_err(|error| NetError::Invalid(error.to_string()))?;
+        let mut joined = self.take_or_join(network).await?;
+
+        // "Already exists" means that another namespace holds the VXLAN ID.
+        let mut result = joined.settle(&self.config).await;
+        if result.as_ref().is_err_and(NetError::is_already_exists) {
+            self.free_vni(network).await?;
+            result = self.settle_when_vni_is_free(&joined).await;
+        }
+        if result.is_ok() {
+            result = joined.repair(&self.config, &self.node).await;
+        }
+
+        // Keep the network even if that failed, so that the next call can repair it.
+        self.joined.insert(network.id.clone(), joined);
+        match result {
+            Err(error) if error.is_already_exists() => Err(NetError::Invalid(format!(
+                "{error}: another network namespace has a VXLAN with id {} and port {} on this node; find it with \
+                 `lsns -t net` and stop its processes, or remove its link",
+                network.vni, self.config.port
+            ))),
+            result => result,
+        }
+    }
+
+    /// Takes the network out of the driver and updates its configuration, or opens its namespace if it is new.
+    async fn take_or_join(&mut self, network: &OverlayNetwork) -> Result<Joined, NetError> {
         let underlay = self.underlay(network).await?;
         let pin = self.pin(&network.id);
-        let mut joined = match self.joined.remove(&network.id) {
+
+        match self.joined.remove(&network.id) {
             Some(mut joined) => {
                 // Another program may have removed the namespace's pin (its bind mount). Our handle kept the namespace
                 // alive, so pin it again.
                 joined.namespace.pin(&pin)?;
                 joined.desired.network = network.clone();
                 joined.underlay = underlay;
-                joined
+                Ok(joined)
             }
             None => {
                 let namespace = NetNamespace::pinned(&pin, self.config.users.as_deref())?;
-                Joined::new(network.clone(), namespace, underlay, pin)
-            }
-        };
-        let mut result = joined.settle(&self.config).await;
-        if result.as_ref().is_err_and(NetError::is_already_exists) {
-            self.free_vni(network).await?;
-            let deadline = tokio::time::Instant::now() + VNI_RELEASE_TIMEOUT;
-            result = joined.settle(&self.config).await;
-            while result.as_ref().is_err_and(NetError::is_already_exists) && tokio::time::Instant::now() < deadline {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-                result = joined.settle(&self.config).await;
+                Ok(Joined::new(network.clone(), namespace, underlay, pin))
             }
         }
-        if result.is_ok() {
-            result = joined.repair(&self.config, &self.node).await;
+    }
+
+    /// Applies the network's plan, and retries for a while as long as its VXLAN ID is in use.
+    async fn settle_when_vni_is_free(&self, joined: &Joined) -> Result<(), NetError> {
+        let deadline = tokio::time::Instant::now() + VNI_RELEASE_TIMEOUT;
+        loop {
+            match joined.settle(&self.config).await {
+                Err(error) if error.is_already_exists() && tokio::time::Instant::now() < deadline => {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                result => return result,
+            }
         }
-        self.joined.insert(network.id.clone(), joined);
-        result.map_err(|error| match error.is_already_exists() {
-            true => NetError::Invalid(format!(
-                "{error}: another network namespace has a VXLAN with id {} and port {} on this node; find it with \
-                 `lsns -t net` and stop its processes, or remove its link",
-                network.vni, self.config.port
-            )),
-            false => error,
-        })
     }
 
     /// Attaches a container to the network.
@@ -214,11 +234,13 @@ impl OverlayDriver {
         for network in known {
             self.remove(&network).await?;
         }
+
         let keep: BTreeSet<String> = keep.iter().map(|id| pin_name(id)).collect();
         for name in pins(&self.config.netns_dir)?.into_iter().filter(|name| !keep.contains(name)) {
             tracing::info!(pin = name, "removing the namespace of a network that this node no longer uses");
             tear_down(&self.config.netns_dir.join(name), None).await?;
         }
+
         if self.tunnel.is_none() {
             // Clean up after a previous daemon that crashed while it had encrypted networks.
             NetNamespace::unpin(&self.config.netns_dir.join(esp::PIN))?;
@@ -260,9 +282,10 @@ impl OverlayDriver {
             if known.contains(&name) || name == network.pin_name() || !NetNamespace::is_pinned(&pin) {
                 continue;
             }
+
             let links = NetNamespace::at(&pin)?.observe(&NetPlan::default()).await?.links;
-            let same = |plan: crate::plan::VxlanPlan| (plan.vni, plan.port) == (network.vni, self.config.port);
-            if links.values().filter_map(|link| link.vxlan).any(same) {
+            let mut vxlans = links.values().filter_map(|link| link.vxlan);
+            if vxlans.any(|vxlan| vxlan.vni == network.vni && vxlan.port == self.config.port) {
                 tracing::info!(
                     pin = name,
                     vni = network.vni,
@@ -284,6 +307,7 @@ fn pins(dir: &Path) -> Result<Vec<String>, NetError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(io(what())(error)),
     };
+
     let mut names = Vec::new();
     for entry in entries {
         let name = entry.map_err(io(what()))?.file_name().to_string_lossy().into_owned();
@@ -304,6 +328,7 @@ async fn tear_down(pin: &Path, namespace: Option<NetNamespace>) -> Result<(), Ne
         None if NetNamespace::is_pinned(pin) => Some(NetNamespace::at(pin)?),
         None => None,
     };
+
     if let Some(namespace) = namespace {
         // Delete only our own links. Some kernels add undeletable links to every namespace.
         let ours = |name: &&String| matches!(name.as_str(), BRIDGE | VXLAN | INGRESS) || name.starts_with("veth");

@@ -39,14 +39,13 @@ impl Flow {
     /// Returns whether an overlay's rules would no longer send this flow to its current destination.
     fn is_stale_in_overlay(&self, rules: &OverlayRules) -> bool {
         let (original, port) = self.original;
-        let virtual_ip = rules.services.iter().find(|service| service.virtual_ips.contains(&original));
-        let by_port = || {
-            rules.ingress_interface.as_ref()?;
-            let udp =
-                |published: &super::ServicePort| published.protocol == Protocol::Udp && published.published == port;
-            rules.services.iter().find(|service| service.ports.iter().any(udp))
-        };
-        match virtual_ip.or_else(by_port) {
+        let mut service = rules.services.iter().find(|service| service.virtual_ips.contains(&original));
+        if service.is_none() && rules.ingress_interface.is_some() {
+            let is_port = |other: &super::ServicePort| other.protocol == Protocol::Udp && other.published == port;
+            service = rules.services.iter().find(|service| service.ports.iter().any(is_port));
+        }
+
+        match service {
             Some(service) => !service.backends.contains(&self.translated.0),
             // No service matches this flow. If NAT was applied to it, it belongs to a service that has been removed.
             None => self.is_translated(),
@@ -55,30 +54,40 @@ impl Flow {
 
     /// Returns whether a node's rules would no longer send this flow to its current destination.
     fn is_stale_on_node(&self, rules: &NodeRules) -> bool {
-        let (original, port) = self.original;
-        let fits = |host: Option<IpAddr>| host.is_none_or(|host| host.is_unspecified() || host == original);
-        let mut targets = rules
-            .published
-            .iter()
-            .filter(|published| published.protocol == Protocol::Udp && published.host_port == port)
-            .filter(|published| fits(published.host_ip) && published.to.is_ipv4() == original.is_ipv4())
-            .map(|published| (published.to.ip(), published.to.port()));
-        let mesh = rules.ingress.iter().filter(|ingress| ingress.ports.contains(&(Protocol::Udp, port)));
-        let mut mesh = mesh.flat_map(|ingress| &ingress.to);
-        let ours = |address| {
-            let subnets = rules.bridges.iter().flat_map(|bridge| &bridge.subnets);
-            subnets.into_iter().any(|subnet| subnet.contains(address))
-        };
+        let targets = self.published_targets(rules);
         if self.is_translated() {
-            let kept = targets.any(|target| target == self.translated) || mesh.any(|to| (*to, port) == self.translated);
-            !kept && ours(self.translated.0)
+            !targets.contains(&self.translated) && is_on_a_bridge(rules, self.translated.0)
         } else {
             // If a flow to a published port has no NAT, it began before the port was published, so it is stale. The
             // exception is a flow that is addressed directly to a container, which never needs NAT.
-            let published = targets.next().is_some() || mesh.next().is_some();
-            published && !ours(original)
+            !targets.is_empty() && !is_on_a_bridge(rules, self.original.0)
         }
     }
+
+    /// Returns the destinations to which a node's published UDP ports may send this flow.
+    fn published_targets(&self, rules: &NodeRules) -> Vec<(IpAddr, u16)> {
+        let (address, port) = self.original;
+        let mut targets = Vec::new();
+
+        for published in &rules.published {
+            let same_port = published.protocol == Protocol::Udp && published.host_port == port;
+            let same_address = published.host_ip.is_none_or(|host| host.is_unspecified() || host == address);
+            if same_port && same_address && published.to.is_ipv4() == address.is_ipv4() {
+                targets.push((published.to.ip(), published.to.port()));
+            }
+        }
+
+        if let Some(ingress) = &rules.ingress
+            && ingress.ports.contains(&(Protocol::Udp, port))
+        {
+            targets.extend(ingress.to.iter().map(|to| (*to, port)));
+        }
+        targets
+    }
+}
+
+fn is_on_a_bridge(rules: &NodeRules, address: IpAddr) -> bool {
+    rules.bridges.iter().flat_map(|bridge| &bridge.subnets).any(|subnet| subnet.contains(address))
 }
 
 impl NetNamespace {
@@ -139,6 +148,7 @@ impl NetNamespace {
         if families.is_empty() || self.conntrack_count()? == 0 {
             return Ok(open);
         }
+
         for family in families {
             let family = match family {
                 Family::V4 => libc::AF_INET,
@@ -205,6 +215,7 @@ mod tests {
             ingress_interface: Some("eth1".into()),
             ..OverlayRules::default()
         };
+
         let is_stale = |original, translated| flow(original, translated).is_stale_in_overlay(&rules);
         assert!(!is_stale("10.0.0.2:53", "10.0.0.5:53"));
         assert!(is_stale("10.0.0.2:53", "10.0.0.6:53"), "the destination is not a backend");
@@ -214,6 +225,7 @@ mod tests {
         assert!(is_stale("172.18.0.2:5353", "10.0.0.6:53"));
         assert!(is_stale("172.18.0.2:8080", "10.0.0.5:53"), "the port is only published for TCP");
         assert!(!is_stale("10.0.0.7:53", "10.0.0.7:53"), "the flow is unrelated to any service");
+
         let inside = OverlayRules { ingress_interface: None, ..rules.clone() };
         assert!(flow("172.18.0.2:5353", "10.0.0.5:53").is_stale_in_overlay(&inside));
     }
@@ -251,6 +263,7 @@ mod tests {
             to: to.parse().unwrap(),
             bridge: "docker0".into(),
         };
+
         let rules = NodeRules {
             bridges: vec![bridge],
             published: vec![
@@ -264,6 +277,7 @@ mod tests {
                 ports: [(Protocol::Udp, 30000), (Protocol::Tcp, 30001)].into(),
             }),
         };
+
         let is_stale = |original, translated| flow(original, translated).is_stale_on_node(&rules);
         assert!(!is_stale("192.0.2.1:53", "172.17.0.2:53"));
         assert!(is_stale("192.0.2.1:53", "172.17.0.3:53"), "the port belongs to another container");

@@ -13,6 +13,7 @@
 //! So we create the new table under a temporary name, then replace the real table, and finally delete the temporary
 //! one. During each transaction, one complete table stays unchanged.
 
+use std::net::IpAddr;
 use std::path::Path;
 
 use netlink::filter::{self, INET};
@@ -105,6 +106,7 @@ impl NetNamespace {
         if settings.is_empty() {
             return Ok(());
         }
+
         self.within(|| {
             for (key, value) in settings {
                 let path = Path::new("/proc/sys").join(key);
@@ -148,52 +150,84 @@ impl NetNamespace {
         table: Option<&Table>,
         note: &str,
     ) -> Result<Option<String>, NetError> {
-        self.load_modules(missing.balancer())?;
-        let mut adapted = None;
-        if let Some(table) = table.filter(|_| missing.fib) {
-            let addresses = self.list(&route::list_addresses(), route::Address::read, "list addresses")?;
-            adapted = Some(table.with_local_addresses(&Vec::from_iter(addresses.iter().map(|address| address.ip))));
-        }
+        let balancer = missing.balancer();
+        self.load_modules(balancer)?;
+
+        // Without the `fib` expression, the table has to list the namespace's addresses.
+        let adapted = match table {
+            Some(table) if missing.fib => Some(table.with_local_addresses(&self.local_addresses()?)),
+            _ => None,
+        };
         let table = adapted.as_ref().or(table);
-        let what = || format!("change nftables table {name}");
-        let comment = table.map(|table| format!("{COMMENT_PREFIX} {:032x}{note}", digest(&table.to_string())));
+
+        let comment = match table {
+            Some(table) => format!("{COMMENT_PREFIX} {:032x}{note}", digest(&table.to_string())),
+            None => String::new(),
+        };
+        self.commit(name, table, &comment, balancer)
+    }
+
+    fn local_addresses(&self) -> Result<Vec<IpAddr>, NetError> {
+        let addresses = self.list(&route::list_addresses(), route::Address::read, "list addresses")?;
+        Ok(addresses.iter().map(|address| address.ip).collect())
+    }
+
+    /// Replaces or deletes the kernel's table. Returns its previous comment, or `None` if it was already up to date.
+    fn commit(&self, name: &str, table: Option<&Table>, comment: &str, balancer: Balancer) -> Result<Option<String>, NetError> {
         let socket = self.filter()?;
-        let temporary = format!("{name}{TEMPORARY_SUFFIX}");
-        for last in (0..MAX_ATTEMPTS).map(|tried| tried + 1 == MAX_ATTEMPTS) {
+        let mut attempt = 1;
+        loop {
             let tables = socket.tables().map_err(netlink("list nftables tables"))?;
-            let find = |name: &str| tables.iter().find(|table| table.family == INET && table.name == name);
-            let (existing, left_over) = (find(name), find(&temporary).is_some());
-            let steps = match (existing, table) {
-                (existing, _)
-                    if !left_over && existing.map(|existing| &existing.comment) == table.map(|_| &comment) =>
-                {
-                    return Ok(None);
-                }
-                (Some(_), Some(table)) => {
-                    let staged = Table { name: temporary.clone(), ..table.clone() };
-                    let mut first = Transaction::create(staged);
-                    first.delete.extend(left_over.then(|| temporary.clone()));
-                    let mut second = Transaction::create(table.clone());
-                    second.delete.push(name.to_owned());
-                    vec![first, second, Transaction { delete: vec![temporary.clone()], create: None }]
-                }
-                (existing, table) => {
-                    let delete = existing.iter().map(|_| name.to_owned()).chain(left_over.then(|| temporary.clone()));
-                    vec![Transaction { delete: delete.collect(), create: table.cloned() }]
-                }
-            };
-            let comment = comment.as_deref().unwrap_or_default();
-            let steps =
-                steps.iter().map(|step| step.requests(comment, missing.balancer())).collect::<Result<Vec<_>, _>>()?;
-            match steps.iter().try_for_each(|requests| socket.change_filter(requests)) {
-                Ok(()) => return Ok(Some(existing.and_then(|existing| existing.comment.clone()).unwrap_or_default())),
+            let transactions = plan_replacement(&tables, name, table, comment);
+            if transactions.is_empty() {
+                return Ok(None);
+            }
+            let previous_comment = find_table(&tables, name).and_then(|existing| existing.comment.clone());
+
+            // Compile all transactions before running the first.
+            let mut batches = Vec::new();
+            for transaction in &transactions {
+                batches.push(transaction.requests(comment, balancer)?);
+            }
+
+            match batches.iter().try_for_each(|requests| socket.change_filter(requests)) {
+                Ok(()) => return Ok(Some(previous_comment.unwrap_or_default())),
                 // Another process created or deleted a table in the meantime, so list the tables again.
-                Err(error) if !last && (error.is_not_found() || error.is_already_exists()) => {}
-                Err(error) => return Err(netlink(what())(error)),
+                Err(error) if attempt < MAX_ATTEMPTS && (error.is_not_found() || error.is_already_exists()) => attempt += 1,
+                Err(error) => return Err(netlink(format!("change nftables table {name}"))(error)),
             }
         }
-        Ok(None)
     }
+}
+
+/// Returns the transactions that replace the table `name` among the kernel's `tables` with `wanted`, or delete it.
+fn plan_replacement(tables: &[filter::Table], name: &str, wanted: Option<&Table>, comment: &str) -> Vec<Transaction> {
+    // An interrupted replacement leaves its temporary table behind.
+    let temporary = format!("{name}{TEMPORARY_SUFFIX}");
+    let mut leftovers = Vec::new();
+    if find_table(tables, &temporary).is_some() {
+        leftovers.push(temporary.clone());
+    }
+
+    match (find_table(tables, name), wanted) {
+        // The kernel is up to date. A table's comment contains a digest of its contents.
+        (None, None) if leftovers.is_empty() => Vec::new(),
+        (Some(existing), Some(_)) if leftovers.is_empty() && existing.comment.as_deref() == Some(comment) => Vec::new(),
+
+        // A temporary copy handles packets while the real table is replaced.
+        (Some(_), Some(wanted)) => vec![
+            Transaction { delete: leftovers, create: Some(Table { name: temporary.clone(), ..wanted.clone() }) },
+            Transaction { delete: vec![name.to_owned()], create: Some(wanted.clone()) },
+            Transaction { delete: vec![temporary], create: None },
+        ],
+
+        (Some(_), None) => vec![Transaction { delete: [vec![name.to_owned()], leftovers].concat(), create: None }],
+        (None, _) => vec![Transaction { delete: leftovers, create: wanted.cloned() }],
+    }
+}
+
+fn find_table<'t>(tables: &'t [filter::Table], name: &str) -> Option<&'t filter::Table> {
+    tables.iter().find(|table| table.family == INET && table.name == name)
 }
 
 /// One nftables transaction.
@@ -203,10 +237,6 @@ struct Transaction {
 }
 
 impl Transaction {
-    fn create(table: Table) -> Self {
-        Self { delete: Vec::new(), create: Some(table) }
-    }
-
     fn requests(&self, comment: &str, balancer: Balancer) -> Result<Vec<netlink::Request>, NetError> {
         let mut requests: Vec<_> = self.delete.iter().map(|name| filter::delete_table(name)).collect();
         if let Some(table) = &self.create {

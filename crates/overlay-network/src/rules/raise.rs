@@ -46,7 +46,9 @@ pub fn rule(expressions: &[Expression], anonymous: &AnonymousSets) -> Option<Rul
     // Ignore counters, which don't affect what a rule does.
     let counter = Expression::Other("counter".to_owned());
     let expressions: Vec<Expression> = expressions.iter().filter(|one| **one != counter).cloned().collect();
-    let (mut matches, mut rest) = (Vec::new(), expressions.as_slice());
+
+    let mut matches = Vec::new();
+    let mut rest = expressions.as_slice();
     loop {
         if let Some(action) = action(rest, anonymous) {
             return Some(Rule { matches, action });
@@ -69,13 +71,20 @@ pub fn turn(expressions: &[Expression], anonymous: &AnonymousSets) -> Option<Rul
         }
         _ => return None,
     };
+
     let conditions = [expressions.get(..at)?, &[Expression::Decide(Verdict::Accept)]].concat();
     Some(Rule::new(rule(&conditions, anonymous)?.matches, Action::Balance(vec![attributes::ip(address)?], port)))
 }
 
 /// Parses the rule condition at the start of `rest`. Returns the condition and the number of expressions consumed.
 fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usize)> {
-    use Expression::{Compare, Connection, DestinationType, Lookup, Mask, Meta, NetworkOrder};
+    state_match(rest).or_else(|| field_match(rest, anonymous))
+}
+
+/// Parses a condition that depends on conntrack, routing or chance. Also returns the number of expressions consumed.
+fn state_match(rest: &[Expression]) -> Option<(Match, usize)> {
+    use Expression::{Compare, Connection, DestinationType, Mask, Meta, NetworkOrder};
+
     Some(match rest {
         [Connection { key: STATE, .. }, Mask { mask, .. }, Compare { operator: UNEQUAL, .. }, ..]
             if *mask == ESTABLISHED.to_ne_bytes() =>
@@ -95,27 +104,37 @@ fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usi
         [Meta { key: RANDOM, .. }, NetworkOrder { .. }, Compare { operator: LESS, value, .. }, ..] => {
             (Match::Chance(chances_below(attributes::network_number(value)?)), 3)
         }
-        [first, Lookup { set, to: None, .. }, ..]
-            if set.starts_with(ANONYMOUS) && field(first) == Some(Field::Protocol) =>
-        {
-            let protocols = anonymous.get(set)?.iter().map(|member| protocol(&member.key));
-            (Match::Transport(protocols.collect::<Option<BTreeSet<_>>>()?), 2)
-        }
-        [first, Compare { operator, value, .. }, remaining @ ..] => match (field(first), *operator) {
-            (Some(Field::Interface(side)), EQUAL | UNEQUAL) => {
-                (Match::Interface(side, attributes::text(value), *operator == EQUAL), 2)
-            }
-            (Some(Field::Protocol), EQUAL) => port(protocol(value)?, remaining),
-            _ => return network(rest).or_else(|| member(rest)).or_else(|| Some((Match::Family(family(rest)?), 2))),
-        },
-        _ => return network(rest).or_else(|| member(rest)),
+        _ => return None,
     })
+}
+
+/// Parses a condition on a packet's fields. Also returns the number of expressions consumed.
+fn field_match(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usize)> {
+    use Expression::{Compare, Lookup};
+
+    let (load, after_load) = rest.split_first()?;
+    match (field(load), after_load) {
+        // meta l4proto { tcp, udp }
+        (Some(Field::Protocol), [Lookup { set, to: None, .. }, ..]) if set.starts_with(ANONYMOUS) => {
+            let protocols = anonymous.get(set)?.iter().map(|member| protocol(&member.key));
+            Some((Match::Transport(protocols.collect::<Option<BTreeSet<_>>>()?), 2))
+        }
+        // tcp dport 80
+        (Some(Field::Protocol), [Compare { operator: EQUAL, value, .. }, next @ ..]) => Some(port(protocol(value)?, next)),
+        // iifname "eth0"
+        (Some(Field::Interface(side)), [Compare { operator: operator @ (EQUAL | UNEQUAL), value, .. }, ..]) => {
+            Some((Match::Interface(side, attributes::text(value), *operator == EQUAL), 2))
+        }
+        // A bare check of the address family comes last, because the other two may start with one.
+        _ => network(rest).or_else(|| member(rest)).or_else(|| Some((Match::Family(family(rest)?), 2))),
+    }
 }
 
 /// Parses a protocol match, together with a port match if one follows.
 fn port(protocol: Protocol, next: &[Expression]) -> (Match, usize) {
     if let [load, Expression::Compare { operator: EQUAL, value, .. }, ..] = next
-        && let (Some(Field::Port(end)), Ok(port)) = (field(load), value.as_slice().try_into())
+        && let Some(Field::Port(end)) = field(load)
+        && let Ok(port) = value.as_slice().try_into()
     {
         return (Match::Port(protocol, end, u16::from_be_bytes(port)), 4);
     }
@@ -150,7 +169,8 @@ fn member(rest: &[Expression]) -> Option<(Match, usize)> {
 
 /// Parses all of `rest` as an action.
 fn action(rest: &[Expression], anonymous: &AnonymousSets) -> Option<Action> {
-    use Expression::{Choose, Decide, Immediate, Lookup, Masquerade, Number, Reject, Translate, Untracked};
+    use Expression::{Decide, Immediate, Lookup, Masquerade, Number, Reject, Translate, Untracked};
+
     Some(match rest {
         [Decide(Verdict::Accept)] => Action::Accept,
         [Decide(Verdict::Drop)] => Action::Drop,
@@ -162,10 +182,14 @@ fn action(rest: &[Expression], anonymous: &AnonymousSets) -> Option<Action> {
         }
         [Masquerade] => Action::Masquerade,
         [Untracked] => Action::Untracked,
+
+        // NAT to a fixed address.
         [Immediate { value, .. }, Translate { kind: SOURCE, port: None, .. }] => Action::Source(attributes::ip(value)?),
         [Immediate { value, .. }, Translate { kind: DESTINATION, port: None, .. }] => {
             Action::Destination(attributes::ip(value)?)
         }
+
+        // Round-robin load balancing, without and with a new port.
         [Number { kind: INCREMENTAL, .. }, Lookup { set, to: Some(_), .. }, Translate { port: None, .. }] => {
             Action::Balance(backends(anonymous.get(set)?)?, None)
         }
@@ -178,39 +202,48 @@ fn action(rest: &[Expression], anonymous: &AnonymousSets) -> Option<Action> {
             let port = value.as_slice().try_into().ok().map(u16::from_be_bytes)?;
             Action::Balance(backends(anonymous.get(set)?)?, Some(port))
         }
-        _ => {
-            let (fields, count) = key(rest)?;
-            match rest.get(count..)? {
-                [Choose { map, .. }] => Action::Choose(fields, map.clone()),
-                [Lookup { set, to: Some(_), .. }, Translate { kind: DESTINATION, family, port: Some(_), .. }] => {
-                    let of = |one: &Family| u32::from(family_number(*one)) == *family;
-                    Action::Translate(Family::ALL.into_iter().find(of)?, fields, set.clone())
-                }
-                _ => return None,
-            }
-        }
+
+        _ => map_action(rest)?,
     })
+}
+
+/// Parses all of `rest` as an action that looks up the packet's fields in a named map.
+fn map_action(rest: &[Expression]) -> Option<Action> {
+    use Expression::{Choose, Lookup, Translate};
+
+    let (fields, count) = key(rest)?;
+    match rest.get(count..)? {
+        [Choose { map, .. }] => Some(Action::Choose(fields, map.clone())),
+        [Lookup { set, to: Some(_), .. }, Translate { kind: DESTINATION, family, port: Some(_), .. }] => {
+            let family = Family::ALL.into_iter().find(|candidate| u32::from(family_number(*candidate)) == *family)?;
+            Some(Action::Translate(family, fields, set.clone()))
+        }
+        _ => None,
+    }
 }
 
 /// Returns the addresses of a load balancing map, ordered by index.
 fn backends(members: &[Element]) -> Option<Vec<IpAddr>> {
-    let address = |member: &Element| match &member.target {
-        Target::Value(bytes) => Some((attributes::number(&member.key)?, attributes::ip(bytes)?)),
-        _ => None,
-    };
-    let numbered = members.iter().map(address).collect::<Option<BTreeMap<_, _>>>()?;
+    let mut numbered = BTreeMap::new();
+    for member in members {
+        let Target::Value(bytes) = &member.target else { return None };
+        numbered.insert(attributes::number(&member.key)?, attributes::ip(bytes)?);
+    }
     Some(numbered.into_values().collect())
 }
 
 /// Parses the expressions that build the key for a set lookup, which check the address family and load packet fields.
 /// Returns the fields and the number of expressions consumed.
 fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
-    let (mut count, mut families) = (0, Vec::new());
+    let mut count = 0;
+    let mut families = Vec::new();
     while let Some(family) = rest.get(count..).and_then(family) {
         families.push(family);
         count += 2;
     }
-    let (mut fields, mut register) = (Vec::new(), FIRST);
+
+    let mut fields = Vec::new();
+    let mut register = FIRST;
     while let Some(one) = rest.get(count)
         && let Some(field) = FIELDS.into_iter().find(|field| load(*field, register) == *one)
     {
@@ -218,6 +251,7 @@ fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
         register += width(field.kind());
         count += 1;
     }
+
     // A check for IPv4 or IPv6 is only part of the key if the key contains an address of that IP version. Otherwise the
     // check is a separate condition.
     let has = |family: &Family| fields.iter().any(|field| matches!(field, Field::Address(of, _) if of == family));

@@ -42,25 +42,36 @@ impl NetNamespace {
     /// Probes the kernel, unless this process already has. Each probe creates and deletes a table in one transaction,
     /// so no packet meets it.
     pub(super) fn detect_missing(&self) -> Missing {
+        if let Some(detected) = DETECTED.get() {
+            return *detected;
+        }
+
         let known = Missing::known();
-        // Returns `None` if the probe fails for an unrelated reason.
-        let is_unknown = |rule: Rule| {
-            let chains = vec![Chain::base("probe", true, Hook::Prerouting, DSTNAT, vec![rule])];
-            let table = Table { name: "swarmlab-probe".into(), sets: Vec::new(), chains };
-            let mut requests = lower::create(&table, "", Balancer::Numgen).ok()?;
-            requests.push(filter::delete_table(&table.name));
-            match self.filter().ok()?.change_filter(&requests) {
-                Ok(()) => Some(false),
-                Err(error) => error.is_not_found().then_some(true),
-            }
-        };
-        let probe = || {
-            let balance = Action::Balance(vec![Ipv4Addr::LOCALHOST.into()], None);
-            Some(Missing {
-                fib: known.fib || is_unknown(Rule::new([Match::LocalDestination], Action::Accept))?,
-                numgen: known.numgen || is_unknown(Rule::new([], balance))?,
-            })
-        };
-        DETECTED.get().copied().or_else(probe).map_or(known, |found| *DETECTED.get_or_init(|| found))
+        match self.probe_expressions(known) {
+            Some(found) => *DETECTED.get_or_init(|| found),
+            None => known,
+        }
+    }
+
+    fn probe_expressions(&self, known: Missing) -> Option<Missing> {
+        let balance = Action::Balance(vec![Ipv4Addr::LOCALHOST.into()], None);
+        Some(Missing {
+            fib: known.fib || self.is_unsupported(Rule::new([Match::LocalDestination], Action::Accept))?,
+            numgen: known.numgen || self.is_unsupported(Rule::new([], balance))?,
+        })
+    }
+
+    /// Returns whether the kernel lacks an expression of `rule`, or `None` if the probe fails for an unrelated reason.
+    fn is_unsupported(&self, rule: Rule) -> Option<bool> {
+        let chains = vec![Chain::base("probe", true, Hook::Prerouting, DSTNAT, vec![rule])];
+        let table = Table { name: "swarmlab-probe".into(), sets: Vec::new(), chains };
+        let mut requests = lower::create(&table, "", Balancer::Numgen).ok()?;
+        requests.push(filter::delete_table(&table.name));
+
+        match self.filter().ok()?.change_filter(&requests) {
+            Ok(()) => Some(false),
+            Err(error) if error.is_not_found() => Some(true),
+            Err(_) => None,
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Compiles a rule into nftables expressions, which load packet fields into registers, compare them and issue a
 //! verdict. [`raise`](super::super::raise) does the reverse.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use netlink::filter::{Expression, Verdict};
@@ -113,35 +114,17 @@ impl<'a, 'b> Lowering<'a, 'b> {
         self.compare(UNEQUAL, [0; 4]);
     }
 
+    /// Adds the expressions for one condition. Most load a value into the first register and then compare it.
     fn add_match(&mut self, matched: &Match) {
         match matched {
             Match::Family(family) => self.family(*family),
-            Match::Transport(protocols) => {
-                let members: Vec<Datum> = protocols.iter().map(|protocol| Datum::Protocol(*protocol)).collect();
-                match protocols.first() {
-                    Some(only) if protocols.len() == 1 => self.protocol(*only),
-                    _ => {
-                        self.meta(libc::NFT_META_L4PROTO, FIRST);
-                        let set = self.anonymous.set(Kind::Protocol, &members);
-                        self.expressions.push(look_up(&set, None));
-                    }
-                }
-            }
+            Match::Transport(protocols) => self.any_protocol(protocols),
             Match::Port(protocol, end, port) => {
                 self.protocol(*protocol);
                 self.field(Field::Port(*end), FIRST);
                 self.compare(EQUAL, port.to_be_bytes());
             }
-            Match::Network(end, address, prefix) => {
-                let family = Family::of(*address);
-                self.family(family);
-                self.field(Field::Address(family, *end), FIRST);
-                let bytes = bytes(&Datum::Address(*address));
-                if usize::from(*prefix) < 8 * bytes.len() {
-                    self.expressions.push(Expression::Mask { at: FIRST, mask: mask(*prefix, bytes.len()) });
-                }
-                self.compare(EQUAL, bytes);
-            }
+            Match::Network(end, address, prefix) => self.subnet(*end, *address, *prefix),
             Match::Interface(side, name, is) => {
                 self.field(Field::Interface(*side), FIRST);
                 let operator = if *is { EQUAL } else { UNEQUAL };
@@ -172,53 +155,81 @@ impl<'a, 'b> Lowering<'a, 'b> {
         }
     }
 
+    fn any_protocol(&mut self, protocols: &BTreeSet<Protocol>) {
+        let members: Vec<Datum> = protocols.iter().copied().map(Datum::Protocol).collect();
+        if let [Datum::Protocol(only)] = members[..] {
+            return self.protocol(only);
+        }
+
+        self.meta(libc::NFT_META_L4PROTO, FIRST);
+        let set = self.anonymous.set(Kind::Protocol, &members);
+        self.expressions.push(look_up(&set, None));
+    }
+
+    fn subnet(&mut self, end: End, address: IpAddr, prefix: u8) {
+        let family = Family::of(address);
+        self.family(family);
+        self.field(Field::Address(family, end), FIRST);
+
+        let bytes = bytes(&Datum::Address(address));
+        if usize::from(prefix) < 8 * bytes.len() {
+            self.expressions.push(Expression::Mask { at: FIRST, mask: mask(prefix, bytes.len()) });
+        }
+        self.compare(EQUAL, bytes);
+    }
+
     fn add_action(&mut self, action: &Action) -> Result<(), NetError> {
         let reject = |kind: i32, code| Expression::Reject { kind: kind.cast_unsigned(), code };
-        let decide = |verdict| Expression::Decide(verdict);
         match action {
-            Action::Accept => self.expressions.push(decide(Verdict::Accept)),
-            Action::Drop => self.expressions.push(decide(Verdict::Drop)),
+            Action::Accept => self.expressions.push(Expression::Decide(Verdict::Accept)),
+            Action::Drop => self.expressions.push(Expression::Decide(Verdict::Drop)),
             Action::Reset => self.expressions.push(reject(libc::NFT_REJECT_TCP_RST, None)),
             Action::Unreachable => {
                 let code = libc::NFT_REJECT_ICMPX_PORT_UNREACH as u8;
                 self.expressions.push(reject(libc::NFT_REJECT_ICMPX_UNREACH, Some(code)));
             }
             Action::Untracked => self.expressions.push(Expression::Untracked),
-            Action::Return => self.expressions.push(decide(Verdict::Return)),
-            Action::Jump(chain) => self.expressions.push(decide(Verdict::Jump(chain.clone()))),
+
+            Action::Return => self.expressions.push(Expression::Decide(Verdict::Return)),
+            Action::Jump(chain) => self.expressions.push(Expression::Decide(Verdict::Jump(chain.clone()))),
             Action::Choose(fields, map) => {
                 self.key(fields);
                 self.expressions.push(Expression::Choose { map: map.clone(), from: FIRST });
             }
+
             Action::Masquerade => self.expressions.push(Expression::Masquerade),
             Action::Source(address) => self.translate_to(libc::NFT_NAT_SNAT, *address),
             Action::Destination(address) => self.translate_to(libc::NFT_NAT_DNAT, *address),
-            Action::Translate(family, fields, map) => {
-                self.key(fields);
-                self.expressions.push(Expression::Lookup {
-                    set: map.clone(),
-                    number: None,
-                    from: FIRST,
-                    to: Some(FIRST),
-                });
-                // The map's value is the address followed by the port.
-                let port = FIRST + width(Kind::Address(*family));
-                self.expressions.push(translate(libc::NFT_NAT_DNAT, *family, Some(port)));
-            }
-            Action::Balance(backends, port) => {
-                let first = backends.first().ok_or_else(|| invalid("a load balancing rule has no backends"))?;
-                let family = Family::of(*first);
-                let modulus = u32::try_from(backends.len()).map_err(|_| invalid("too many backends"))?;
-                let kind = libc::NFT_NG_INCREMENTAL.cast_unsigned();
-                self.expressions.push(Expression::Number { kind, modulus, to: FIRST });
-                let map = self.anonymous.numbered(family, backends);
-                self.expressions.push(look_up(&map, Some(FIRST)));
-                if let Some(port) = port {
-                    self.expressions.push(Expression::Immediate { to: SECOND, value: port.to_be_bytes().to_vec() });
-                }
-                self.expressions.push(translate(libc::NFT_NAT_DNAT, family, port.map(|_| SECOND)));
-            }
+            Action::Translate(family, fields, map) => self.translate_by_map(*family, fields, map),
+            Action::Balance(backends, port) => self.balance(backends, *port)?,
         }
+        Ok(())
+    }
+
+    fn translate_by_map(&mut self, family: Family, fields: &[Field], map: &str) {
+        self.key(fields);
+        self.expressions.push(Expression::Lookup { set: map.to_owned(), number: None, from: FIRST, to: Some(FIRST) });
+
+        // The map's value is the address followed by the port.
+        let port = FIRST + width(Kind::Address(family));
+        self.expressions.push(translate(libc::NFT_NAT_DNAT, family, Some(port)));
+    }
+
+    fn balance(&mut self, backends: &[IpAddr], port: Option<u16>) -> Result<(), NetError> {
+        let first = backends.first().ok_or_else(|| invalid("a load balancing rule has no backends"))?;
+        let family = Family::of(*first);
+        let modulus = u32::try_from(backends.len()).map_err(|_| invalid("too many backends"))?;
+
+        // A counter selects the backend from a map.
+        let kind = libc::NFT_NG_INCREMENTAL.cast_unsigned();
+        self.expressions.push(Expression::Number { kind, modulus, to: FIRST });
+        let map = self.anonymous.numbered(family, backends);
+        self.expressions.push(look_up(&map, Some(FIRST)));
+
+        if let Some(port) = port {
+            self.expressions.push(Expression::Immediate { to: SECOND, value: port.to_be_bytes().to_vec() });
+        }
+        self.expressions.push(translate(libc::NFT_NAT_DNAT, family, port.map(|_| SECOND)));
         Ok(())
     }
 

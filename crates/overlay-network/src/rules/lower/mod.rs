@@ -39,23 +39,40 @@ pub enum Balancer {
 /// Objects are created before they are referenced: set elements refer to chains, and rules refer to chains and sets.
 pub fn create(table: &Table, comment: &str, balancer: Balancer) -> Result<Vec<Request>, NetError> {
     let mut requests = vec![filter::create_table(&table.name, comment)];
+
+    // Create the empty sets and chains.
     let sets: Vec<NewSet<'_>> =
         (FIRST_NAMED..).zip(&table.sets).map(|(number, set)| named_set(&table.name, set, number)).collect();
     requests.extend(sets.iter().map(filter::create_set));
     for chain in &table.chains {
         requests.push(filter::create_chain(&table.name, &chain.name, chain.base.map(hook).as_ref()));
     }
+
+    // Fill the sets.
     for (set, lowered) in table.sets.iter().zip(&sets) {
         let members: Vec<_> = set.elements.iter().map(|(key, target)| (values(key), mapping(target))).collect();
         requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|chunk| filter::add_members(lowered, chunk)));
     }
+
+    requests.extend(add_rules(table, balancer)?);
+    Ok(requests)
+}
+
+/// Returns the requests that add the table's rules. Each rule comes after the anonymous sets that it uses.
+fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError> {
+    let mut requests = Vec::new();
     let mut anonymous = Anonymous { table: &table.name, requests: Vec::new(), next: FIRST_ANONYMOUS };
+
     for chain in &table.chains {
         for rule in &chain.rules {
-            if let (Action::Balance(backends, port), Balancer::Statistic) = (&rule.action, balancer) {
+            if balancer == Balancer::Statistic
+                && let Action::Balance(backends, port) = &rule.action
+            {
+                // Each backend gets its own rule. With N backends remaining, it takes every Nth connection.
                 for (index, backend) in backends.iter().enumerate() {
                     let remaining = u32::try_from(backends.len() - index).ok().and_then(NonZeroU32::new);
                     let period = remaining.ok_or_else(|| invalid("too many backends"))?;
+
                     let conditions = Lowering::conditions(&rule.matches, &mut anonymous);
                     let action = expressions::to_backend(*backend, *port);
                     requests.append(&mut anonymous.requests);
@@ -63,6 +80,7 @@ pub fn create(table: &Table, comment: &str, balancer: Balancer) -> Result<Vec<Re
                 }
                 continue;
             }
+
             let expressions = Lowering::of(rule, &mut anonymous)?;
             requests.append(&mut anonymous.requests);
             requests.push(filter::add_rule(&table.name, &chain.name, &expressions));
