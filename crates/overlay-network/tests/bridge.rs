@@ -2,6 +2,8 @@
 //! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
+mod reexec;
+
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -14,42 +16,12 @@ use overlay_network::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointRequest
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
 fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
-    const MARK: &str = "OVERLAY_TEST_INSIDE";
-    if std::env::var_os(MARK).is_some() {
+    if reexec::is_child() {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(inside());
         return;
     }
     test_skip::needs!(Namespaces);
-
-    let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    let mut again = Command::new(std::env::current_exe().unwrap());
-    again.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(MARK, "1");
-    let map = [
-        ("/proc/self/setgroups\0", "deny".to_owned()),
-        ("/proc/self/uid_map\0", format!("0 {uid} 1")),
-        ("/proc/self/gid_map\0", format!("0 {gid} 1")),
-    ];
-    // SAFETY: The closure only makes system calls between fork and exec.
-    unsafe {
-        again.pre_exec(move || {
-            if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
-                return Err(std::io::Error::last_os_error());
-            }
-            for (path, text) in &map {
-                let fd = libc::open(path.as_ptr().cast(), libc::O_WRONLY);
-                if libc::write(fd, text.as_ptr().cast(), text.len()) < 0 {
-                    return Err(std::io::Error::last_os_error());
-                }
-                libc::close(fd);
-            }
-            Ok(())
-        });
-    }
-    let output = again.output().unwrap();
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{out}{err}");
-    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
-    test_skip::forward(&err);
+    reexec::run(test);
 }
 
 /// A process with its own network namespace, standing in for a container.
@@ -140,6 +112,7 @@ fn a_container_gets_eth0_with_dockers_addresses() {
         assert!(eth0.up && seen.links["lo"].up);
         assert_eq!((eth0.mac, eth0.mtu), (Some(endpoint.mac), 1500));
         assert_eq!(eth0.addresses, endpoint.addresses);
+
         let off = inside(container.pid(), || {
             let own = std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
             !own.lines().any(|line| line.ends_with("eth0"))
@@ -159,9 +132,11 @@ fn containers_reach_the_bridge_and_each_other() {
     in_namespaces("containers_reach_the_bridge_and_each_other", async || {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
-        let (one, two) = (Container::start(), Container::start());
+        let one = Container::start();
+        let two = Container::start();
         let first = driver.attach("default", "aaaaaaaaaaaa", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
         driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, two.pid(), "eth0").await.unwrap();
+
         let _listener = listen(one.pid(), ip(&first));
         TcpStream::connect((ip(&first), 80)).unwrap();
         assert!(reaches(two.pid(), ip(&first)));
@@ -181,7 +156,8 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
         assert_eq!(driver.choose_subnet().await.unwrap().unwrap().to_string(), "172.19.0.0/16");
         assert_eq!(links().await, ["br-0123456789ab", "docker0", "lo"]);
 
-        let (both, other) = (Container::start(), Container::start());
+        let both = Container::start();
+        let other = Container::start();
         driver.attach("default", "both", &AUTOMATIC, both.pid(), "eth0").await.unwrap();
         let request = EndpointRequest {
             ipv4: Some(Ipv4Addr::new(172, 18, 7, 7)),
@@ -191,11 +167,13 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
         let second = driver.attach(&own.id, "both", &request, both.pid(), "eth1").await.unwrap();
         assert_eq!((ip(&second), second.mac.to_string().as_str()), (Ipv4Addr::new(172, 18, 7, 7), "02:00:00:00:00:09"));
         driver.attach(&own.id, "other", &AUTOMATIC, other.pid(), "eth0").await.unwrap();
+
         let seen = NetNamespace::of_pid(both.pid()).unwrap().observe(&NetPlan::default()).await.unwrap();
         assert!(seen.links.contains_key("eth0"));
         assert_eq!((seen.links["eth1"].mtu, seen.links["eth1"].mac), (1400, request.mac));
         let _listener = listen(both.pid(), ip(&second));
         assert!(reaches(other.pid(), ip(&second)));
+
         let taken = driver.reserve(&own.id, "third", &request).unwrap_err();
         assert_eq!(taken.to_string(), "Address already in use");
 
@@ -214,15 +192,19 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
         driver.ensure(&BridgeNetwork::gateway("gw", "172.18.0.0/16".parse().unwrap())).await.unwrap();
         let ingress = driver.reserve_ingress("gw").unwrap();
         assert_eq!(ip(&ingress), Ipv4Addr::new(172, 18, 0, 2));
-        let (one, two) = (Container::start(), Container::start());
+
+        let one = Container::start();
+        let two = Container::start();
         let first = driver.attach("gw", "one", &AUTOMATIC, one.pid(), "eth1").await.unwrap();
         driver.attach("gw", "two", &AUTOMATIC, two.pid(), "eth1").await.unwrap();
         assert_eq!(ip(&first), Ipv4Addr::new(172, 18, 0, 3), "the ingress network keeps its address");
+
         let _listener = listen(one.pid(), ip(&first));
         TcpStream::connect((ip(&first), 80)).unwrap();
         assert!(!reaches(two.pid(), ip(&first)));
         let node = TcpListener::bind(("172.18.0.1", 80)).unwrap();
         assert!(reaches(two.pid(), Ipv4Addr::new(172, 18, 0, 1)));
+
         drop(node);
         driver.reconcile(|_, _| false).await.unwrap();
         assert_eq!(driver.lookup("gw", "overlay_network"), None);
@@ -236,30 +218,36 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
 #[test]
 fn a_network_with_ipv6_gives_addresses_of_both_families() {
     in_namespaces("a_network_with_ipv6_gives_addresses_of_both_families", async || {
-        if std::fs::read_to_string("/proc/sys/net/ipv6/conf/lo/disable_ipv6").is_ok_and(|off| off.trim() == "0") {
+        let has_ipv6 = std::fs::read_to_string("/proc/sys/net/ipv6/conf/lo/disable_ipv6").is_ok_and(|off| off.trim() == "0");
+        if !has_ipv6 {
+            test_skip::skip("ipv6");
+            return;
+        }
+
             let dir = tempfile::tempdir().unwrap();
             let mut driver = BridgeDriver::open(dir.path()).await.unwrap();
             let mut both = network("six", "172.18.0.0/16");
             both.pools.push(AddressPool::of("fd00:5::/64".parse().unwrap(), None));
             driver.ensure(&both).await.unwrap();
-            let (one, two) = (Container::start(), Container::start());
+
+            let one = Container::start();
+            let two = Container::start();
             let first = driver.attach("six", "one", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
             let texts: Vec<String> = first.addresses.iter().map(ToString::to_string).collect();
             assert_eq!(texts, ["172.18.0.2/16", "fd00:5::2/64"]);
             assert_eq!(first.gateway6().unwrap().to_string(), "fd00:5::1");
+
             let request = EndpointRequest { ipv6: Some("fd00:5::99".parse().unwrap()), ..AUTOMATIC };
             let second = driver.attach("six", "two", &request, two.pid(), "eth0").await.unwrap();
             assert_eq!(second.ipv6(), Some(("fd00:5::99".parse().unwrap(), 64)));
             BridgeDriver::route(two.pid(), "eth0", &second).await.unwrap();
+
             let to = first.ipv6().unwrap().0;
             let _listener = inside(one.pid(), move || TcpListener::bind((to, 80)).unwrap());
             let reached = inside(two.pid(), move || {
                 TcpStream::connect_timeout(&SocketAddr::new(to.into(), 80), Duration::from_secs(2)).map(|_| ())
             });
             reached.unwrap();
-        } else {
-            test_skip::skip("ipv6");
-        }
     });
 }
 
@@ -267,7 +255,8 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
 fn leases_survive_a_restart_and_stale_ones_are_dropped() {
     in_namespaces("leases_survive_a_restart_and_stale_ones_are_dropped", async || {
         let dir = tempfile::tempdir().unwrap();
-        let (one, two) = (Container::start(), Container::start());
+        let one = Container::start();
+        let two = Container::start();
         let mut driver = docker0(dir.path()).await;
         driver.attach("default", "aaaaaaaaaaaa", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
         let kept = driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, two.pid(), "eth0").await.unwrap();
@@ -282,6 +271,7 @@ fn leases_survive_a_restart_and_stale_ones_are_dropped() {
         let freed = driver.reserve("default", "cccccccccccc", &AUTOMATIC).unwrap();
         assert_eq!(ip(&freed), Ipv4Addr::new(172, 17, 0, 2), "the freed address should be reused");
 
+        // Edit the lease file without updating its checksum.
         drop(driver);
         let file = dir.path().join("default.leases");
         let text = std::fs::read_to_string(&file).unwrap().replace("172.17.0.3", "172.17.0.4");
@@ -300,15 +290,18 @@ fn applying_a_plan_twice_changes_nothing_the_second_time() {
     in_namespaces("applying_a_plan_twice_changes_nothing_the_second_time", async || {
         let peer = Container::start();
         let namespace = NetNamespace::current().unwrap();
+
         let mut bridge = LinkPlan::new("br0", LinkKind::Bridge);
         bridge.addresses = vec!["10.1.2.1/24".parse().unwrap()];
         bridge.mtu = Some(1400);
+
         let mut veth = LinkPlan::new(
             "cable0",
             LinkKind::Veth { peer: "eth0".into(), peer_mac: None, peer_namespace: Namespace::Pid(peer.pid()) },
         );
         veth.master = Some("br0".into());
         veth.mtu = Some(1400);
+
         let plan = NetPlan {
             links: vec![LinkPlan::new("lo", LinkKind::Existing), bridge, veth],
             sysctls: vec![("net/ipv4/ip_forward".into(), "1".into())],

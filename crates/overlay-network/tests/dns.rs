@@ -2,25 +2,23 @@
 //! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
+mod reexec;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use nix::libc;
 use overlay_network::{DnsServers, DnsView, NameEntry, NetNamespace};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
 fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
-    const MARK: &str = "OVERLAY_TEST_INSIDE";
-    if std::env::var_os(MARK).is_some() {
+    if reexec::is_child() {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
             NetNamespace::current().unwrap().set_up("lo", true).await.unwrap();
             inside().await;
@@ -28,35 +26,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         return;
     }
     test_skip::needs!(Namespaces);
-
-    let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(MARK, "1");
-    let map = [
-        ("/proc/self/setgroups\0", "deny".to_owned()),
-        ("/proc/self/uid_map\0", format!("0 {uid} 1")),
-        ("/proc/self/gid_map\0", format!("0 {gid} 1")),
-    ];
-    // SAFETY: The closure only makes system calls between fork and exec.
-    unsafe {
-        child.pre_exec(move || {
-            if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
-                return Err(std::io::Error::last_os_error());
-            }
-            for (path, text) in &map {
-                let fd = libc::open(path.as_ptr().cast(), libc::O_WRONLY);
-                if libc::write(fd, text.as_ptr().cast(), text.len()) < 0 {
-                    return Err(std::io::Error::last_os_error());
-                }
-                libc::close(fd);
-            }
-            Ok(())
-        });
-    }
-    let output = child.output().unwrap();
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{out}{err}");
-    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
+    reexec::run(test);
 }
 
 /// A stand-in for a container: a thread with its own network namespace. The DNS server needs nothing else from a
@@ -166,6 +136,7 @@ async fn upstream(f: impl Fn(Message) -> Vec<Message> + Clone + Send + 'static) 
     let udp = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = udp.local_addr().unwrap();
     let tcp = TcpListener::bind(address).await.unwrap();
+
     let by_udp = f.clone();
     tokio::spawn(async move {
         let mut buffer = [0; 4096];
@@ -176,6 +147,7 @@ async fn upstream(f: impl Fn(Message) -> Vec<Message> + Clone + Send + 'static) 
             }
         }
     });
+
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = tcp.accept().await.unwrap();
@@ -228,16 +200,20 @@ fn closed_port() -> SocketAddr {
 #[test]
 fn names_are_answered_over_udp_and_tcp() {
     in_namespaces("names_are_answered_over_udp_and_tcp", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
+
         let reply = container.ask("web.", RecordType::A).await;
         assert_eq!(reply.metadata.response_code, ResponseCode::NoError);
         assert_eq!(addresses(&reply).len(), 3);
+
         let mut stream = container.tcp();
         for _ in 0..3 {
             let reply = ask_tcp(&mut stream, "web.net.", RecordType::A).await;
             assert_eq!(addresses(&reply).len(), 3, "one connection serves several questions");
         }
+
         let reply = container.ask("elsewhere.", RecordType::A).await;
         assert_eq!(reply.metadata.response_code, ResponseCode::ServFail, "there is no upstream server");
     });
@@ -246,7 +222,8 @@ fn names_are_answered_over_udp_and_tcp() {
 #[test]
 fn every_address_is_first_equally_often() {
     in_namespaces("every_address_is_first_equally_often", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
         let mut first: BTreeMap<String, usize> = BTreeMap::new();
         for _ in 0..30 {
@@ -260,7 +237,8 @@ fn every_address_is_first_equally_often() {
 #[test]
 fn a_reply_truncated_over_udp_is_complete_over_tcp() {
     in_namespaces("a_reply_truncated_over_udp_is_complete_over_tcp", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
         let reply = container.ask("many.", RecordType::A).await;
         assert!(reply.metadata.truncation && addresses(&reply).len() < 1000);
@@ -273,7 +251,8 @@ fn a_reply_truncated_over_udp_is_complete_over_tcp() {
 #[test]
 fn unknown_names_are_forwarded_with_a_new_id() {
     in_namespaces("unknown_names_are_forwarded_with_a_new_id", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         let (seen, ids) = mpsc::channel();
         let server = upstream(move |question| {
             seen.send(question.metadata.id).unwrap();
@@ -281,11 +260,13 @@ fn unknown_names_are_forwarded_with_a_new_id() {
         })
         .await;
         servers.start("c", container.tid, view(&[server])).await.unwrap();
+
         for _ in 0..4 {
             assert_eq!(addresses(&container.ask("example.com.", RecordType::A).await), ["192.0.2.7"]);
         }
         let reply = ask_tcp(&mut container.tcp(), "example.com.", RecordType::A).await;
         assert_eq!(addresses(&reply), ["192.0.2.7"]);
+
         let ids: std::collections::BTreeSet<u16> = ids.try_iter().collect();
         assert!(ids.len() >= 4, "five questions under {} ids", ids.len());
         assert_eq!(
@@ -299,11 +280,13 @@ fn unknown_names_are_forwarded_with_a_new_id() {
 #[test]
 fn a_failing_upstream_falls_back_to_the_next() {
     in_namespaces("a_failing_upstream_falls_back_to_the_next", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         let failing = upstream(|question| vec![failure_of(&question, ResponseCode::ServFail)]).await;
         let refusing = upstream(|question| vec![failure_of(&question, ResponseCode::Refused)]).await;
         let good = upstream(|question| vec![reply_to(&question, [192, 0, 2, 8])]).await;
         let nxdomain = upstream(|question| vec![failure_of(&question, ResponseCode::NXDomain)]).await;
+
         for (list, expected) in [
             (vec![closed_port(), good], "NoError 192.0.2.8"),
             (vec![failing, refusing, good], "NoError 192.0.2.8"),
@@ -325,10 +308,12 @@ fn a_failing_upstream_falls_back_to_the_next() {
 #[test]
 fn an_unreachable_upstream_causes_no_delay() {
     in_namespaces("an_unreachable_upstream_causes_no_delay", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         // Neither a closed port nor an unroutable address should cause a delay.
         let upstreams = [closed_port(), "192.0.2.1:53".parse().unwrap()];
         servers.start("c", container.tid, view(&upstreams)).await.unwrap();
+
         let begin = Instant::now();
         for _ in 0..10 {
             let reply = container.ask("example.com.", RecordType::A).await;
@@ -343,13 +328,16 @@ fn an_unreachable_upstream_causes_no_delay() {
 #[test]
 fn a_silent_upstream_times_out_after_two_seconds() {
     in_namespaces("a_silent_upstream_times_out_after_two_seconds", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         let silent = upstream(|_| vec![]).await;
         let good = upstream(|question| vec![reply_to(&question, [192, 0, 2, 8])]).await;
         servers.start("c", container.tid, view(&[silent, good])).await.unwrap();
+
         let begin = Instant::now();
         let socket = container.udp();
         socket.send(&query(1, "example.com.", RecordType::A).to_vec().unwrap()).await.unwrap();
+
         // Local names are still answered while the upstream query is pending.
         assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
         assert!(begin.elapsed() < Duration::from_secs(1));
@@ -361,7 +349,8 @@ fn a_silent_upstream_times_out_after_two_seconds() {
 #[test]
 fn mismatched_replies_are_ignored() {
     in_namespaces("mismatched_replies_are_ignored", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         let server = upstream(|question| {
             let mut wrong_id = reply_to(&question, [6, 6, 6, 1]);
             wrong_id.metadata.id ^= 1;
@@ -376,6 +365,7 @@ fn mismatched_replies_are_ignored() {
             vec![wrong_id, wrong_name, wrong_type, no_reply, right]
         })
         .await;
+
         servers.start("c", container.tid, view(&[server])).await.unwrap();
         assert_eq!(addresses(&container.ask("example.com.", RecordType::A).await), ["192.0.2.9"]);
     });
@@ -384,9 +374,11 @@ fn mismatched_replies_are_ignored() {
 #[test]
 fn a_container_may_have_64_questions_waiting() {
     in_namespaces("a_container_may_have_64_questions_waiting", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         let silent = upstream(|_| vec![]).await;
         servers.start("c", container.tid, view(&[silent])).await.unwrap();
+
         let socket = container.udp();
         for id in 1..=65 {
             socket.send(&query(id, "example.com.", RecordType::A).to_vec().unwrap()).await.unwrap();
@@ -396,6 +388,7 @@ fn a_container_may_have_64_questions_waiting() {
         for _ in 1..=64 {
             assert_eq!(receive(&socket).await.unwrap().metadata.response_code, ResponseCode::ServFail);
         }
+
         socket.send(&query(66, "web.", RecordType::A).to_vec().unwrap()).await.unwrap();
         assert_eq!(receive(&socket).await.unwrap().metadata.id, 66);
     });
@@ -404,17 +397,24 @@ fn a_container_may_have_64_questions_waiting() {
 #[test]
 fn stopping_a_server_cancels_its_pending_queries() {
     in_namespaces("stopping_a_server_cancels_its_pending_queries", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         let silent = upstream(|_| vec![]).await;
         servers.start("c", container.tid, view(&[silent])).await.unwrap();
-        let (udp, mut tcp) = (container.udp(), container.tcp());
+
+        // Leave one UDP and one TCP query waiting for the upstream server.
+        let udp = container.udp();
+        let mut tcp = container.tcp();
         udp.send(&query(1, "example.com.", RecordType::A).to_vec().unwrap()).await.unwrap();
         write_framed(&mut tcp, &query(2, "example.com.", RecordType::A)).await;
         assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
+
+        // Stopping twice is harmless.
         servers.stop("c");
         servers.stop("c");
         let error = read_framed(&mut tcp).await.unwrap_err();
         assert!(matches!(error.kind(), std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::ConnectionReset));
+
         let socket = container.udp();
         socket.send(&query(3, "web.", RecordType::A).to_vec().unwrap()).await.unwrap();
         assert_eq!(receive(&socket).await.unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
@@ -427,6 +427,7 @@ fn stopping_a_server_cancels_its_pending_queries() {
 fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
     in_namespaces("a_server_can_be_restarted_immediately_and_by_a_later_daemon", async || {
         let container = Container::start();
+        // Each round stands for a new daemon.
         for _ in 0..3 {
             let servers = servers();
             for _ in 0..3 {
@@ -437,6 +438,7 @@ fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
             servers.stop("c");
             servers.start("c", container.tid, view(&[])).await.unwrap();
             assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
+
             drop(servers);
             // Wait for the old servers' aborted tokio tasks, which only finish when the runtime next polls them. In a
             // real restart, those tasks would end with the daemon's process.
@@ -472,7 +474,8 @@ fn a_container_can_have_its_own_server_on_port_53() {
 #[test]
 fn an_occupied_port_is_an_error_that_says_so() {
     in_namespaces("an_occupied_port_is_an_error_that_says_so", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         NetNamespace::of_pid(container.tid).unwrap().set_up("lo", true).await.unwrap();
         let occupied = container.within(|| std::net::UdpSocket::bind("0.0.0.0:64953").unwrap());
         let error = servers.start("c", container.tid, view(&[])).await.unwrap_err();
@@ -488,7 +491,8 @@ fn an_occupied_port_is_an_error_that_says_so() {
 #[test]
 fn changes_apply_from_the_next_query() {
     in_namespaces("changes_apply_from_the_next_query", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
         servers.change("c", DnsView::default());
         assert_eq!(container.ask("web.", RecordType::A).await.metadata.response_code, ResponseCode::ServFail);
@@ -504,7 +508,8 @@ fn changes_apply_from_the_next_query() {
 fn containers_have_servers_of_their_own() {
     in_namespaces("containers_have_servers_of_their_own", async || {
         let servers = servers();
-        let (one, two) = (Container::start(), Container::start());
+        let one = Container::start();
+        let two = Container::start();
         servers.start("one", one.tid, view(&[])).await.unwrap();
         servers.start("two", two.tid, DnsView::default()).await.unwrap();
         assert_eq!(addresses(&one.ask("web.", RecordType::A).await).len(), 3);
@@ -517,7 +522,8 @@ fn containers_have_servers_of_their_own() {
 #[test]
 fn a_flood_of_connections_leaves_room_for_datagrams() {
     in_namespaces("a_flood_of_connections_leaves_room_for_datagrams", async || {
-        let (servers, container) = (servers(), Container::start());
+        let servers = servers();
+        let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
         let mut flood: Vec<TcpStream> = (0..17).map(|_| container.tcp()).collect();
         let mut last = flood.pop().unwrap();
@@ -545,11 +551,13 @@ fn a_server_costs_little_memory() {
         let containers: Vec<Container> = (0..=COUNT).map(|_| Container::start()).collect();
         servers.start("warm", containers[COUNT].tid, view(&[])).await.unwrap();
         containers[COUNT].ask("web.", RecordType::A).await;
+
         let before = resident();
         for (n, container) in containers[..COUNT].iter().enumerate() {
             servers.start(&n.to_string(), container.tid, view(&[])).await.unwrap();
             container.ask("web.", RecordType::A).await;
         }
+
         let each = (resident() - before) / COUNT;
         eprintln!("{each} KiB for each server");
         assert!(each < 40, "{each} KiB for each server");

@@ -27,7 +27,8 @@ fn secrets(ring: &[u8]) -> Vec<SecretBytes> {
 /// Joins the node to `NETWORK`, which is encrypted, and `OTHER`, which isn't.
 async fn join(node: &mut Node, number: u8) {
     let mut encrypted_net = network(NETWORK, 4097, number);
-    (encrypted_net.encrypted, encrypted_net.mtu) = (true, MTU);
+    encrypted_net.encrypted = true;
+    encrypted_net.mtu = MTU;
     node.driver.ensure(&encrypted_net).await.unwrap();
     node.driver.ensure(&network(OTHER, 4098, number)).await.unwrap();
 }
@@ -42,7 +43,8 @@ async fn exchange_peers(nodes: &mut [Node; 2], places: &[Place; 2]) {
 
 /// Sets up two nodes, each with one container on each of the two networks.
 async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [[Container; 2]; 2]) {
-    let (mut nodes, places) = ([lab.node(1).await, lab.node(2).await], [place(3, 1), place(4, 2)]);
+    let mut nodes = [lab.node(1).await, lab.node(2).await];
+    let places = [place(3, 1), place(4, 2)];
     for (node, number) in nodes.iter_mut().zip(1..) {
         node.driver.set_secrets(secrets(&[2, 3, 1]));
         join(node, number).await;
@@ -60,6 +62,7 @@ async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [[Container; 2]; 2]) {
 fn on_the_wire(wire: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<u8>, bool) {
     let listening = within(&to.namespace(), || UdpSocket::bind((at, 0)).unwrap());
     listening.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+
     wire.packets();
     within(&from.namespace(), || {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
@@ -68,6 +71,7 @@ fn on_the_wire(wire: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<
     let mut buffer = [0; 99];
     assert_eq!(listening.recv(&mut buffer).unwrap(), 16);
     assert_eq!(&buffer[..16], b"the code is 4711");
+
     let seen: Vec<Vec<u8>> = wire.packets().into_iter().filter(|one| protocol(one).is_some()).collect();
     let readable = seen.iter().any(|packet| packet.windows(4).any(|part| part == b"4711"));
     (seen.iter().filter_map(|packet| protocol(packet)).collect(), readable)
@@ -84,7 +88,8 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
         assert_eq!(on_the_wire(&wire, &encrypted_net, places[1].v4()), (vec![ESP], false));
 
         // A packet that fills the containers' MTU must fit in one underlay packet.
-        let (one, two) = (encrypted_net[0].namespace(), encrypted_net[1].namespace());
+        let one = encrypted_net[0].namespace();
+        let two = encrypted_net[1].namespace();
         wire.packets();
         udp_echo(&two, &one, places[1].v4(), MTU as usize - 28).unwrap();
         let sizes: Vec<usize> = wire.packets().iter().filter(|one| protocol(one) == Some(ESP)).map(Vec::len).collect();
@@ -110,12 +115,15 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
     in_namespaces("a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection", async || {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, _]) = two_nodes(&lab).await;
-        let (one, two) = (encrypted_net[0].namespace(), encrypted_net[1].namespace());
+        let one = encrypted_net[0].namespace();
+        let two = encrypted_net[1].namespace();
+
         let there = places[1].v4();
         let receiving = within(&two, || UdpSocket::bind((there, 0)).unwrap());
         receiving.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         let sending = within(&one, || UdpSocket::bind("0.0.0.0:0").unwrap());
         sending.connect(receiving.local_addr().unwrap()).unwrap();
+
         // In each round, the two nodes rotate their keys one after the other, while packets are in flight.
         for (round, ring) in (0u8..).zip([[3, 4, 2], [4, 5, 3], [5, 6, 4]]) {
             let send = |numbers: std::ops::Range<u8>| {
@@ -126,6 +134,7 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
             send(20..40);
             nodes[1].driver.set_secrets(secrets(&ring));
             send(40..60);
+
             for number in 0..60 {
                 let mut buffer = [0; 9];
                 assert_eq!(receiving.recv(&mut buffer).unwrap(), 2);
@@ -154,6 +163,7 @@ fn forged(vni: u32, from: &Place, to: &Place, port: u16, word: &[u8]) -> Vec<u8>
     ip.extend(octets(to.v4()));
     let sum: u32 = ip.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1])).sum();
     ip[10..12].copy_from_slice(&length(usize::from(!((sum & 0xffff) + (sum >> 16)) as u16)));
+
     // Omit the checksum, which is optional for UDP.
     let udp = [1u16.to_be_bytes(), port.to_be_bytes(), length(8 + word.len()), [0, 0]].concat();
     let vxlan = [[8, 0, 0, 0], (vni << 8).to_be_bytes()].concat();
@@ -174,6 +184,7 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
         let lab = Lab::new().await;
         let (nodes, [here, there], [encrypted_net, open]) = two_nodes(&lab).await;
         let [into_encrypted, into_open] = [&encrypted_net, &open].map(|pair| listen(&pair[1].namespace(), there.v4()));
+
         // Send from a legitimate peer node, so that only the missing encryption can cause a rejection.
         let stranger = within(&nodes[0].namespace, || UdpSocket::bind("0.0.0.0:0").unwrap());
         for vni in [4097, 4098] {
@@ -183,6 +194,7 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
         let mut buffer = [0; 99];
         until("the unencrypted network delivers the forged packet", || into_open.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..13], b"open the safe");
+
         // This genuine packet is sent after the forged packet, so receiving it first proves that the forged packet was
         // dropped.
         let friend = within(&encrypted_net[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
@@ -201,6 +213,8 @@ fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
         node.driver.set_secrets(secrets(&[1]));
         let mut encrypted_net = network(NETWORK, 4097, 1);
         encrypted_net.encrypted = true;
+
+        // Hide `/dev/net/tun` in the test's own mount namespace.
         let nothing = nix::mount::MsFlags::empty();
         nix::mount::mount(Some("none"), "/dev/net", Some("tmpfs"), nothing, None::<&str>).unwrap();
         for refused in [node.driver.ensure(&encrypted_net).await, overlay_network::esp::can_encrypt()] {
@@ -208,6 +222,7 @@ fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
             assert!(refused.contains("cannot encrypt") && refused.contains("sudo modprobe tun"), "{refused}");
         }
         assert!(!node.driver.pin(NETWORK).exists() && !node.config.netns_dir.join(PIN).exists());
+
         node.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         nix::mount::umount("/dev/net").unwrap();
         node.driver.ensure(&encrypted_net).await.unwrap();

@@ -84,6 +84,7 @@ fn node() -> NodeRules {
         to: to.parse().unwrap(),
         bridge: "docker0".into(),
     };
+
     NodeRules {
         bridges: vec![
             bridge("docker_gwbridge", "172.18.0.0/16", false),
@@ -139,12 +140,14 @@ fn overlay_links_and_static_tables_are_listed() {
         let lab = Lab::new().await;
         let ([one, _two], [here, there], _containers) = two_nodes(&lab).await;
         let view = NetNamespace::at(&one.driver.pin(NETWORK)).unwrap().inspect().await.unwrap();
+
         let link = |name: &str| view.links.iter().find(|link| link.name == name).unwrap();
         let vxlan = link("vxlan0");
         assert_eq!((vxlan.kind.as_str(), vxlan.master.as_deref(), vxlan.mtu), ("vxlan", Some("br0"), 1450));
         let details = vxlan.vxlan.as_ref().unwrap();
         assert_eq!((details.vni, details.port, details.local), (4097, 4789, "10.99.0.1".parse().ok()));
         assert!(details.proxy && !details.learning);
+
         assert_eq!(link("br0").kind, "bridge");
         assert!(link("br0").addresses.contains(&"10.0.1.1/24".to_owned()), "{:?}", link("br0"));
         let port = view.links.iter().find(|link| link.kind == "veth").unwrap();
@@ -157,6 +160,7 @@ fn overlay_links_and_static_tables_are_listed() {
         assert_eq!((remote.dev.as_str(), remote.remote, remote.state), ("vxlan0", "10.99.0.2".parse().ok(), "static"));
         let neighbor = view.neighbors.iter().find(|entry| entry.ip == there.v4()).unwrap();
         assert_eq!((neighbor.mac.as_deref(), neighbor.state), (Some(mac.as_str()), "permanent"));
+
         let own = Mac::of_ip(here.v4()).to_string();
         assert!(
             view.forwarding.iter().all(|entry| entry.mac != own || entry.remote.is_none()),

@@ -7,6 +7,7 @@ mod kernel;
 mod plans;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use overlay_network::{NetNamespace, plan};
 use plan::model::ModelNamespace;
@@ -57,7 +58,9 @@ fn relevant(mut seen: Observed, plan: &NetPlan) -> Observed {
     seen.links.retain(|name, _| name != "lo" && plan.links.iter().any(|link| link.name == *name));
     for link in &plan.links {
         let Some(there) = seen.links.get_mut(&link.name) else { continue };
-        (there.index, there.peer, there.carrier) = (0, None, false);
+        there.index = 0;
+        there.peer = None;
+        there.carrier = false;
         there.mac = there.mac.filter(|_| link.mac.is_some());
         there.mtu = link.mtu.map_or(0, |_| there.mtu);
         there.addresses.sort();
@@ -89,6 +92,7 @@ fn compare(test: &str, forwards: &str) {
             namespace.apply(&NetPlan { sysctls, ..NetPlan::default() }).await.unwrap();
             let mut model = ModelNamespace::default();
             reset_sysctls(&namespace, &model).await;
+
             let ops = ops().new_tree(&mut runner).unwrap().current();
             for op in ops {
                 match op {
@@ -102,23 +106,32 @@ fn compare(test: &str, forwards: &str) {
                             model.set_down(name);
                         }
                     }
-                    Op::Apply(mut plan) => {
-                        for link in &mut plan.links {
-                            if let LinkKind::Veth { peer_namespace, .. } = &mut link.kind {
-                                *peer_namespace = Namespace::Path(pin.clone());
-                            }
-                        }
-                        let due = diff(&model.observe(&plan), &plan);
-                        due.iter().for_each(|step| model.execute(step).unwrap());
-                        let made = namespace.apply(&plan).await.unwrap();
-                        assert_eq!(sorted(&made), sorted(&due), "case {case}");
-                        let (seen, expected) = (namespace.observe(&plan).await.unwrap(), model.observe(&plan));
-                        assert_eq!(relevant(seen.clone(), &plan), relevant(expected, &plan), "case {case}");
-                        assert_eq!(diff(&seen, &plan), vec![], "case {case}");
-                    }
+                    Op::Apply(plan) => apply_to_both(&namespace, &mut model, &with_peers_in(*plan, &pin), case).await,
                 }
             }
             NetNamespace::unpin(&pin).unwrap();
         }
     });
+}
+
+/// Puts the other ends of the plan's veth pairs into the namespace at `pin`.
+fn with_peers_in(mut plan: NetPlan, pin: &Path) -> NetPlan {
+    for link in &mut plan.links {
+        if let LinkKind::Veth { peer_namespace, .. } = &mut link.kind {
+            *peer_namespace = Namespace::Path(pin.to_owned());
+        }
+    }
+    plan
+}
+
+/// Asserts that the kernel and the model take the same steps for a plan, and reach the same state.
+async fn apply_to_both(namespace: &NetNamespace, model: &mut ModelNamespace, plan: &NetPlan, case: usize) {
+    let due = diff(&model.observe(plan), plan);
+    due.iter().for_each(|step| model.execute(step).unwrap());
+    let made = namespace.apply(plan).await.unwrap();
+    assert_eq!(sorted(&made), sorted(&due), "case {case}");
+
+    let seen = namespace.observe(plan).await.unwrap();
+    assert_eq!(relevant(seen.clone(), plan), relevant(model.observe(plan), plan), "case {case}");
+    assert_eq!(diff(&seen, plan), vec![], "case {case}");
 }

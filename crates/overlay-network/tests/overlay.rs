@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
-use kernel::{Capture, in_namespaces, ping, tcp_echo, udp_echo, until, within};
+use kernel::{Capture, EchoError, in_namespaces, ping, tcp_echo, udp_echo, until, within};
 use overlay_lab::{Lab, NETWORK, OTHER, network, peers, place, two_nodes};
 use overlay_network::overlay::RemotePort;
 use overlay_network::plan::overlay::veth_name;
@@ -21,7 +21,9 @@ fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
     in_namespaces("containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6", async || {
         let lab = Lab::new().await;
         let (_nodes, [here, there], [one, two]) = two_nodes(&lab).await;
-        let (one, two) = (one.namespace(), two.namespace());
+        let one = one.namespace();
+        let two = two.namespace();
+
         // The connection must work immediately, because the network doesn't wait for IPv6 duplicate address detection
         // or MAC address learning.
         tcp_echo(&two, &one, there.v6()).unwrap();
@@ -31,6 +33,7 @@ fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
         tcp_echo(&two, &one, there.v4()).unwrap();
         udp_echo(&two, &one, there.v4(), 100).unwrap();
         udp_echo(&one, &two, here.v6(), 100).unwrap();
+
         // The network's gateway exists on every node.
         ping(&one, Ipv4Addr::new(10, 0, 1, 1).into()).unwrap();
     });
@@ -41,10 +44,13 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
     in_namespaces("an_unused_address_causes_no_traffic_between_nodes", async || {
         let lab = Lab::new().await;
         let ([one, _two], [_, there], [a, b]) = two_nodes(&lab).await;
-        let (a, b) = (a.namespace(), b.namespace());
+        let a = a.namespace();
+        let b = b.namespace();
+
         let underlay = Capture::on(&one.namespace, "eth0");
         udp_echo(&b, &a, there.v4(), 10).unwrap();
         assert!(underlay.udp_to(4789) >= 2, "the capture should see traffic to the other node");
+
         for unused in ["10.0.1.77", "fd00:1::77"] {
             let result = within(&a, || {
                 let unused: IpAddr = unused.parse().unwrap();
@@ -52,6 +58,7 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
             });
             assert!(result.is_err());
         }
+
         // Send one broadcast and two multicast datagrams.
         for to in ["10.0.1.255:99", "224.0.0.251:5353", "[ff02::1%2]:99"] {
             within(&a, || {
@@ -62,6 +69,7 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
                 let _ = socket.send_to(b"everybody?", to);
             });
         }
+
         udp_echo(&b, &a, there.v4(), 10).unwrap();
         assert_eq!(underlay.udp_to(4789), 2, "only the echo and its reply should cross the underlay");
     });
@@ -76,17 +84,20 @@ fn containers_see_nothing_that_is_meant_for_others() {
         let seen = Capture::on(&observer.namespace(), "eth0");
         let server = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
         let _listening = within(&b.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", server)).unwrap());
+
         // Add a neighbour entry for a MAC address that no container has.
         let unused: IpAddr = Ipv4Addr::new(10, 0, 1, 77).into();
         let known = BTreeSet::from([Neighbor { ip: unused, mac: Mac::of_ip(unused) }]);
         let plan = NetPlan { neighbors: BTreeMap::from([("eth0".into(), known)]), ..NetPlan::default() };
         NetNamespace::at(&a.namespace()).unwrap().apply(&plan).await.unwrap();
+
         for to in [there.v4(), unused] {
             within(&a.namespace(), || {
                 let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
                 socket.send_to(b"for one only", (to, server)).unwrap();
             });
         }
+
         // Finally, send a datagram to the observing container itself. By the time it arrives, any leaked datagrams
         // would have arrived too.
         within(&a.namespace(), || {
@@ -109,6 +120,7 @@ fn the_underlay_may_be_ipv6() {
         let mut nodes = [lab.node(1).await, lab.node(2).await];
         let ends = [1, 2].map(|n| format!("fd99::{n}").parse::<IpAddr>().unwrap());
         let places = [place(3, 1), place(4, 2)];
+
         let mut containers = Vec::new();
         for (index, node) in nodes.iter_mut().enumerate() {
             let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
@@ -117,15 +129,19 @@ fn the_underlay_may_be_ipv6() {
             NetNamespace::at(&node.namespace).unwrap().apply(&plan).await.unwrap();
             node.config.data_path = ends[index];
             node.restart().await;
+
             let mut network = network(NETWORK, 4097, places[index].node);
             network.mtu = 1430;
             node.driver.ensure(&network).await.unwrap();
             containers.push(node.run(NETWORK, &places[index]).await);
+
+            // Each node's only peer is the other node's container.
             let mut peer = places[1 - index].peer();
             peer.vtep = ends[1 - index];
             node.driver.set_peers(NETWORK, &BTreeSet::from([peer])).await.unwrap();
             assert_eq!(node.missing(NETWORK).await, 0);
         }
+
         let [one, two] = [containers[0].namespace(), containers[1].namespace()];
         tcp_echo(&two, &one, places[1].v4()).unwrap();
         tcp_echo(&one, &two, places[0].v6()).unwrap();
@@ -138,12 +154,14 @@ fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
     in_namespaces("packets_of_1450_bytes_pass_whole_and_larger_ones_do_not", async || {
         let lab = Lab::new().await;
         let (_nodes, [_, there], [one, two]) = two_nodes(&lab).await;
-        let (one, two) = (one.namespace(), two.namespace());
+        let one = one.namespace();
+        let two = two.namespace();
+
         // The headers take 20 bytes for IPv4 or 40 for IPv6, plus 8 for UDP.
         udp_echo(&two, &one, there.v4(), 1450 - 28).unwrap();
         udp_echo(&two, &one, there.v6(), 1450 - 48).unwrap();
-        assert!(udp_echo(&two, &one, there.v4(), 1450 - 28 + 1).unwrap_err().starts_with("send"));
-        assert!(udp_echo(&two, &one, there.v6(), 1450 - 48 + 1).unwrap_err().starts_with("send"));
+        assert!(matches!(udp_echo(&two, &one, there.v4(), 1450 - 28 + 1), Err(EchoError::Send(_))));
+        assert!(matches!(udp_echo(&two, &one, there.v6(), 1450 - 48 + 1), Err(EchoError::Send(_))));
     });
 }
 
@@ -152,17 +170,23 @@ fn networks_do_not_see_each_other() {
     in_namespaces("networks_do_not_see_each_other", async || {
         let lab = Lab::new().await;
         let ([mut one, mut two], [_, there], [_a, _b]) = two_nodes(&lab).await;
+
         // Create a second network with the same subnets.
         one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
         two.driver.ensure(&network(OTHER, 4098, 2)).await.unwrap();
-        let (near, far, local) = (place(5, 1), place(6, 2), place(7, 1));
+        let near = place(5, 1);
+        let far = place(6, 2);
+        let local = place(7, 1);
         let x = one.run(OTHER, &near).await;
         let y = two.run(OTHER, &far).await;
         let z = one.run(OTHER, &local).await;
         one.driver.set_peers(OTHER, &peers([&far])).await.unwrap();
         two.driver.set_peers(OTHER, &peers([&near, &local])).await.unwrap();
+
         tcp_echo(&y.namespace(), &x.namespace(), far.v4()).unwrap();
         tcp_echo(&z.namespace(), &x.namespace(), local.v4()).unwrap();
+
+        // Containers of the first network must not answer at all, not even with a refusal.
         for stranger in [there.v4(), there.v6(), place(3, 1).v4()] {
             let connected = within(&x.namespace(), || {
                 std::net::TcpStream::connect_timeout(&(stranger, 80).into(), std::time::Duration::from_millis(300))
@@ -182,6 +206,7 @@ fn repeating_a_call_needs_no_steps() {
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
         assert_eq!(one.missing(NETWORK).await, 0);
+
         one.restart().await;
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
@@ -194,12 +219,15 @@ fn a_daemon_restart_does_not_disturb_containers() {
     in_namespaces("a_daemon_restart_does_not_disturb_containers", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
-        let (ns_a, ns_b) = (a.namespace(), b.namespace());
+        let ns_a = a.namespace();
+        let ns_b = b.namespace();
+
         one.restart().await;
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         // Traffic must still flow before the new daemon knows its peers.
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
         tcp_echo(&ns_a, &ns_b, here.v4()).unwrap();
         one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
@@ -209,23 +237,27 @@ fn a_daemon_restart_does_not_disturb_containers() {
     });
 }
 
+async fn links(namespace: &Path) -> Vec<String> {
+    let namespace = NetNamespace::at(namespace).unwrap();
+    namespace.observe(&NetPlan::default()).await.unwrap().links.into_keys().collect()
+}
+
 #[test]
 fn removing_leaves_nothing_behind() {
     in_namespaces("removing_leaves_nothing_behind", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, there], [a, _b]) = two_nodes(&lab).await;
-        let links = async |namespace: &Path| {
-            let namespace = NetNamespace::at(namespace).unwrap();
-            namespace.observe(&NetPlan::default()).await.unwrap().links.into_keys().collect::<Vec<_>>()
-        };
+
         let pin = one.driver.pin(NETWORK);
         assert!(pin.ends_with("1-aaaaaaaaaa") && NetNamespace::is_pinned(&pin));
         let veth = veth_name(&here.port(0).endpoint);
         assert_eq!(links(&pin).await, ["br0", "lo", &veth, "vxlan0"]);
+
         one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
         one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
         assert_eq!(links(&pin).await, ["br0", "lo", "vxlan0"]);
         assert_eq!(links(&a.namespace()).await, ["lo"], "the container lost its interface");
+
         // Remove the network while another handle holds its namespace open and a container is still attached.
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
         let handle = std::fs::File::open(&pin).unwrap();
@@ -236,8 +268,10 @@ fn removing_leaves_nothing_behind() {
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap();
         assert!(!mounts.contains(one.config.netns_dir.to_str().unwrap()));
         assert_eq!(links(&one.namespace).await, ["eth0", "lo"]);
+
         let error = one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap_err();
         assert!(error.to_string().contains("not set up on this node"), "{error}");
+
         // The network can be recreated immediately with the same VXLAN ID.
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         drop(handle);
@@ -252,9 +286,11 @@ fn retain_removes_networks_of_previous_daemons_too() {
         for (id, vni) in [(NETWORK, 4097), (OTHER, 4098), ("ccccccccccccccccccccccccc", 4099)] {
             one.driver.ensure(&network(id, vni, 1)).await.unwrap();
         }
+
         // The driver must not remove namespaces that other programs have bind-mounted in the same directory.
         let foreign = one.config.netns_dir.join("0123456789ab");
         NetNamespace::pinned(&foreign, None).unwrap();
+
         one.restart().await;
         one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
         one.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
@@ -263,6 +299,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
         left.sort();
         assert_eq!(left, ["0123456789ab", "1-aaaaaaaaaa"]);
         assert!(NetNamespace::is_pinned(&foreign));
+
         // A new network reuses the VXLAN ID of a network that a previous daemon left behind.
         one.restart().await;
         one.driver.ensure(&network(OTHER, 4097, 1)).await.unwrap();
@@ -275,11 +312,13 @@ fn external_damage_is_repaired() {
     in_namespaces("external_damage_is_repaired", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
-        let (ns_a, ns_b) = (a.namespace(), b.namespace());
+        let ns_a = a.namespace();
+        let ns_b = b.namespace();
         let pin = one.driver.pin(NETWORK);
         let inside = NetNamespace::at(&pin).unwrap();
         let desired = network(NETWORK, 4097, 1);
         let veth = veth_name(&here.port(0).endpoint);
+
         for link in ["vxlan0", "br0", veth.as_str()] {
             inside.delete_link(link).await.unwrap();
             one.driver.ensure(&desired).await.unwrap();
@@ -287,9 +326,11 @@ fn external_damage_is_repaired() {
             tcp_echo(&ns_a, &ns_b, here.v6()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
             assert_eq!(one.missing(NETWORK).await, 0);
         }
+
         inside.set_up("vxlan0", false).await.unwrap();
         one.driver.ensure(&desired).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+
         // Delete all neighbour and forwarding entries. Then add a peer and remove it again, which must make the driver
         // restore the entries.
         let mut plan = one.driver.plan(NETWORK).unwrap();
@@ -305,11 +346,13 @@ fn external_damage_is_repaired() {
         one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
         assert_eq!(one.missing(NETWORK).await, 0);
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+
         // Bring down the container's end of the veth pair.
         let container = NetNamespace::at(&ns_a).unwrap();
         container.set_up("eth0", false).await.unwrap();
         one.driver.ensure(&desired).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v6()).unwrap();
+
         // Remove the namespace's pin (its bind mount). The daemon's handle keeps the namespace alive.
         NetNamespace::unpin(&pin).unwrap();
         one.driver.ensure(&desired).await.unwrap();
@@ -342,6 +385,7 @@ fn setup_recovers_from_a_crash_at_any_step() {
         let whole = one.driver.plan(NETWORK).unwrap();
         let desired = network(NETWORK, 4097, 1);
         let underlay = NetNamespace::at(&one.namespace).unwrap();
+
         // Simulate a daemon crash at each stage of the setup: after the namespace is bind-mounted, and after each link
         // is created. In every case, the peers haven't been set yet.
         for links in 0..=whole.links.len() {
@@ -349,10 +393,13 @@ fn setup_recovers_from_a_crash_at_any_step() {
             let mut half = NetPlan { links: whole.links.clone(), ..NetPlan::default() };
             half.links.truncate(links);
             if let Some(last) = half.links.last_mut() {
-                (last.master, last.mac, last.mtu) = (None, None, None);
+                last.master = None;
+                last.mac = None;
+                last.mtu = None;
             }
             let namespace = NetNamespace::pinned(&one.driver.pin(NETWORK), None).unwrap();
             namespace.apply_over(&half, &underlay).await.unwrap();
+
             if links == whole.links.len() {
                 // Leave a veth pair that has no bridge or addresses.
                 let port = here.port(a.pid());
@@ -364,6 +411,8 @@ fn setup_recovers_from_a_crash_at_any_step() {
                 let links = vec![LinkPlan::new(veth_name(&port.endpoint), kind)];
                 namespace.apply(&NetPlan { links, ..NetPlan::default() }).await.unwrap();
             }
+
+            // The next daemon completes the setup.
             one.restart().await;
             one.driver.ensure(&desired).await.unwrap();
             one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
@@ -381,6 +430,7 @@ fn a_container_that_moves_is_found_at_once() {
         let lab = Lab::new().await;
         let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
+
         // Move the container from the second node to the first, keeping its address. The first node still has a peer
         // record that places the address on the second node.
         two.driver.detach(NETWORK, &there.port(0).endpoint).await.unwrap();
@@ -389,10 +439,12 @@ fn a_container_that_moves_is_found_at_once() {
         let b = one.run(NETWORK, &moved).await;
         assert_eq!(one.missing(NETWORK).await, 0, "the local endpoint should override the stale peer record");
         tcp_echo(&b.namespace(), &a.namespace(), moved.v4()).unwrap();
+
         two.driver.set_peers(NETWORK, &peers([&here, &moved])).await.unwrap();
         let c = two.run(NETWORK, &place(5, 2)).await;
         one.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
+
         // Move the container back to its original node while the other containers still have its MAC address cached.
         one.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
         drop(b);
@@ -412,15 +464,28 @@ fn an_existing_interface_name_is_rejected() {
         one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
         let error = one.driver.attach(OTHER, &here.port(a.pid())).await.unwrap_err();
         assert!(error.to_string().contains("already has another interface named eth0"), "{error}");
+
         let mut second = here.port(a.pid());
         second.interface = "eth1".into();
         one.driver.attach(OTHER, &second).await.unwrap();
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
+
         for bad in ["", "a b", "sixteen-and-more", "../up"] {
             second.interface = bad.into();
             assert!(matches!(one.driver.attach(OTHER, &second).await, Err(NetError::Invalid(_))), "{bad}");
         }
     });
+}
+
+/// Returns a thousand endpoints, ten on each node.
+fn thousand_peers() -> BTreeSet<RemotePort> {
+    let mut peers = BTreeSet::new();
+    for n in 0..1000u32 {
+        let ip = Ipv4Addr::from(0x0a00_0200 + n);
+        let vtep = Ipv4Addr::from(0x0a63_0100 + n / 10).into();
+        peers.insert(RemotePort { addresses: vec![ip.into()], mac: Mac::of_ip(ip), vtep });
+    }
+    peers
 }
 
 #[test]
@@ -430,21 +495,19 @@ fn reconciling_many_containers_and_peers_is_cheap() {
         let mut one = lab.node(1).await;
         let mut wide = network(NETWORK, 4097, 1);
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
+
         let begin = std::time::Instant::now();
         one.driver.ensure(&wide).await.unwrap();
         eprintln!("measured: created a network in {:?}", begin.elapsed());
-        let many = (0..1000u32).map(|n| {
-            let ip = Ipv4Addr::from(0x0a00_0200 + n);
-            let vtep = Ipv4Addr::from(0x0a63_0100 + n / 10).into();
-            RemotePort { addresses: vec![ip.into()], mac: Mac::of_ip(ip), vtep }
-        });
-        one.driver.set_peers(NETWORK, &many.collect()).await.unwrap();
+        one.driver.set_peers(NETWORK, &thousand_peers()).await.unwrap();
+
         let mut containers = Vec::new();
         let begin = std::time::Instant::now();
         for number in 10..50 {
             containers.push(one.run(NETWORK, &place(number, 1)).await);
         }
         eprintln!("measured: 40 containers started and attached in {:?}", begin.elapsed());
+
         let begin = std::time::Instant::now();
         one.driver.ensure(&wide).await.unwrap();
         let took = begin.elapsed();
@@ -462,13 +525,8 @@ fn updating_a_thousand_peers_is_fast() {
         let mut wide = network(NETWORK, 4097, 1);
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
         one.driver.ensure(&wide).await.unwrap();
-        let many: BTreeSet<RemotePort> = (0..1000u32)
-            .map(|n| {
-                let ip = Ipv4Addr::from(0x0a00_0200 + n);
-                let vtep = Ipv4Addr::from(0x0a63_0100 + n / 10).into();
-                RemotePort { addresses: vec![ip.into()], mac: Mac::of_ip(ip), vtep }
-            })
-            .collect();
+        let many = thousand_peers();
+
         let mut took = async |what: &str, peers: &BTreeSet<RemotePort>| {
             let begin = std::time::Instant::now();
             one.driver.set_peers(NETWORK, peers).await.unwrap();
@@ -478,6 +536,7 @@ fn updating_a_thousand_peers_is_fast() {
             assert!(took < std::time::Duration::from_secs(5), "{what}: {took:?}");
             assert_eq!(one.missing(NETWORK).await, 0);
         };
+
         took("a thousand peers added", &many).await;
         took("the same again", &many).await;
         took("one less", &many.iter().skip(1).cloned().collect()).await;

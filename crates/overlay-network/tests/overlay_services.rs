@@ -41,7 +41,8 @@ async fn exchange_peers(
     of_two: &BTreeSet<RemotePort>,
 ) -> BTreeSet<RemotePort> {
     let with = |peers: &BTreeSet<RemotePort>, node| peers.iter().cloned().chain([balancer_of(node)]).collect();
-    let (of_one, of_two): (BTreeSet<RemotePort>, BTreeSet<RemotePort>) = (with(of_one, 1), with(of_two, 2));
+    let of_one: BTreeSet<RemotePort> = with(of_one, 1);
+    let of_two: BTreeSet<RemotePort> = with(of_two, 2);
     one.driver.set_peers(NETWORK, &of_two).await.unwrap();
     two.driver.set_peers(NETWORK, &of_one).await.unwrap();
     of_two
@@ -64,11 +65,13 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         let client_place = place(7, 1);
         let client = one.run(NETWORK, &client_place).await;
         exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
+
         let web = service(&[here.v4(), there.v4()], vec![]);
         for node in [&mut one, &mut two] {
             node.driver.set_services(NETWORK, std::slice::from_ref(&web)).await.unwrap();
             assert_eq!(node.missing(NETWORK).await, 0);
         }
+
         let _servers = [Server::start(&a.namespace(), 80, "one"), Server::start(&b.namespace(), 80, "two")];
         let at = (VIRTUAL, 80).into();
         assert_eq!(survey(&client.namespace(), at, 10), BTreeMap::from([("one".into(), 5), ("two".into(), 5)]));
@@ -79,6 +82,7 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         );
         assert_eq!(ask(&b.namespace(), at).unwrap().1, balancer(2));
         ping(&client.namespace(), VIRTUAL).unwrap();
+
         // When a container connects to its own service, the load balancer may route the connection back to the same
         // container.
         assert_eq!(survey(&a.namespace(), at, 4).len(), 2);
@@ -87,17 +91,27 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         one.driver.set_services(NETWORK, &[service(&[], vec![])]).await.unwrap();
         let refused = ask(&client.namespace(), at).unwrap_err();
         assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+
         // A new daemon keeps the old state until the services are set again.
         one.restart().await;
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         ping(&client.namespace(), VIRTUAL).unwrap();
         one.driver.set_services(NETWORK, &[web]).await.unwrap();
         assert_eq!(survey(&client.namespace(), at, 4).len(), 2);
+
         // Removing the service also removes its virtual IP.
         one.driver.set_services(NETWORK, &[]).await.unwrap();
         assert!(is_silent(&client.namespace(), VIRTUAL));
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
     });
+}
+
+/// Sends one byte in each direction between the two ends of a connection.
+fn round_trip(asking: &mut TcpStream, answering: &mut TcpStream) -> std::io::Result<()> {
+    asking.write_all(b"x")?;
+    answering.read_exact(&mut [0])?;
+    answering.write_all(b"y")?;
+    asking.read_exact(&mut [0])
 }
 
 #[test]
@@ -108,6 +122,7 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
         let client_place = place(7, 1);
         let client = one.run(NETWORK, &client_place).await;
         let of_two = exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
+
         // Test with a backend on another node, and then with a backend on the client's node.
         for (container, place, other) in [(&b, &there, &here), (&a, &here, &there)] {
             one.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
@@ -115,15 +130,13 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
             let mut asking = within(&client.namespace(), || TcpStream::connect((VIRTUAL, 80)).unwrap());
             asking.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
             let (mut answering, _) = listener.accept().unwrap();
-            let mut echo = || -> std::io::Result<()> {
-                asking.write_all(b"x")?;
-                answering.read_exact(&mut [0])?;
-                answering.write_all(b"y")?;
-                asking.read_exact(&mut [0])
-            };
-            echo().unwrap();
+            round_trip(&mut asking, &mut answering).unwrap();
+
+            // The backend leaves the load balancer, but keeps its connection.
             one.driver.set_services(NETWORK, &[service(&[other.v4()], vec![])]).await.unwrap();
-            echo().unwrap();
+            round_trip(&mut asking, &mut answering).unwrap();
+
+            // Once the backend leaves the network too, the connection is reset.
             if place.v4() == here.v4() {
                 one.driver.detach(NETWORK, &here.port(a.pid()).endpoint).await.unwrap();
             } else {
@@ -133,6 +146,7 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
             let mut word = [0];
             let ended = asking.write_all(b"x").and_then(|()| asking.read_exact(&mut word)).unwrap_err();
             assert_eq!(ended.kind(), std::io::ErrorKind::ConnectionReset, "backend {}", place.v4());
+
             one.driver.set_peers(NETWORK, &of_two).await.unwrap();
         }
     });
@@ -171,40 +185,40 @@ fn a_balancers_address_may_change() {
         moved.load_balancer = vec![Cidr { address: balancer(9), prefix: 24 }];
         one.driver.set_services(NETWORK, &[service(&[there.v4()], vec![])]).await.unwrap();
         one.driver.ensure(&moved).await.unwrap();
+
         let vtep = Ipv4Addr::new(10, 99, 0, 1).into();
         let mut of_one = peers([&here]);
         of_one.insert(RemotePort { addresses: vec![balancer(9)], mac: Mac::of_ip(balancer(9)), vtep });
         two.driver.set_peers(NETWORK, &of_one).await.unwrap();
+
         let _server = Server::start(&b.namespace(), 80, "two");
         assert_eq!(ask(&a.namespace(), (VIRTUAL, 80).into()).unwrap(), ("two".into(), balancer(9)));
         assert_eq!(one.missing(NETWORK).await, 0);
     });
 }
 
-#[test]
-fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
-    in_namespaces("a_published_port_of_any_node_leads_to_a_task_of_any_node", async || {
-        let lab = Lab::new().await;
-        let mut nodes = [lab.node(1).await, lab.node(2).await];
-        let task_place = place(4, 2);
+/// Connects a node to the ingress network through `docker_gwbridge`, and publishes port 80 of `backend` as 8080.
+async fn publish_on(node: &mut Node, number: u8, backend: IpAddr) {
         let port = ServicePort { protocol: Protocol::Tcp, published: 8080, target: 80 };
         let link = IngressLink {
             bridge: "docker_gwbridge".into(),
             address: "172.18.0.2/16".parse().unwrap(),
             gateway: Ipv4Addr::new(172, 18, 0, 1).into(),
         };
-        for (node, number) in nodes.iter_mut().zip(1..) {
+
             let inside = NetNamespace::at(&node.namespace).unwrap();
             let mut bridge = LinkPlan::new("docker_gwbridge", LinkKind::Bridge);
             bridge.addresses = vec!["172.18.0.1/16".parse().unwrap()];
             let sysctls = vec![("net/ipv4/ip_forward".into(), "1".into())];
             inside.apply(&NetPlan { links: vec![bridge], sysctls, ..NetPlan::default() }).await.unwrap();
+
             let mut ingress = network(NETWORK, 4096, number);
             ingress.ingress = true;
             node.driver.ensure(&ingress).await.unwrap();
             node.driver.connect_ingress(NETWORK, &link).await.unwrap();
             node.driver.connect_ingress(NETWORK, &link).await.unwrap();
-            node.driver.set_services(NETWORK, &[service(&[task_place.v4()], vec![port])]).await.unwrap();
+            node.driver.set_services(NETWORK, &[service(&[backend], vec![port])]).await.unwrap();
+
             let gwbridge = BridgeRules {
                 name: "docker_gwbridge".into(),
                 subnets: vec!["172.18.0.0/16".parse().unwrap()],
@@ -216,13 +230,25 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
             let ingress = Some(IngressRules { bridge: "docker_gwbridge".into(), to, ports });
             let rules = NodeRules { bridges: vec![gwbridge], published: vec![], ingress };
             inside.apply_node_rules(&rules).await.unwrap();
+}
+
+#[test]
+fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
+    in_namespaces("a_published_port_of_any_node_leads_to_a_task_of_any_node", async || {
+        let lab = Lab::new().await;
+        let mut nodes = [lab.node(1).await, lab.node(2).await];
+        let task_place = place(4, 2);
+        for (node, number) in nodes.iter_mut().zip(1..) {
+            publish_on(node, number, task_place.v4()).await;
         }
+
         let task = nodes[1].run(NETWORK, &task_place).await;
         let mut of_two = peers([&task_place]);
         of_two.insert(balancer_of(2));
         nodes[0].driver.set_peers(NETWORK, &of_two).await.unwrap();
         nodes[1].driver.set_peers(NETWORK, &BTreeSet::from([balancer_of(1)])).await.unwrap();
         let _server = Server::start(&task.namespace(), 80, "task");
+
         let outside = lab.node(9).await;
         for (node, balancer) in [(1, balancer(1)), (2, balancer(2))] {
             let at = (Ipv4Addr::new(10, 99, 0, node), 8080).into();
@@ -233,17 +259,21 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
         let node = NetNamespace::at(&nodes[0].namespace).unwrap();
         let port = &node.observe(&NetPlan::default()).await.unwrap().links[&veth];
         assert_eq!(port.port, BridgePort { isolated: true, ..BridgePort::default() });
+
         // Break the ingress veth pair, first at the node's end and then at the end in the ingress namespace.
         let ingress = NetNamespace::at(&nodes[0].driver.pin(NETWORK)).unwrap();
         let mut desired = network(NETWORK, 4096, 1);
         desired.ingress = true;
         let at = (Ipv4Addr::new(10, 99, 0, 1), 8080).into();
+
         node.delete_link(&veth).await.unwrap();
         nodes[0].driver.ensure(&desired).await.unwrap();
         ask(&outside.namespace, at).unwrap();
+
         ingress.set_up("eth1", false).await.unwrap();
         nodes[0].driver.ensure(&desired).await.unwrap();
         ask(&outside.namespace, at).unwrap();
+
         nodes[0].driver.remove(NETWORK).await.unwrap();
         assert!(!node.observe(&NetPlan::default()).await.unwrap().links.contains_key(&veth));
     });

@@ -43,13 +43,16 @@ fn flow(server: &Path, client: &Path, at: IpAddr, time: Duration) -> Flow {
         let (mut stream, _) = listener.accept().unwrap();
         let mut buffer = vec![0; 256 * 1024];
         let mut total = 0;
-        let (begin, before) = (Instant::now(), cpu_time());
+        let begin = Instant::now();
+        let before = cpu_time();
         while let size @ 1.. = stream.read(&mut buffer).unwrap() {
             total += size;
         }
-        let (clock, cpu_time) = (begin.elapsed().as_secs_f64(), (cpu_time() - before).as_secs_f64());
+        let clock = begin.elapsed().as_secs_f64();
+        let cpu_time = (cpu_time() - before).as_secs_f64();
         Flow { by_clock: total as f64 / clock, by_cpu: total as f64 / cpu_time }
     });
+
     let mut stream = within(client, || TcpStream::connect(address).unwrap());
     let block = vec![0; 256 * 1024];
     let begin = Instant::now();
@@ -125,9 +128,11 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
         let lab = Lab::new().await;
         let (mut nodes, [_, there], [one, two]) = two_nodes(&lab).await;
         let bare = bare_vxlan(&nodes, [1, 2], 1450);
+
         let namespaces = [nodes[0].namespace.clone(), nodes[1].namespace.clone()];
         let time = Duration::from_millis(600);
-        let (one, two) = (one.namespace(), two.namespace());
+        let one = one.namespace();
+        let two = two.namespace();
         let plain = || flow(&namespaces[1], &namespaces[0], bare, time);
         let ratio = compare("overlay", || flow(&two, &one, there.v4(), time), plain);
         assert!(ratio > 0.5, "{ratio}");
@@ -140,6 +145,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
             backends: vec![there.v4()],
             ports: vec![],
         };
+        // Tell each node about the other one's container and load balancer.
         for (node, number) in nodes.iter_mut().zip([2, 1]) {
             let balancer = Ipv4Addr::new(10, 0, 1, 200 + number).into();
             let vtep = Ipv4Addr::new(10, 99, 0, number).into();
@@ -148,6 +154,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
             node.driver.set_services(NETWORK, std::slice::from_ref(&web)).await.unwrap();
             node.driver.set_peers(NETWORK, &peers).await.unwrap();
         }
+
         compare("overlay with services", || flow(&two, &one, there.v4(), time), plain);
         compare("through a virtual IP", || flow(&two, &one, virtual_ip, time), plain);
     });
@@ -159,6 +166,7 @@ fn what_encryption_costs() {
     in_namespaces_in_turn("what_encryption_costs", async || {
         let lab = Lab::new().await;
         let (mut nodes, [here, there], [one, two]) = two_nodes(&lab).await;
+
         let mut encrypted_overlay = Vec::new();
         for (node, place) in nodes.iter_mut().zip([&here, &there]) {
             node.driver.set_secrets(vec![SecretBytes(vec![7; 16])]);
@@ -168,8 +176,10 @@ fn what_encryption_costs() {
         }
         nodes[0].driver.set_peers(OTHER, &peers([&there])).await.unwrap();
         nodes[1].driver.set_peers(OTHER, &peers([&here])).await.unwrap();
+
         let time = Duration::from_millis(600);
-        let (one, two) = (one.namespace(), two.namespace());
+        let one = one.namespace();
+        let two = two.namespace();
         let plain = || flow(&two, &one, there.v4(), time);
         let encrypted_overlay =
             || flow(&encrypted_overlay[1].namespace(), &encrypted_overlay[0].namespace(), there.v4(), time);

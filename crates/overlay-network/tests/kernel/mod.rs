@@ -4,6 +4,9 @@
 //! a new user namespace. Everything that the test creates disappears when that process exits.
 #![allow(dead_code, clippy::unwrap_used)]
 
+#[path = "../reexec/mod.rs"]
+mod reexec;
+
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -12,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
 use nix::libc;
 use nix::sched::{CloneFlags, setns};
 
-const MARK: &str = "OVERLAY_TEST_INSIDE";
 /// The UID of `nobody`.
 const ORDINARY_USER: u32 = 65534;
 
@@ -32,8 +35,8 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
 
     let users = users();
     let failed: Vec<String> = std::thread::scope(|scope| {
-        let tried: Vec<_> = users.iter().map(|ordinary| scope.spawn(|| reexec(test, *ordinary))).collect();
-        tried.into_iter().filter_map(|one| one.join().unwrap().err()).collect()
+        let runs: Vec<_> = users.iter().map(|user| scope.spawn(|| run_as(test, *user))).collect();
+        runs.into_iter().filter_map(|run| run.join().unwrap().err()).collect()
     });
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
@@ -41,13 +44,13 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
 /// Like [`in_namespaces`], but runs sequentially, for benchmarks.
 pub fn in_namespaces_in_turn(test: &str, inside: impl AsyncFnOnce()) {
     if !run_if_child(inside) {
-        users().into_iter().for_each(|ordinary| reexec(test, ordinary).unwrap());
+        users().into_iter().for_each(|user| run_as(test, user).unwrap());
     }
 }
 
 /// Runs `inside` and returns `true` if this is the re-executed child process.
 fn run_if_child(inside: impl AsyncFnOnce()) -> bool {
-    if std::env::var_os(MARK).is_none() {
+    if !reexec::is_child() {
         return false;
     }
     // Keep the test's mounts from propagating to the machine's own mount namespace.
@@ -57,66 +60,61 @@ fn run_if_child(inside: impl AsyncFnOnce()) -> bool {
     true
 }
 
-/// Returns one entry per test run: `true` to run as an unprivileged user, and `false` to run as root.
-fn users() -> Vec<bool> {
-    if test_skip::Capability::Root.probe() { vec![false, true] } else { vec![true] }
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum User {
+    Root,
+    Ordinary,
 }
 
-fn reexec(test: &str, ordinary: bool) -> Result<(), String> {
-    // Use `/proc/self/exe`, because the test binary may be in a directory that an unprivileged user can't access, such
-    // as `/root`.
-    let mut reexec = Command::new("/proc/self/exe");
-    reexec
-        .args(["--exact", test, "--nocapture", "--include-ignored", "--test-threads=1"])
-        .env(MARK, "1")
-        .current_dir("/");
-    let root = nix::unistd::geteuid().is_root();
-    let (uid, gid) = match root {
-        true => (ORDINARY_USER, ORDINARY_USER),
-        false => (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw()),
-    };
-    let map = [
-        ("/proc/self/setgroups\0", "deny".to_owned()),
-        ("/proc/self/uid_map\0", format!("0 {uid} 1")),
-        ("/proc/self/gid_map\0", format!("0 {gid} 1")),
-    ];
-    let check = |result: libc::c_int| match result {
-        0.. => Ok(()),
-        _ => Err(std::io::Error::last_os_error()),
-    };
+/// Returns the users as which a test runs.
+fn users() -> Vec<User> {
+    if test_skip::Capability::Root.probe() { vec![User::Root, User::Ordinary] } else { vec![User::Ordinary] }
+}
+
+/// Returns the command that runs `test` as `user` in new namespaces.
+fn command_as(test: &str, user: User) -> Command {
+    let mut child = reexec::command(test);
+    child.current_dir("/");
+
+    if user == User::Root {
+        // SAFETY: The closure only makes a system call between fork and exec.
+        unsafe { child.pre_exec(|| Ok(nix::sched::unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)?)) };
+    } else if nix::unistd::geteuid().is_root() {
+        drop_privileges(&mut child);
+        reexec::unshare_as(&mut child, ORDINARY_USER, ORDINARY_USER);
+    } else {
+        reexec::unshare_as(&mut child, nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
+    }
+    child
+}
+
+fn drop_privileges(child: &mut Command) {
     // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
-        reexec.pre_exec(move || {
-            if !ordinary {
-                return check(libc::unshare(libc::CLONE_NEWNET | libc::CLONE_NEWNS));
-            }
-            if root {
-                check(libc::setgroups(0, std::ptr::null()))?;
-                check(libc::setresgid(gid, gid, gid))?;
-                check(libc::setresuid(uid, uid, uid))?;
-                // Changing the UID clears the process's dumpable flag, which makes `/proc/self` belong to root. Set the
-                // flag again, so that the process can access its own `/proc/self` files.
-                check(libc::prctl(libc::PR_SET_DUMPABLE, 1, 0, 0, 0))?;
-            }
-            check(libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS))?;
-            for (path, text) in &map {
-                let fd = libc::open(path.as_ptr().cast(), libc::O_WRONLY);
-                check(fd)?;
-                if libc::write(fd, text.as_ptr().cast(), text.len()) < 0 {
-                    return Err(std::io::Error::last_os_error());
-                }
-                libc::close(fd);
-            }
+        child.pre_exec(|| {
+            Errno::result(libc::setgroups(0, std::ptr::null()))?;
+            Errno::result(libc::setresgid(ORDINARY_USER, ORDINARY_USER, ORDINARY_USER))?;
+            Errno::result(libc::setresuid(ORDINARY_USER, ORDINARY_USER, ORDINARY_USER))?;
+            // Changing the UID clears the process's dumpable flag, which makes `/proc/self` belong to root. Set the flag
+            // again, so that the process can access its own `/proc/self` files.
+            Errno::result(libc::prctl(libc::PR_SET_DUMPABLE, 1, 0, 0, 0))?;
             Ok(())
         });
     }
-    let who = if ordinary { "an ordinary user" } else { "root" };
-    let output = reexec.output().unwrap();
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+}
+
+/// Runs `test` as `user`. If it fails, returns its output.
+fn run_as(test: &str, user: User) -> Result<(), String> {
+    let who = if user == User::Root { "root" } else { "an ordinary user" };
+    let output = command_as(test, user).output().unwrap();
+
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
     if !output.status.success() {
         return Err(format!("as {who}:\n{out}{err}"));
     }
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
+
     // Print the measurements that the child process reported.
     err.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| eprintln!("as {who}: {line}"));
     Ok(())
@@ -176,9 +174,26 @@ pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Echoes a short message over TCP. The error describes the step that failed.
-pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), String> {
-    let listener = within(server, || TcpListener::bind((at, 0))).map_err(|error| format!("listen on {at}: {error}"))?;
+/// The step at which an echo or a ping failed.
+#[derive(Debug, thiserror::Error)]
+pub enum EchoError {
+    #[error("bind: {0}")]
+    Bind(#[source] std::io::Error),
+    #[error("connect: {0}")]
+    Connect(#[source] std::io::Error),
+    #[error("send: {0}")]
+    Send(#[source] std::io::Error),
+    #[error("at the server: {0}")]
+    Server(#[source] std::io::Error),
+    #[error("receive the answer: {0}")]
+    Receive(#[source] std::io::Error),
+    #[error("sent {sent} bytes but received {received}")]
+    Length { sent: usize, received: usize },
+}
+
+/// Echoes a short message over TCP.
+pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), EchoError> {
+    let listener = within(server, || TcpListener::bind((at, 0))).map_err(EchoError::Bind)?;
     let address = listener.local_addr().unwrap();
     let answering = std::thread::spawn(move || {
         let Ok((mut stream, _)) = listener.accept() else { return };
@@ -187,13 +202,15 @@ pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), String> 
             let _ = stream.write_all(&line);
         }
     });
+
     let result = within(client, || {
         let mut stream =
-            TcpStream::connect_timeout(&address, TIMEOUT).map_err(|error| format!("connect to {address}: {error}"))?;
+            TcpStream::connect_timeout(&address, TIMEOUT).map_err(EchoError::Connect)?;
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let mut line = [0; 5];
-        stream.write_all(b"hello").and_then(|()| stream.read_exact(&mut line)).map_err(|error| error.to_string())
+        stream.write_all(b"hello").map_err(EchoError::Send)?;
+        stream.read_exact(&mut [0; 5]).map_err(EchoError::Receive)
     });
+
     if result.is_err() {
         // Unblock the server thread, which is still waiting in `accept`.
         let _ = within(server, || TcpStream::connect_timeout(&address, Duration::from_secs(1)));
@@ -243,13 +260,16 @@ pub fn ask(client: &Path, at: SocketAddr) -> std::io::Result<(String, IpAddr)> {
 }
 
 /// Echoes a UDP datagram of the given size, with fragmentation disabled.
-pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Result<(), String> {
-    let answering = within(server, || UdpSocket::bind((at, 0))).map_err(|error| format!("bind {at}: {error}"))?;
+pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Result<(), EchoError> {
+    let answering = within(server, || UdpSocket::bind((at, 0))).map_err(EchoError::Bind)?;
     answering.set_read_timeout(Some(TIMEOUT)).unwrap();
     let address = answering.local_addr().unwrap();
+
     let any: SocketAddr = if at.is_ipv4() { "0.0.0.0:0".parse().unwrap() } else { "[::]:0".parse().unwrap() };
-    let asking = within(client, || UdpSocket::bind(any)).map_err(|error| error.to_string())?;
+    let asking = within(client, || UdpSocket::bind(any)).map_err(EchoError::Bind)?;
     asking.set_read_timeout(Some(TIMEOUT)).unwrap();
+
+    // Forbid fragmentation in both directions.
     for socket in [&answering, &asking] {
         let (level, name, value) = match at {
             IpAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DO),
@@ -259,17 +279,18 @@ pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Resul
         let done = unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), 4) };
         assert_eq!(done, 0);
     }
+
     let message = vec![7; bytes];
     let mut buffer = vec![0; 65536];
-    asking.send_to(&message, address).map_err(|error| format!("send {bytes} bytes to {address}: {error}"))?;
-    let (size, from) = answering.recv_from(&mut buffer).map_err(|error| format!("at {address}: {error}"))?;
-    answering.send_to(&buffer[..size], from).map_err(|error| format!("answer {size} bytes to {from}: {error}"))?;
-    let size = asking.recv(&mut buffer).map_err(|error| format!("answer from {address}: {error}"))?;
-    if size == bytes { Ok(()) } else { Err(format!("sent {bytes} bytes but received {size}")) }
+    asking.send_to(&message, address).map_err(EchoError::Send)?;
+    let (size, from) = answering.recv_from(&mut buffer).map_err(EchoError::Server)?;
+    answering.send_to(&buffer[..size], from).map_err(EchoError::Server)?;
+    let received = asking.recv(&mut buffer).map_err(EchoError::Receive)?;
+    if received == bytes { Ok(()) } else { Err(EchoError::Length { sent: bytes, received }) }
 }
 
 /// Sends one ping and waits for the reply.
-pub fn ping(client: &Path, to: IpAddr) -> Result<(), String> {
+pub fn ping(client: &Path, to: IpAddr) -> Result<(), EchoError> {
     ping_within(client, to, TIMEOUT)
 }
 
@@ -278,8 +299,8 @@ pub fn is_silent(client: &Path, to: IpAddr) -> bool {
     ping_within(client, to, Duration::from_millis(100)).is_err()
 }
 
-fn ping_within(client: &Path, to: IpAddr, limit: Duration) -> Result<(), String> {
-    let IpAddr::V4(ip) = to else { return Err("only IPv4".into()) };
+fn ping_within(client: &Path, to: IpAddr, limit: Duration) -> Result<(), EchoError> {
+    let IpAddr::V4(ip) = to else { panic!("only IPv4 addresses can be pinged") };
     within(client, || {
         // SAFETY: The call takes no pointers.
         let fd = unsafe { libc::socket(libc::AF_INET, libc::SOCK_RAW | libc::SOCK_CLOEXEC, libc::IPPROTO_ICMP) };
@@ -288,19 +309,22 @@ fn ping_within(client: &Path, to: IpAddr, limit: Duration) -> Result<(), String>
         // any datagram socket.
         let socket = UdpSocket::from(unsafe { OwnedFd::from_raw_fd(fd) });
         socket.set_read_timeout(Some(limit)).unwrap();
+
         // An ICMP echo request: type 8, code 0, checksum, identifier 1, sequence number 1.
         let request = [8, 0, 0xf7, 0xfd, 0, 1, 0, 1];
-        socket.send_to(&request, (ip, 0)).map_err(|error| error.to_string())?;
+        socket.send_to(&request, (ip, 0)).map_err(EchoError::Send)?;
+
+        // Wait for an echo reply, which has type 0 right after the IP header.
         let mut packet = [0; 200];
         let deadline = Instant::now() + limit;
         while Instant::now() < deadline {
-            let (size, from) = socket.recv_from(&mut packet).map_err(|error| format!("ping {to}: {error}"))?;
+            let (size, from) = socket.recv_from(&mut packet).map_err(EchoError::Receive)?;
             let header = usize::from(packet[0] & 15) * 4;
             if from.ip() == to && size > header && packet[header] == 0 {
                 return Ok(());
             }
         }
-        Err(format!("ping {to}: no answer"))
+        Err(EchoError::Receive(std::io::ErrorKind::TimedOut.into()))
     })
 }
 
@@ -316,6 +340,7 @@ impl Capture {
                 let kind = libc::SOCK_DGRAM | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
                 let fd = libc::socket(libc::AF_PACKET, kind, i32::from(all));
                 assert!(fd >= 0, "packet socket: {}", std::io::Error::last_os_error());
+
                 let mut address: libc::sockaddr_ll = std::mem::zeroed();
                 address.sll_family = libc::AF_PACKET as u16;
                 address.sll_protocol = all;

@@ -41,11 +41,13 @@ impl Lab {
         veth.master = Some("lab0".into());
         let plan = NetPlan { links: vec![veth], ..NetPlan::default() };
         NetNamespace::current().unwrap().apply(&plan).await.unwrap();
+
         let address = Ipv4Addr::new(10, 99, 0, number);
         let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
         eth0.addresses.extend(Cidr::new(address, 24));
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), eth0];
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await.unwrap();
+
         let netns_dir = self.dir.path().join(format!("netns{number}"));
         let config = OverlayConfig { data_path: address.into(), port: 4789, netns_dir, users: None };
         Node { driver: open(&namespace, &config).await, namespace, config }
@@ -144,8 +146,10 @@ pub fn network(id: &str, vni: u32, node: u8) -> OverlayNetwork {
 
 /// Sets up two nodes that share a network, with one container each.
 pub async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [Container; 2]) {
-    let (mut one, mut two) = (lab.node(1).await, lab.node(2).await);
-    let (here, there) = (place(3, 1), place(4, 2));
+    let mut one = lab.node(1).await;
+    let mut two = lab.node(2).await;
+    let here = place(3, 1);
+    let there = place(4, 2);
     one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
     two.driver.ensure(&network(NETWORK, 4097, 2)).await.unwrap();
     let containers = [one.run(NETWORK, &here).await, two.run(NETWORK, &there).await];

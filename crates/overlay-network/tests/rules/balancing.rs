@@ -26,10 +26,12 @@ fn backends_take_turns_and_see_the_load_balancer() {
         net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
         let client = &net.containers[0];
         let even: BTreeMap<String, usize> = ["1", "2", "3"].map(|name| (name.to_owned(), 20)).into();
+
         for v4 in FAMILIES {
             let tcp: Vec<_> = (0..60).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
             assert!(tcp.iter().all(|connection| connection.seen == balancer(v4)));
             assert_eq!(count(tcp.into_iter().map(|connection| connection.server)), even);
+
             // Keep all sockets open, so that no two share a source port and become a single flow.
             let sockets: Vec<_> = (0..60).map(|_| client.udp(target(v4, 0))).collect();
             let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
@@ -62,11 +64,13 @@ fn a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones() {
         for v4 in FAMILIES {
             net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
             let mut connections: Vec<_> = (0..6).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
+
             net.balancer.overlay(&rules(vec![service(0, &[1, 3])]));
             let fresh = count((0..20).map(|_| client.connect(target(v4, 0)).unwrap().server));
             assert_eq!(fresh, [("1".to_owned(), 10), ("3".to_owned(), 10)].into());
             assert_eq!(connections.iter().filter(|connection| connection.server == "2").count(), 2);
             assert!(connections.iter_mut().all(|connection| connection.echoes().unwrap()));
+
             // Connections also survive the removal of the last backend.
             net.balancer.overlay(&rules(vec![service(0, &[])]));
             assert!(connections.iter_mut().all(|connection| connection.echoes().unwrap()));
@@ -129,12 +133,15 @@ fn udp_flows_move_away_from_a_removed_backend() {
         let client = &net.containers[0];
         for v4 in FAMILIES {
             net.balancer.overlay(&rules(vec![service(0, &[1]), service(1, &[1])]));
-            let (socket, other) = (client.udp(target(v4, 0)), client.udp(target(v4, 1)));
+            let socket = client.udp(target(v4, 0));
+            let other = client.udp(target(v4, 1));
             assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "1");
             assert_eq!(ask(&other, TIMEOUT).unwrap().0, "1");
+
             net.balancer.overlay(&rules(vec![service(0, &[2]), service(1, &[1, 2])]));
             assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "2", "the old backend was removed from this service");
             assert_eq!(ask(&other, TIMEOUT).unwrap().0, "1", "the old backend still belongs to the other service");
+
             net.balancer.overlay(&rules(vec![service(1, &[1, 2])]));
             assert!(ask(&socket, SILENCE_TIMEOUT).is_err(), "the service is gone");
         }
@@ -149,11 +156,13 @@ fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
             net.balancer.overlay(&rules(vec![service(0, &[1])]));
             let mut connection = net.containers[0].connect(target(v4, 0)).unwrap();
             assert!(connection.echoes().unwrap());
+
             // Open and close a connection. Flushing must not count or delete its conntrack entry, because a new
             // connection may reuse the port.
             net.containers[0].ask(target(v4, 0)).unwrap();
             net.balancer.overlay(&rules(vec![service(0, &[2])]));
             assert!(connection.echoes().unwrap());
+
             let gone = BTreeSet::from([address(v4, 1)]);
             let forget = |protocol| {
                 net.balancer.with(async |namespace| namespace.flush_conntrack(protocol, &gone).await.unwrap())
@@ -169,6 +178,8 @@ fn no_connection_fails_while_the_rules_are_replaced() {
     in_namespaces("balancing::no_connection_fails_while_the_rules_are_replaced", || {
         let net = Overlay::new(4);
         net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
+
+        // One thread connects continuously, while this one replaces the rules.
         let done = AtomicBool::new(false);
         let made = std::thread::scope(|scope| {
             let connecting = scope.spawn(|| {
@@ -182,6 +193,7 @@ fn no_connection_fails_while_the_rules_are_replaced() {
                 }
                 made
             });
+
             for round in 0..200 {
                 let backends: &[usize] = if round % 2 == 0 { &[1, 2] } else { &[1, 2, 3] };
                 assert!(net.balancer.overlay(&rules(vec![service(0, backends)])));
@@ -189,6 +201,7 @@ fn no_connection_fails_while_the_rules_are_replaced() {
             done.store(true, Ordering::Relaxed);
             connecting.join().unwrap()
         });
+
         println!("note: {made} connections during 200 replacements");
         assert!(made >= 100, "only {made} connections were made meanwhile");
     });

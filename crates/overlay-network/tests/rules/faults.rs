@@ -24,7 +24,10 @@ fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket
     };
-    let (sender, receiver, later) = (socket(from, port), socket(at, port), socket(at, SENTINEL_PORT));
+    let sender = socket(from, port);
+    let receiver = socket(at, port);
+    let later = socket(at, SENTINEL_PORT);
+
     // Ignore the result, because the send fails if a rule on the sending side drops the packet.
     let _ = sender.send_to(b"x", (to, port));
     if !comes {
@@ -42,13 +45,16 @@ fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
     in_namespaces("faults::the_ports_of_the_swarm_can_be_cut_one_by_one", || {
         let node = Node::new();
         for v4 in FAMILIES {
-            let (out, into) = (outside_address(v4), node_address(v4));
+            let out = outside_address(v4);
+            let into = node_address(v4);
             for port in [4789, 7946] {
+                // Asserts whether a datagram gets out of the node, and whether one gets in.
                 let passes = |there, back| {
                     datagram(&node.net, out, &node.outside, port, there);
                     datagram(&node.outside, into, &node.net, port, back);
                 };
                 passes(true, true);
+
                 let cut =
                     |direction| node.net.faults(&[drop_of(Some(out), Some(Protocol::Udp), Some(port), direction)]);
                 cut(Direction::Both);
@@ -57,6 +63,7 @@ fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
                 passes(true, false);
                 cut(Direction::Out);
                 passes(false, true);
+
                 node.net.faults(&[drop_of(Some(out), None, Some(port + 1), Direction::Both)]);
                 passes(true, true);
                 node.net.faults(&[]);
@@ -73,16 +80,20 @@ fn a_cut_tcp_port_is_silent_and_others_are_not() {
         node.net.serve("manager", 2377);
         node.net.serve("gossip", 7946);
         for v4 in FAMILIES {
-            let (manager, gossip) = ((node_address(v4), 2377).into(), (node_address(v4), 7946).into());
+            let manager = (node_address(v4), 2377).into();
+            let gossip = (node_address(v4), 7946).into();
             let mut connection = node.outside.connect(manager).unwrap();
             assert!(connection.echoes().unwrap());
+
             node.net.faults(&[drop_of(Some(outside_address(v4)), None, Some(2377), Direction::Both)]);
             assert!(node.outside.is_silent(manager));
             assert!(node.outside.connect(gossip).is_ok());
+
             node.net.faults(&[drop_of(None, None, None, Direction::Both)]);
             assert!(node.outside.is_silent(gossip));
             assert!(node.net.connect(([127, 0, 0, 1], 2377).into()).is_ok(), "loopback traffic should be unaffected");
             assert!(node.net.connect(manager).is_ok(), "traffic to the node's own address should be unaffected");
+
             node.net.faults(&[]);
             assert!(connection.echoes().unwrap(), "the connection should recover after the fault is removed");
         }
@@ -117,6 +128,7 @@ fn the_loss_rate_matches_the_configured_percentage() {
                 let receiver = node.net.run(|| std::net::UdpSocket::bind(to).unwrap());
                 let sender = node.outside.udp(to);
                 receiver.set_nonblocking(true).unwrap();
+
                 let mut arrived = 0;
                 for _ in 0..PACKETS {
                     sender.send(b"x").unwrap();
@@ -126,6 +138,7 @@ fn the_loss_rate_matches_the_configured_percentage() {
                         arrived += 1;
                     }
                 }
+
                 // Remove the fault and send a final marker datagram. Every packet that wasn't dropped arrives before
                 // the marker.
                 node.net.faults(&[]);
@@ -135,6 +148,7 @@ fn the_loss_rate_matches_the_configured_percentage() {
                 while receiver.recv(&mut [0; 8]).unwrap() == 1 {
                     arrived += 1;
                 }
+
                 let expected = f64::from(PACKETS) * (1.0 - percent / 100.0);
                 // Allow a difference of six standard deviations, so that the test fails by chance only about once in a
                 // billion runs.
@@ -143,6 +157,7 @@ fn the_loss_rate_matches_the_configured_percentage() {
                 assert!(off <= 6.0 * deviation, "{arrived} of {PACKETS} arrived at {percent} % loss");
             }
         }
+
         assert!(ask(&node.outside.udp((node_address(true), NODE_PORT).into()), TIMEOUT).is_ok());
     });
 }
@@ -155,22 +170,27 @@ fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
             net.ip(&format!("link add vxlan0 type vxlan id 4097 local {own} remote {other} dstport 4789 dev eth0"));
             net.ip(&format!("link set vxlan0 up\naddress add {inside}/24 dev vxlan0"));
         };
-        let (own, other) = (node_address(true), outside_address(true));
+
+        let own = node_address(true);
+        let other = outside_address(true);
         tunnel(&node.net, own, other, "10.9.9.1");
         tunnel(&node.outside, other, own, "10.9.9.2");
         node.net.node(&rules(vec![]));
         let through = ([10, 9, 9, 2], PORT).into();
         assert_eq!(node.net.connect(through).unwrap().server, "outside");
+
         let known = || node.net.run(|| std::fs::read_to_string("/proc/thread-self/net/nf_conntrack"));
         match known() {
             Ok(known) => assert!(known.contains("dst=10.9.9.2") && !known.contains("port=4789"), "{known}"),
             Err(error) => println!("note: cannot read the conntrack table: {error}"),
         }
+
         for direction in [Direction::In, Direction::Out] {
             node.net.faults(&[drop_of(Some(other), Some(Protocol::Udp), Some(4789), direction)]);
             assert!(node.net.is_silent(through));
             assert!(node.net.connect(served(other)).is_ok(), "other ports pass");
         }
+
         node.net.faults(&[]);
         assert!(node.net.connect(through).is_ok());
     });

@@ -8,22 +8,21 @@ use overlay_network::rules::*;
 
 use super::namespaces::{Net, in_namespaces};
 
+fn address(text: &str) -> std::net::IpAddr {
+    text.parse().unwrap()
+}
+
+fn service(name: &str, virtual_ips: &[&str], backends: &[&str], ports: &[(Protocol, u16, u16)]) -> VirtualService {
+    VirtualService {
+        name: name.into(),
+        virtual_ips: virtual_ips.iter().copied().map(address).collect(),
+        backends: backends.iter().copied().map(address).collect(),
+        ports: ports.iter().map(|&(protocol, published, target)| ServicePort { protocol, published, target }).collect(),
+    }
+}
+
 fn overlay() -> OverlayRules {
-    let address = |text: &str| text.parse().unwrap();
-    let service =
-        |name: &str, virtual_ips: &[&str], backends: &[&str], ports: &[(Protocol, u16, u16)]| VirtualService {
-            name: name.into(),
-            virtual_ips: virtual_ips.iter().map(|text| address(text)).collect(),
-            backends: backends.iter().map(|text| address(text)).collect(),
-            ports: ports
-                .iter()
-                .map(|(protocol, published, target)| ServicePort {
-                    protocol: *protocol,
-                    published: *published,
-                    target: *target,
-                })
-                .collect(),
-        };
+
     OverlayRules {
         subnets: vec!["10.0.0.0/24".parse().unwrap()],
         load_balancer: vec![address("10.0.0.4"), address("fd00::4")],
@@ -54,6 +53,7 @@ fn node() -> NodeRules {
         to: to.parse().unwrap(),
         bridge: "docker0".into(),
     };
+
     NodeRules {
         bridges: vec![
             bridge("docker_gwbridge", "172.18.0.0/16", false),
@@ -85,31 +85,37 @@ fn faults() -> Vec<FaultRule> {
     ]
 }
 
+/// Asserts that `apply` loads the same rules as `nft` does from the table's text.
+fn assert_loads_like_nft(table: Option<Table>, apply: impl Fn(&Net) -> bool) {
+    let table = table.unwrap();
+    let ours = Net::new();
+    assert!(apply(&ours));
+
+    let theirs = Net::new();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("table");
+    std::fs::write(&file, table.to_string()).unwrap();
+    theirs.nft(&["-f", file.to_str().unwrap()]).unwrap();
+
+    assert_eq!(ruleset(&ours), ruleset(&theirs));
+    assert!(ruleset(&ours).contains(&table.name));
+}
+
+/// Returns the output of `nft list ruleset`, without the tables' comments.
+fn ruleset(net: &Net) -> String {
+    let text = net.nft(&["list", "ruleset"]).unwrap();
+    text.lines().filter(|line| !line.starts_with("\tcomment")).map(|line| format!("{line}\n")).collect()
+}
+
 #[test]
 fn loaded_tables_match_their_text_form() {
     in_namespaces("listing::loaded_tables_match_their_text_form", || {
         if !test_skip::require_program("nft") {
             return;
         }
-        let same = |table: Option<Table>, apply: &dyn Fn(&Net) -> bool| {
-            let table = table.unwrap();
-            let (ours, theirs) = (Net::new(), Net::new());
-            assert!(apply(&ours));
-            let dir = tempfile::tempdir().unwrap();
-            let file = dir.path().join("table");
-            std::fs::write(&file, table.to_string()).unwrap();
-            theirs.nft(&["-f", file.to_str().unwrap()]).unwrap();
-            let list = |net: &Net| {
-                let text = net.nft(&["list", "ruleset"]).unwrap();
-                let lines = text.lines().filter(|line| !line.starts_with("\tcomment"));
-                lines.map(|line| format!("{line}\n")).collect::<String>()
-            };
-            assert_eq!(list(&ours), list(&theirs));
-            assert!(list(&ours).contains(&table.name));
-        };
-        same(overlay_table(&overlay()), &|net| net.overlay(&overlay()));
-        same(node_table(&node()), &|net| net.node(&node()));
-        same(fault_table(&faults()), &|net| net.faults(&faults()));
+        assert_loads_like_nft(overlay_table(&overlay()), |net| net.overlay(&overlay()));
+        assert_loads_like_nft(node_table(&node()), |net| net.node(&node()));
+        assert_loads_like_nft(fault_table(&faults()), |net| net.faults(&faults()));
     });
 }
 

@@ -10,4 +10,6 @@ mod namespaces;
 mod node;
 mod overlay;
 mod publishing;
+#[path = "../reexec/mod.rs"]
+mod reexec;
 mod speed;

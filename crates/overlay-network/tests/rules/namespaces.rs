@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -14,6 +13,8 @@ use nix::sched::{CloneFlags, setns, unshare};
 use overlay_network::NetNamespace;
 use overlay_network::rules::{FaultRule, NodeRules, OverlayRules};
 
+use super::reexec;
+
 /// How long a test waits for an expected packet.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a test waits to confirm that nothing arrives. This is about a thousand times the latency between
@@ -22,41 +23,12 @@ pub const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
 pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
-    const MARK: &str = "OVERLAY_TEST_INSIDE";
-    if std::env::var_os(MARK).is_some() {
+    if reexec::is_child() {
         return inside();
     }
     test_skip::needs!(Namespaces, Program("ip"));
+    let out = reexec::run(test);
 
-    let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    let mut child = Command::new(std::env::current_exe().unwrap());
-    child.args(["--exact", test, "--nocapture", "--test-threads=1", "--include-ignored"]).env(MARK, "1");
-    let map = [
-        (c"/proc/self/setgroups", "deny".to_owned()),
-        (c"/proc/self/uid_map", format!("0 {uid} 1")),
-        (c"/proc/self/gid_map", format!("0 {gid} 1")),
-    ];
-    // SAFETY: The closure only makes system calls between fork and exec.
-    unsafe {
-        child.pre_exec(move || {
-            if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
-                return Err(std::io::Error::last_os_error());
-            }
-            for (path, text) in &map {
-                let fd = libc::open(path.as_ptr(), libc::O_WRONLY);
-                if libc::write(fd, text.as_ptr().cast(), text.len()) < 0 {
-                    return Err(std::io::Error::last_os_error());
-                }
-                libc::close(fd);
-            }
-            Ok(())
-        });
-    }
-    let output = child.output().unwrap();
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{out}{err}");
-    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
-    test_skip::forward(&err);
     // Print the child process's measurements.
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {
         println!("note: {}", line.1);
@@ -154,13 +126,15 @@ impl Net {
         for any in ["0.0.0.0", "::"] {
             let at = SocketAddr::new(any.parse().unwrap(), port);
             let (tcp, udp) = self.run(|| (listen(at), bind(at)));
+
             let line = name.to_owned();
             std::thread::spawn(move || {
-                for stream in tcp.incoming() {
-                    let (Ok(stream), line) = (stream, line.clone()) else { continue };
+                for stream in tcp.incoming().flatten() {
+                    let line = line.clone();
                     std::thread::spawn(move || echo(stream, &line));
                 }
             });
+
             let line = name.to_owned();
             std::thread::spawn(move || {
                 let mut buffer = [0; 2048];

@@ -68,41 +68,53 @@ pub fn served(address: IpAddr) -> SocketAddr {
 impl Node {
     /// Creates the topology, without any rules.
     pub fn new() -> Self {
-        let fresh = || {
-            let net = Net::new();
-            net.setting("net/ipv6/conf/default/accept_dad", "0");
-            net
-        };
-        let (net, outside) = (fresh(), fresh());
+        let net = namespace();
+        let outside = namespace();
         net.veth("eth0", &outside, "eth0");
         net.serve("node", NODE_PORT);
         outside.serve("outside", PORT);
+
         for (v4, prefix) in [(true, 24), (false, 64)] {
             net.ip(&format!("address add {}/{prefix} dev eth0", node_address(v4)));
             outside.ip(&format!("address add {}/{prefix} dev eth0", outside_address(v4)));
             let default = if v4 { "0.0.0.0/0" } else { "::/0" };
             outside.ip(&format!("route add {default} via {}", node_address(v4)));
         }
-        let [docker0, user, internal] = BRIDGES.map(|(bridge, subnet)| {
+
+        let [docker0, user, internal] = BRIDGES.map(|(bridge, subnet)| add_bridge(&net, bridge, subnet));
+        Self { net, docker0, user, internal, outside }
+    }
+}
+
+/// Creates a namespace in which IPv6 addresses are usable immediately.
+fn namespace() -> Net {
+    let net = Net::new();
+    net.setting("net/ipv6/conf/default/accept_dad", "0");
+    net
+}
+
+/// Adds a bridge with two containers to the node.
+fn add_bridge(net: &Net, bridge: &str, subnet: u16) -> [Net; 2] {
             let mut commands = format!("link add {bridge} type bridge forward_delay 0\nlink set {bridge} up\n");
             commands += &format!("address add {}/16 dev {bridge}\n", of(true, subnet, 1));
             commands += &format!("address add {}/64 dev {bridge}\n", of(false, subnet, 1));
             net.ip(&commands);
-            [0, 1].map(|n| {
-                let container = fresh();
+    [0, 1].map(|n| add_container(net, bridge, subnet, n))
+}
+
+fn add_container(net: &Net, bridge: &str, subnet: u16, n: u16) -> Net {
+    let container = namespace();
                 net.veth(&format!("veth{subnet}-{n}"), &container, "eth0");
                 net.ip(&format!("link set veth{subnet}-{n} master {bridge}"));
+
                 let mut commands = format!("address add {}/16 dev eth0\n", of(true, subnet, 2 + n));
                 commands += &format!("address add {}/64 dev eth0\n", of(false, subnet, 2 + n));
                 commands += &format!("route add 0.0.0.0/0 via {}\n", of(true, subnet, 1));
                 commands += &format!("route add ::/0 via {}\n", of(false, subnet, 1));
                 container.ip(&commands);
+
                 container.serve(&format!("{bridge}-{n}"), PORT);
                 container
-            })
-        });
-        Self { net, docker0, user, internal, outside }
-    }
 }
 
 /// Returns the rules for the three bridges and the given published ports.

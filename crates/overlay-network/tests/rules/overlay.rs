@@ -62,6 +62,8 @@ impl Overlay {
                 net.setting(key, "0");
             }
         }
+
+        // The bridge has the gateway, load balancer and virtual IP addresses.
         net.ip("link add br0 type bridge forward_delay 0\nlink set br0 up");
         for (v4, prefix, whole) in [(true, 24, 32), (false, 64, 128)] {
             let mut commands = format!("address add {}/{prefix} dev br0\n", of(v4, 1));
@@ -71,20 +73,22 @@ impl Overlay {
             }
             net.ip(&commands);
         }
-        let containers = (0..containers)
-            .map(|number| {
+
+        let containers = (0..containers).map(|number| add_container(&net, number)).collect();
+        Self { balancer: net, containers }
+    }
+}
+
+fn add_container(net: &Net, number: usize) -> Net {
                 let container = Net::new();
                 container.setting("net/ipv6/conf/default/accept_dad", "0");
                 net.veth(&format!("veth{number}"), &container, "eth0");
                 net.ip(&format!("link set veth{number} master br0"));
+
                 container.ip(&format!("address add {}/24 dev eth0", address(true, number)));
                 container.ip(&format!("address add {}/64 dev eth0", address(false, number)));
                 container.serve(&number.to_string(), PORT);
                 container
-            })
-            .collect();
-        Self { balancer: net, containers }
-    }
 }
 
 /// Returns a dual-stack service with these containers as backends.

@@ -27,12 +27,16 @@ fn a_published_port_is_reachable_on_every_address() {
         for v4 in FAMILIES {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
             let at = |address| SocketAddr::new(address, 8080);
+            // The expected answer: always the same container, with the client address that it saw.
             let it = |seen| ("docker0-0".to_owned(), seen);
+
             assert_eq!(
                 answers(&node.outside, at(node_address(v4))),
                 it(outside_address(v4)),
                 "the client's address should be preserved"
             );
+
+            // From the node itself.
             assert_eq!(answers(&node.net, at(node_address(v4))), it(node_address(v4)));
             assert_eq!(answers(&node.net, at(gateway(v4))), it(gateway(v4)));
             if v4 {
@@ -40,11 +44,13 @@ fn a_published_port_is_reachable_on_every_address() {
             } else {
                 println!("note: {:?}", node.net.connect(at("::1".parse().unwrap())).map(|t| t.seen));
             }
+
             for address in [node_address(v4), gateway(v4)] {
                 assert_eq!(answers(&node.docker0[1], at(address)), it(gateway(v4)), "from the same bridge");
                 assert_eq!(answers(&node.docker0[0], at(address)), it(gateway(v4)), "from itself");
                 assert_eq!(answers(&node.user[0], at(address)), it(gateway(v4)), "from another bridge");
             }
+
             assert!(
                 node.internal[0].is_silent(at(node_address(v4))),
                 "the port should be unreachable from an internal bridge"
@@ -69,6 +75,7 @@ fn a_port_may_be_published_at_one_address_only() {
             assert_eq!(kind(node_address(v4), 81), Some(ErrorKind::ConnectionRefused));
             assert_eq!((kind(gateway(v4), 82), kind(node_address(v4), 82)), (None, None));
         }
+
         node.net.node(&node::rules(published(true, Some(LOCALHOST), 81).into()));
         assert_eq!(answers(&node.net, (LOCALHOST, 81).into()).0, "docker0-0");
         assert!(node.net.connect((node_address(true), 81).into()).is_err());
@@ -119,6 +126,7 @@ pub fn ingress(node: &Node, containers: usize) -> (Overlay, NodeRules) {
     node.net.ip("link set veth-ingress master docker_gwbridge");
     net.balancer.ip("address add 172.18.0.2/16 dev eth1\naddress add fd18::2/64 dev eth1");
     net.balancer.ip("route add 0.0.0.0/0 via 172.18.0.1\nroute add ::/0 via fd18::1");
+
     let mut rules = node::rules(vec![]);
     rules.bridges.push(overlay_network::rules::BridgeRules {
         name: "docker_gwbridge".into(),
@@ -126,6 +134,7 @@ pub fn ingress(node: &Node, containers: usize) -> (Overlay, NodeRules) {
         masquerade: true,
         internal: false,
     });
+
     let ports = [(Protocol::Tcp, 8080), (Protocol::Udp, 8080), (Protocol::Tcp, 8081), (Protocol::Udp, 8081)];
     rules.ingress = Some(IngressRules {
         bridge: "docker_gwbridge".into(),
@@ -149,29 +158,32 @@ fn a_routing_mesh_port_balances_across_tasks() {
         let mut services = overlay::rules(vec![mesh(&[0, 1, 2], 8080)]);
         services.ingress_interface = Some("eth1".into());
         net.balancer.overlay(&services);
+
         for v4 in FAMILIES {
             let mut sources = vec![(&node.outside, node_address(v4)), (&node.net, node_address(v4))];
             sources.extend([(&node.net, gateway(v4)), (&node.docker0[0], gateway(v4)), (&node.user[0], gateway(v4))]);
             if v4 {
                 sources.push((&node.net, LOCALHOST));
             }
+
             for (from, address) in sources {
                 let to = SocketAddr::new(address, 8080);
                 // Keep all sockets open, so that no two share a source port and become a single flow.
                 let sockets: Vec<_> = (0..6).map(|_| from.udp(to)).collect();
-                let udp = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
+                let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
                 let tcp = (0..6)
                     .map(|_| from.connect(to).unwrap())
                     .map(|connection| (connection.server, connection.seen))
                     .collect();
+
                 for answers in [udp, tcp] {
-                    let answers: Vec<(String, IpAddr)> = answers;
                     assert!(answers.iter().all(|(_, seen)| *seen == overlay::balancer(v4)));
                     let mut servers: Vec<String> = answers.into_iter().map(|(server, _)| server).collect();
                     servers.sort();
                     assert_eq!(servers, ["0", "0", "1", "1", "2", "2"], "to {to}");
                 }
             }
+
             // Port 8081 is published but has no tasks, and 8082 isn't published.
             for port in [8081, 8082] {
                 let refused = node.outside.connect((node_address(v4), port).into()).err().unwrap();
@@ -179,6 +191,7 @@ fn a_routing_mesh_port_balances_across_tasks() {
             }
             assert!(node.internal[0].is_silent((node_address(v4), 8080).into()));
         }
+
         // The network's own containers can't use the published port, because their traffic doesn't arrive on the
         // ingress interface.
         let inside = net.containers[0].connect((overlay::balancer(true), 8080).into()).err().unwrap();

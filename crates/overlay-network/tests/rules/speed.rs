@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use nix::sched::{CpuSet, sched_setaffinity};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::unistd::Pid;
+use overlay_network::NetNamespace;
 use overlay_network::rules::*;
 
 use super::namespaces::{Net, in_namespaces};
@@ -31,30 +32,65 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 /// A rate, per second of wall-clock time and per second of CPU time.
 #[derive(Clone, Copy)]
-struct Rate(f64, f64);
+struct Rate {
+    by_clock: f64,
+    by_cpu: f64,
+}
 
 impl Rate {
     fn of(f: impl FnOnce() -> f64) -> Self {
-        let (clock, cpu) = (Instant::now(), cpu_seconds());
+        let clock = Instant::now();
+        let cpu = cpu_seconds();
         let done = f();
-        Self(done / clock.elapsed().as_secs_f64(), done / (cpu_seconds() - cpu))
+        Self { by_clock: done / clock.elapsed().as_secs_f64(), by_cpu: done / (cpu_seconds() - cpu) }
+    }
+
+    fn median(rates: &[Self]) -> Self {
+        Self {
+            by_clock: median(rates.iter().map(|rate| rate.by_clock).collect()),
+            by_cpu: median(rates.iter().map(|rate| rate.by_cpu).collect()),
+        }
     }
 }
 
 /// Alternates between two benchmarks, so that background load affects both equally, and prints the medians.
 fn compare(what: &str, rounds: usize, mut one: impl FnMut() -> Rate, mut other: impl FnMut() -> Rate) {
-    let rounds: Vec<(Rate, Rate)> = (0..rounds).map(|_| (one(), other())).collect();
-    let of = |pick: fn(&(Rate, Rate)) -> f64| median(rounds.iter().map(pick).collect());
-    let (clock, cpu) = ((of(|r| r.0.0), of(|r| r.1.0)), (of(|r| r.0.1), of(|r| r.1.1)));
+    let (first, second): (Vec<Rate>, Vec<Rate>) = (0..rounds).map(|_| (one(), other())).unzip();
+    let first = Rate::median(&first);
+    let second = Rate::median(&second);
+
     println!(
         "note: {what}: {:.1} and {:.1} per second (ratio {:.2}); {:.1} and {:.1} per CPU second (ratio {:.2})",
-        clock.0,
-        clock.1,
-        clock.1 / clock.0,
-        cpu.0,
-        cpu.1,
-        cpu.1 / cpu.0
+        first.by_clock,
+        second.by_clock,
+        second.by_clock / first.by_clock,
+        first.by_cpu,
+        second.by_cpu,
+        second.by_cpu / first.by_cpu
     );
+}
+
+/// Returns rules for `services` services with `backends + extra` backends each.
+fn many(services: u16, backends: u16, extra: u16) -> OverlayRules {
+    let mut rules = OverlayRules { load_balancer: vec!["10.0.255.254".parse().unwrap()], ..OverlayRules::default() };
+    for number in 0..services {
+        let first = 0x0a01_0000 + u32::from(number) * u32::from(backends);
+        rules.services.push(VirtualService {
+            name: format!("service-{number}"),
+            virtual_ips: vec![IpAddr::from([10, 0, (number / 200) as u8, (number % 200) as u8 + 2])],
+            backends: (first..first + u32::from(backends + extra)).map(|ip| IpAddr::from(ip.to_be_bytes())).collect(),
+            ports: Vec::new(),
+        });
+    }
+    rules
+}
+
+/// Applies rules, and returns the milliseconds of wall-clock and of CPU time that it took.
+async fn time_rules(namespace: &NetNamespace, rules: &OverlayRules, changed: bool) -> (f64, f64) {
+    let clock = Instant::now();
+    let cpu = cpu_seconds();
+    assert_eq!(namespace.apply_overlay_rules(rules).await.unwrap(), changed);
+    (clock.elapsed().as_secs_f64() * 1000.0, (cpu_seconds() - cpu) * 1000.0)
 }
 
 #[test]
@@ -62,36 +98,17 @@ fn compare(what: &str, rounds: usize, mut one: impl FnMut() -> Rate, mut other: 
 fn replacing_the_rules_of_many_services() {
     in_namespaces("speed::replacing_the_rules_of_many_services", || {
         let net = Net::new();
-        let many = |services: u16, backends: u16, rest: u16| {
-            let service = |number: u16| VirtualService {
-                name: format!("service-{number}"),
-                virtual_ips: vec![IpAddr::from([10, 0, (number / 200) as u8, (number % 200) as u8 + 2])],
-                backends: (0..backends + rest)
-                    .map(|backend| u32::from(number) * u32::from(backends) + u32::from(backend) + 0x0a01_0000)
-                    .map(|backend| IpAddr::from(backend.to_be_bytes()))
-                    .collect(),
-                ports: Vec::new(),
-            };
-            OverlayRules {
-                load_balancer: vec!["10.0.255.254".parse().unwrap()],
-                services: (0..services).map(service).collect(),
-                ..OverlayRules::default()
-            }
-        };
         for (services, backends) in [(1, 2), (10, 10), (100, 10), (200, 20), (1000, 2)] {
             let (times, same) = net.with(async |namespace| {
-                let time = async |rules: &OverlayRules, changed| {
-                    let (clock, cpu) = (Instant::now(), cpu_seconds());
-                    assert_eq!(namespace.apply_overlay_rules(rules).await.unwrap(), changed);
-                    (clock.elapsed().as_secs_f64() * 1000.0, (cpu_seconds() - cpu) * 1000.0)
-                };
-                time(&many(services, backends, 1), true).await;
+                // Add and remove one backend per service, so that each round changes the rules.
+                time_rules(&namespace, &many(services, backends, 1), true).await;
                 let mut times = Vec::new();
                 for round in 0..9 {
-                    times.push(time(&many(services, backends, round % 2), true).await);
+                    times.push(time_rules(&namespace, &many(services, backends, round % 2), true).await);
                 }
-                (times, time(&many(services, backends, 0), false).await)
+                (times, time_rules(&namespace, &many(services, backends, 0), false).await)
             });
+
             let (clock, cpu) = times.into_iter().unzip();
             println!(
                 "note: {services} services, {backends} backends each: {:.1} ms, {:.1} ms of CPU time; unchanged: {:.1} and {:.1} ms",
@@ -210,13 +227,17 @@ fn through_the_ingress_network() {
         let task = &net.containers[0];
         sink(task, 90);
         greet(task, 91);
+
         // Like a real container, the test container has a second interface on `docker_gwbridge`, through which the node
         // can reach it directly.
         node.net.veth("veth-task", task, "eth1");
         node.net.ip("link set veth-task master docker_gwbridge");
         task.ip("address add 172.18.0.3/16 dev eth1\nroute add 192.0.2.0/24 via 172.18.0.1");
+
+        // Publish both servers twice: through the routing mesh (809x) and as host ports (909x).
         rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8090));
         rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8091));
+
         let port = |host_port, port| PublishedPort {
             protocol: Protocol::Tcp,
             host_ip: None,
@@ -226,6 +247,7 @@ fn through_the_ingress_network() {
         };
         rules.published = vec![port(9090, 90), port(9091, 91)];
         node.net.node(&rules);
+
         let service = |name: &str, published, target| VirtualService {
             name: name.into(),
             virtual_ips: Vec::new(),
@@ -235,6 +257,7 @@ fn through_the_ingress_network() {
         let mut services = overlay::rules(vec![service("sink", 8090, 90), service("greet", 8091, 91)]);
         services.ingress_interface = Some("eth1".into());
         net.balancer.overlay(&services);
+
         let at = |port| SocketAddr::new(node_address(true), port);
         let out = &node.outside;
         compare(
@@ -243,13 +266,15 @@ fn through_the_ingress_network() {
             || throughput(out, at(9090)),
             || throughput(out, at(8090)),
         );
-        let (by_port, by_mesh) = (|| connections(out, at(9091)), || connections(out, at(8091)));
+        let by_port = || connections(out, at(9091));
+        let by_mesh = || connections(out, at(8091));
         compare("connections through a host port and through the routing mesh", 15, by_port, by_mesh);
+
         // As a baseline, route straight to the container without any rules.
         node.net.node(&NodeRules::default());
         let direct = |port| SocketAddr::from(([172, 18, 0, 3], port));
-        let bytes = median((0..9).map(|_| throughput(out, direct(90)).1).collect());
-        let quick = median((0..9).map(|_| connections(out, direct(91)).1).collect());
+        let bytes = median((0..9).map(|_| throughput(out, direct(90)).by_cpu).collect());
+        let quick = median((0..9).map(|_| connections(out, direct(91)).by_cpu).collect());
         println!("note: without any rules, per CPU second: {bytes:.1} Gbit, {quick:.1} connections");
     });
 }
