@@ -14,7 +14,7 @@ use crate::fetch::{self, ClientRequest, Server};
 
 /// The default address of the Docker engine. It works on most machines, and in a container that mounts the engine's
 /// socket.
-pub(crate) const SOCKET: &str = "unix:///var/run/docker.sock";
+const SOCKET: &str = "unix:///var/run/docker.sock";
 
 /// A client for one Docker engine.
 #[derive(Debug, Clone)]
@@ -38,27 +38,50 @@ impl fmt::Debug for Connector {
 }
 
 /// A failed API request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ApiError {
-    /// The HTTP status, or 0 if there was no usable response.
-    pub status: u16,
-    /// The error message, from the engine if it sent one.
-    pub message: String,
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ApiError {
+    #[error("failed to reach the engine: {}", printable(&.0.to_string()))]
+    Connection(#[source] io::Error),
+    /// The engine's response, with its own message if it sent one.
+    #[error("{}", printable(.message))]
+    Response { status: u16, message: String },
+    #[error("failed to parse the engine's task list: {}", printable(&.0.to_string()))]
+    InvalidTaskList(#[source] serde_json::Error),
+    #[error("the registry did not return a valid digest")]
+    InvalidDigest,
 }
 
-impl fmt::Display for ApiError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&printable(&self.message))
+impl ApiError {
+    /// Returns whether the fault lies with a server rather than with the request.
+    pub fn is_outage(&self) -> bool {
+        !matches!(self, Self::Response { status: 1..500, .. })
+    }
+
+    /// Returns whether an update was based on an outdated version. The Engine API reports this only in its message.
+    pub fn is_version_conflict(&self) -> bool {
+        matches!(self, Self::Response { message, .. } if message.contains("out of sequence"))
     }
 }
 
+/// An engine address that isn't in `DOCKER_HOST` format.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid engine address {address:?}; expected unix:///PATH or tcp://HOST:PORT")]
+pub(crate) struct InvalidHost {
+    address: String,
+}
+
 impl Docker {
+    /// Creates a client for `DOCKER_HOST`, or for the default socket.
+    pub(crate) fn from_env() -> Result<Self, InvalidHost> {
+        Self::from_host(crate::variable("DOCKER_HOST").as_deref().unwrap_or(SOCKET))
+    }
+
     /// Creates a client for an address in `DOCKER_HOST` format.
-    pub fn at(host: &str) -> Result<Self, String> {
+    pub(crate) fn from_host(host: &str) -> Result<Self, InvalidHost> {
         match host.split_once("://") {
             Some(("unix", path)) => Ok(Self(Host::Socket(path.into()))),
             Some(("http" | "tcp", host)) => Ok(Self(Host::Tcp(host.trim_end_matches('/').to_owned()))),
-            _ => Err(format!("invalid engine address {host:?}; expected unix:///PATH or tcp://HOST:PORT")),
+            _ => Err(InvalidHost { address: host.to_owned() }),
         }
     }
 
@@ -98,14 +121,14 @@ impl Docker {
 
     /// Sends a GET request and returns the raw response body.
     pub(crate) fn bytes(&self, target: &str, limit: Duration) -> Result<Vec<u8>, ApiError> {
-        let (status, body) = fetch::get(self.server(), target, limit).map_err(|error| connection_error(&error))?;
+        let (status, body) = fetch::get(self.server(), target, limit).map_err(ApiError::Connection)?;
         if status == 200 { Ok(body) } else { Err(status_error(status, &body)) }
     }
 
     /// Sends any request and parses the JSON response. An empty body is returned as `null`.
     pub(crate) fn send(&self, client_request: ClientRequest<'_>, limit: Duration) -> Result<Value, ApiError> {
         let (status, body) =
-            fetch::send(self.server(), client_request, limit).map_err(|error| connection_error(&error))?;
+            fetch::send(self.server(), client_request, limit).map_err(ApiError::Connection)?;
         match status {
             200..300 if body.is_empty() => Ok(Value::Null),
             200..300 => serde_json::from_slice(&body).map_err(|_| status_error(status, &body)),
@@ -114,14 +137,10 @@ impl Docker {
     }
 }
 
-fn connection_error(error: &std::io::Error) -> ApiError {
-    ApiError { status: 0, message: format!("failed to reach the engine: {error}") }
-}
-
 fn status_error(status: u16, body: &[u8]) -> ApiError {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     let message = answer["message"].as_str().map(|message| message.trim().to_owned());
-    ApiError {
+    ApiError::Response {
         status,
         message: message.unwrap_or_else(|| format!("the engine returned status {status} without an error message")),
     }

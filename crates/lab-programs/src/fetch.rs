@@ -91,6 +91,7 @@ pub(crate) fn send(
 pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit: Duration) -> io::Result<Reply> {
     let end = Instant::now() + limit;
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+
     let (mut stream, host, port): (Box<dyn Stream>, _, _) = match server {
         Server::Socket(path) => (Box::new(UnixStream::connect(path)?), "docker".to_owned(), 80),
         Server::Through(connect) => (Box::new(connect()?), "docker".to_owned(), 80),
@@ -102,6 +103,7 @@ pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit:
         }
     };
     stream.limit(Some(left()))?;
+
     let mut headers = vec!["User-Agent: swarmlab".to_owned()];
     headers.extend_from_slice(client_request.headers);
     if client_request.method != "GET" {
@@ -110,6 +112,7 @@ pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit:
     let url = Url { host, port, target: client_request.target.to_owned() };
     stream.write_all(http::request(client_request.method, &url, &headers).as_bytes())?;
     stream.write_all(client_request.body)?;
+
     let mut reader = BufReader::new(stream);
     let head = http::read_head(&mut reader, client_request.method)?;
     Ok(Reply { code: head.code, body: head.body, reader })
@@ -137,10 +140,11 @@ fn read_body(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
         body.extend_from_slice(bytes);
         Ok(())
     });
+
     match copied {
         Ok(()) => Ok((reply.code, body)),
         Err(BodyError::Read(error)) => Err(error),
-        Err(BodyError::Write) => Err(io::Error::other("the response is too large")),
+        Err(BodyError::Write(_)) => Err(io::Error::other("the response is too large")),
         Err(BodyError::Short(_) | BodyError::Damaged) => Err(io::ErrorKind::UnexpectedEof.into()),
     }
 }

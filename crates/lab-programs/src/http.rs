@@ -73,6 +73,22 @@ pub(crate) fn read_head(reader: &mut impl BufRead, method: &str) -> io::Result<H
 }
 
 fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
+    let text = read_until_empty_line(reader)?;
+
+    let mut headers = header_slots(&text);
+    let mut response = httparse::Response::new(&mut headers);
+    let parsed = lenient_parser().parse_response(&mut response, &text);
+    let code = match (parsed, response.code) {
+        (Ok(httparse::Status::Complete(_)), Some(code)) => code,
+        _ => return Err(invalid("Received HTTP/0.9 when not allowed")),
+    };
+
+    let declared = declared_body(response.headers)?;
+    let without_body = method == "HEAD" || matches!(code, 100..=199 | 204 | 304);
+    Ok(Head { code, text, body: if without_body { Body::Length(0) } else { declared } })
+}
+
+fn read_until_empty_line(reader: &mut impl BufRead) -> io::Result<Vec<u8>> {
     let mut limited = reader.take(MAX_HEAD);
     let mut text = Vec::new();
     loop {
@@ -84,15 +100,16 @@ fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
             });
         }
         if matches!(&text[start..], b"\r\n" | b"\n") {
-            break;
+            return Ok(text);
         }
     }
-    let mut headers = header_slots(&text);
-    let mut response = httparse::Response::new(&mut headers);
-    let parsed = lenient_parser().parse_response(&mut response, &text).is_ok_and(|status| status.is_complete());
-    let code = response.code.filter(|_| parsed).ok_or_else(|| invalid("Received HTTP/0.9 when not allowed"))?;
-    let (mut length, mut chunks) = (None, false);
-    for header in response.headers.iter() {
+}
+
+/// Returns how the body ends, according to the headers.
+fn declared_body(headers: &[httparse::Header<'_>]) -> io::Result<Body> {
+    let mut length = None;
+    let mut chunks = false;
+    for header in headers {
         let value = String::from_utf8_lossy(header.value);
         match header.name.to_ascii_lowercase().as_str() {
             "content-length" => {
@@ -102,14 +119,8 @@ fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
             _ => {}
         }
     }
-    let without_body = method == "HEAD" || matches!(code, 100..=199 | 204 | 304);
-    let body = match (without_body, chunks, length) {
-        (true, ..) => Body::Length(0),
-        (_, true, _) => Body::Chunks,
-        (_, _, Some(length)) => Body::Length(length),
-        _ => Body::Close,
-    };
-    Ok(Head { code, text, body })
+
+    Ok(if chunks { Body::Chunks } else { length.map_or(Body::Close, Body::Length) })
 }
 
 /// Returns a parser that tolerates what people type by hand into `nc`: extra spaces, and lines that aren't headers.
@@ -137,7 +148,7 @@ pub(crate) enum BodyError {
     Short(u64),
     Damaged,
     Read(io::Error),
-    Write,
+    Write(io::Error),
 }
 
 /// Decodes a body and passes it to `sink` piece by piece.
@@ -152,22 +163,28 @@ pub(crate) fn copy(
             Err(BodyError::Short(_)) => Ok(()),
             other => other,
         },
-        Body::Chunks => loop {
-            let line = line(reader)?;
-            let size = match httparse::parse_chunk_size(format!("{line}\r\n").as_bytes()) {
-                Ok(httparse::Status::Complete((_, size))) if !line.is_empty() => size,
-                _ => return Err(BodyError::Damaged),
-            };
-            if size == 0 {
-                // Skip the trailers, which end with an empty line.
-                while !self::line(reader)?.is_empty() {}
-                return Ok(());
-            }
-            copy_some(reader, size, &mut sink)?;
-            if !self::line(reader)?.is_empty() {
-                return Err(BodyError::Damaged);
-            }
-        },
+        Body::Chunks => copy_chunks(reader, &mut sink),
+    }
+}
+
+/// Decodes a chunked body. Each chunk is a line with its size, the data, and a line break.
+fn copy_chunks(reader: &mut impl BufRead, sink: &mut impl FnMut(&[u8]) -> io::Result<()>) -> Result<(), BodyError> {
+    loop {
+        let size_line = line(reader)?;
+        let size = match httparse::parse_chunk_size(format!("{size_line}\r\n").as_bytes()) {
+            Ok(httparse::Status::Complete((_, size))) if !size_line.is_empty() => size,
+            _ => return Err(BodyError::Damaged),
+        };
+        if size == 0 {
+            // Skip the trailers, which end with an empty line.
+            while !line(reader)?.is_empty() {}
+            return Ok(());
+        }
+
+        copy_some(reader, size, sink)?;
+        if !line(reader)?.is_empty() {
+            return Err(BodyError::Damaged);
+        }
     }
 }
 
@@ -181,6 +198,7 @@ fn line(reader: &mut impl BufRead) -> Result<String, BodyError> {
     }
 }
 
+/// Passes exactly `left` bytes to `sink`.
 fn copy_some(
     reader: &mut impl BufRead,
     mut left: u64,
@@ -195,8 +213,9 @@ fn copy_some(
         if available.is_empty() {
             return Err(BodyError::Short(left));
         }
+
         let piece = available.len().min(usize::try_from(left).unwrap_or(usize::MAX));
-        sink(&available[..piece]).map_err(|_| BodyError::Write)?;
+        sink(&available[..piece]).map_err(BodyError::Write)?;
         reader.consume(piece);
         left -= piece as u64;
     }

@@ -8,6 +8,7 @@
 
 mod applets;
 mod board;
+mod compat;
 mod console;
 mod docker;
 mod fetch;
@@ -24,6 +25,7 @@ mod web;
 
 use std::io;
 use std::process::ExitCode;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ring::rand::{SecureRandom, SystemRandom};
 
@@ -44,6 +46,23 @@ fn random_name() -> io::Result<String> {
         .fill(&mut bytes)
         .map_err(|_| io::Error::other("the system's random number generator failed"))?;
     Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
+}
+
+/// Returns an environment variable, unless it is empty.
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Locks a mutex and ignores poisoning, because every update is a single step and can't leave the data inconsistent.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Converts a program's result to its exit code, and prints any error.
+fn exit_code(program: &str, result: Result<(), impl std::error::Error>) -> ExitCode {
+    let Err(error) = result else { return ExitCode::SUCCESS };
+    eprintln!("{program}: {error}");
+    ExitCode::FAILURE
 }
 
 /// Runs the program named by the first argument. This is the entry point of `swarmlab lab-image PROGRAM ...`, and of

@@ -35,6 +35,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         eprintln!("proxy: no backends given; set BACKENDS to host:port,host:port or unix:PATH");
         return ExitCode::from(2);
     }
+
     let port = match std::env::var("PORT").map(|text| text.parse::<u16>()) {
         Ok(Ok(port)) => port,
         Ok(Err(_)) => {
@@ -43,6 +44,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         }
         Err(_) => 80,
     };
+
     if let Err(error) = server::exit_on_stop_signal(|_| 0) {
         eprintln!("proxy: {error}");
         return ExitCode::FAILURE;
@@ -50,11 +52,12 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let listener = match server::listen(port) {
         Ok(listener) => listener,
         Err(error) => {
-            eprintln!("proxy: failed to listen on port {port}: {error}");
+            eprintln!("proxy: {error}");
             return ExitCode::FAILURE;
         }
     };
     println!("proxy listening on port {port}; backends: {}", backends.join(" "));
+
     let proxy = Arc::new(Proxy { backends, next: AtomicUsize::new(0) });
     let connections = Connections::new(MAX_CONNECTIONS, 128 << 10);
     // Connections over the limit are closed without a response.
@@ -68,30 +71,33 @@ struct Proxy {
 }
 
 impl Proxy {
+    /// Relays a client's connection to the first backend that accepts it.
     fn serve(&self, client: &TcpStream) {
         let client_ip = client.peer_addr().map_or_else(|_| "?".to_owned(), |addr| addr.ip().to_canonical().to_string());
-        let first = self.next.fetch_add(1, Ordering::SeqCst);
+        let turn = self.next.fetch_add(1, Ordering::SeqCst);
         let mut skipped: Vec<String> = Vec::new();
+
+        // Use a Unix socket as soon as one connects. Only collect the addresses of the other backends.
         let mut all = Vec::new();
         for backend in &self.backends {
             if let Some(path) = backend.strip_prefix("unix:") {
-                match UnixStream::connect(path) {
-                    Ok(server) => {
-                        println!("{client_ip} -> {path}");
-                        // Wrapping the Unix socket in `TcpStream` works because read, write and shutdown are the same
-                        // system calls.
-                        return copy_bidirectional(client, &TcpStream::from(OwnedFd::from(server)));
-                    }
-                    Err(_) => skipped.push(backend.clone()),
+                if let Ok(server) = connect_unix(path) {
+                    println!("{client_ip} -> {path}");
+                    return copy_bidirectional(client, &server);
                 }
-                continue;
-            }
-            match addresses(&Resolver::new(), backend) {
-                found if found.is_empty() => skipped.push(backend.clone()),
-                found => all.extend(found),
+                skipped.push(backend.clone());
+            } else {
+                let found = addresses(&Resolver::new(), backend);
+                if found.is_empty() {
+                    skipped.push(backend.clone());
+                }
+                all.extend(found);
             }
         }
-        for address in (0..all.len()).filter_map(|n| all.get((first + n) % all.len())) {
+
+        // Try each address once, starting with the one whose turn it is.
+        for offset in 0..all.len() {
+            let address = &all[(turn + offset) % all.len()];
             match TcpStream::connect_timeout(address, CONNECT_TIMEOUT) {
                 Ok(server) => {
                     let note =
@@ -102,16 +108,22 @@ impl Proxy {
                 Err(_) => skipped.push(address.to_string()),
             }
         }
+
         println!("{client_ip} -> no backend available (skipped {})", skipped.join(" "));
     }
+}
+
+/// Connects to a Unix socket. `TcpStream` can wrap it, because read, write and shutdown are the same system calls.
+fn connect_unix(path: &str) -> std::io::Result<TcpStream> {
+    Ok(OwnedFd::from(UnixStream::connect(path)?).into())
 }
 
 /// Resolves `host:port`. The addresses are sorted so that the round-robin order doesn't depend on the DNS server's
 /// order.
 fn addresses(resolver: &Resolver, backend: &str) -> Vec<SocketAddr> {
-    let Some((host, port)) = backend.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?))) else {
-        return Vec::new();
-    };
+    let Some((host, port)) = backend.rsplit_once(':') else { return Vec::new() };
+    let Ok(port) = port.parse() else { return Vec::new() };
+
     let mut found: Vec<SocketAddr> =
         resolver.addresses(host, None).into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
     found.sort();

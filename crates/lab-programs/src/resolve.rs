@@ -38,6 +38,10 @@ impl Kind {
             Self::Ptr => RecordType::PTR,
         }
     }
+
+    fn of(address: IpAddr) -> Self {
+        if address.is_ipv4() { Self::A } else { Self::Aaaa }
+    }
 }
 
 /// The data of a resource record.
@@ -60,8 +64,16 @@ pub(crate) struct Reply {
     truncated: bool,
 }
 
-#[cfg(test)]
 impl Reply {
+    fn addresses(&self) -> Vec<IpAddr> {
+        let addresses = self.records.iter().filter_map(|(_, data)| match data {
+            Data::Address(ip) => Some(*ip),
+            _ => None,
+        });
+        addresses.collect()
+    }
+
+    #[cfg(test)]
     pub fn of(code: u8, records: Vec<(String, Data)>) -> Self {
         Self { code, authoritative: false, records, truncated: false }
     }
@@ -98,6 +110,7 @@ impl Resolver {
                 _ => {}
             }
         }
+
         resolver.servers.truncate(MAX_SERVERS);
         if resolver.servers.is_empty() {
             resolver.servers.push(Ipv4Addr::LOCALHOST.into());
@@ -136,6 +149,8 @@ impl Resolver {
                     Err(_) => {}
                 }
             }
+
+            // Try the servers that timed out again, unless another one has responded.
             if failed.is_some() {
                 break;
             }
@@ -149,32 +164,25 @@ impl Resolver {
     /// DNS is queried for IPv4 addresses first, and for IPv6 addresses if there are none. `only` restricts the result
     /// to one family.
     pub fn addresses(&self, host: &str, only: Option<Kind>) -> Vec<IpAddr> {
-        let wanted = |ip: &IpAddr| match only {
-            Some(Kind::A) => ip.is_ipv4(),
-            Some(Kind::Aaaa) => ip.is_ipv6(),
-            _ => true,
-        };
+        let wanted = |kind: Kind| only.is_none_or(|only| only == kind);
+
         let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
         if let Ok(address) = bare.parse::<IpAddr>() {
-            return vec![address].into_iter().filter(wanted).collect();
+            return if wanted(Kind::of(address)) { vec![address] } else { Vec::new() };
         }
-        let mut local: Vec<IpAddr> = hosts_lines(&self.hosts, host).filter(wanted).collect();
+
+        // `/etc/hosts` takes precedence over DNS.
+        let mut local: Vec<IpAddr> = hosts_lines(&self.hosts, host).filter(|ip| wanted(Kind::of(*ip))).collect();
         local.sort_by_key(IpAddr::is_ipv6);
         if !local.is_empty() {
             return local;
         }
+
         for name in self.candidates(host).into_iter().filter(|name| is_name(name)) {
-            for kind in [Kind::A, Kind::Aaaa].into_iter().filter(|kind| only.is_none_or(|only| only == *kind)) {
+            for kind in [Kind::A, Kind::Aaaa].into_iter().filter(|kind| wanted(*kind)) {
                 // If no server responds, trying the next name is pointless.
                 let Some((_, reply)) = self.ask(&name, kind) else { return Vec::new() };
-                let found: Vec<IpAddr> = reply
-                    .records
-                    .into_iter()
-                    .filter_map(|(_, data)| match data {
-                        Data::Address(ip) => Some(ip),
-                        _ => None,
-                    })
-                    .collect();
+                let found = reply.addresses();
                 if !found.is_empty() {
                     return found;
                 }
@@ -202,16 +210,24 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
     let id = RandomState::new().build_hasher().finish() as u16;
     let query = question(id, name, kind)
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, format!("'{name}' is not a valid DNS name")))?;
+
+    let reply = ask_over_udp(server, &query)?;
+    if reply.truncated { ask_over_tcp(server, &query) } else { Ok(reply) }
+}
+
+fn ask_over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Reply> {
     let any: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(server)?;
+
     // Ask the kernel to report an unreachable host as an error. By default it only reports a closed port. Failing to
     // set the option is harmless: a query to an unreachable host then just waits for the timeout.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
     };
-    socket.send(&query)?;
+    socket.send(query)?;
+
     let until = Instant::now() + TIMEOUT;
     let mut buffer = [0; 4096];
     loop {
@@ -221,23 +237,27 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
         }
         socket.set_read_timeout(Some(left))?;
         let length = socket.recv(&mut buffer)?;
-        match parse(&buffer[..length], &query) {
-            Some(reply) if reply.truncated => break,
-            Some(reply) => return Ok(reply),
-            // Ignore malformed responses and responses to earlier queries.
-            None => {}
+
+        // Ignore malformed responses and responses to earlier queries.
+        if let Some(reply) = parse(&buffer[..length], query) {
+            return Ok(reply);
         }
     }
+}
+
+fn ask_over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Reply> {
     let mut stream = TcpStream::connect_timeout(&server, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
+
     let mut framed = u16::try_from(query.len()).unwrap_or(0).to_be_bytes().to_vec();
-    framed.extend(&query);
+    framed.extend(query);
     stream.write_all(&framed)?;
+
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
     let mut bytes = vec![0; u16::from_be_bytes(length).into()];
     stream.read_exact(&mut bytes)?;
-    parse(&bytes, &query).ok_or_else(|| io::ErrorKind::InvalidData.into())
+    parse(&bytes, query).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
 /// Returns whether `name` is a valid DNS name: labels of 1 to 63 bytes, and at most 253 bytes in total.
@@ -257,14 +277,17 @@ fn question(id: u16, name: &str, kind: Kind) -> Option<Vec<u8>> {
 
 /// Parses the response to `query`. Returns `None` if it is malformed or belongs to another query.
 fn parse(bytes: &[u8], query: &[u8]) -> Option<Reply> {
-    let (response, query) = (Message::from_vec(bytes).ok()?, Message::from_vec(query).ok()?);
+    let response = Message::from_vec(bytes).ok()?;
+    let query = Message::from_vec(query).ok()?;
     let header = &response.metadata;
+
     // An error response may leave out the question.
     let same_question = response.queries == query.queries
         || (response.queries.is_empty() && header.response_code != ResponseCode::NoError);
     if header.id != query.metadata.id || header.message_type != MessageType::Response || !same_question {
         return None;
     }
+
     let records = response.answers.iter().filter_map(|record| {
         let data = match &record.data {
             RData::A(address) => Data::Address(address.0.into()),
@@ -275,6 +298,7 @@ fn parse(bytes: &[u8], query: &[u8]) -> Option<Reply> {
         };
         Some((printable(&record.name), data))
     });
+
     Some(Reply {
         code: header.response_code.low(),
         authoritative: header.authoritative,
@@ -321,32 +345,38 @@ mod tests {
         assert_eq!(reply.records, expected.map(|(name, data)| (name.to_owned(), data)));
     }
 
+    /// Returns the full response, with the ID of `query`.
+    fn reply_to(query: &[u8]) -> Vec<u8> {
+        let (mut reply, _) = answer();
+        reply[..2].copy_from_slice(&query[..2]);
+        reply
+    }
+
     #[test]
     fn a_truncated_response_is_retried_over_tcp() {
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let server = udp.local_addr().unwrap();
         let tcp = std::net::TcpListener::bind(server).unwrap();
-        // Over UDP, the test server first answers a different question and then sends a truncated response. Over TCP,
-        // it sends the full response.
-        let reply_to = |query: &[u8]| {
-            let (mut reply, _) = answer();
-            reply[..2].copy_from_slice(&query[..2]);
-            reply
-        };
+
         std::thread::spawn(move || {
+            // Over UDP, answer a different question and then send a truncated response.
             let mut query = [0; 512];
             let (length, from) = udp.recv_from(&mut query).unwrap();
-            let (mut other, mut cut) = (reply_to(&query), query[..length].to_vec());
-            other[13] = b'x';
-            (cut[2], cut[3]) = (0x83, 0x80);
-            udp.send_to(&other, from).unwrap();
-            udp.send_to(&cut, from).unwrap();
+            let mut other_question = reply_to(&query);
+            other_question[13] = b'x';
+            udp.send_to(&other_question, from).unwrap();
+            let mut truncated = query[..length].to_vec();
+            truncated[2..4].copy_from_slice(&[0x83, 0x80]);
+            udp.send_to(&truncated, from).unwrap();
+
+            // Over TCP, send the full response.
             let (mut stream, _) = tcp.accept().unwrap();
             stream.read_exact(&mut query[..2 + length]).unwrap();
             let reply = reply_to(&query[2..]);
             stream.write_all(&(reply.len() as u16).to_be_bytes()).unwrap();
             stream.write_all(&reply).unwrap();
         });
+
         let reply = ask(server, "alias", Kind::A).unwrap();
         assert_eq!((reply.records.len(), reply.truncated), (3, false));
     }

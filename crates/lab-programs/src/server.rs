@@ -18,20 +18,32 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait after `accept` fails for lack of descriptors or memory, so that other connections can finish.
 pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
+#[derive(Debug, thiserror::Error)]
+#[error("failed to block signals: {0}")]
+pub(crate) struct SignalError(#[source] nix::Error);
+
+#[derive(Debug, thiserror::Error)]
+#[error("failed to listen on port {port}: {source}")]
+pub(crate) struct ListenError {
+    port: u16,
+    pub source: io::Error,
+}
+
 /// On a stop signal, runs `last` and exits with the code that `last` returns.
 ///
 /// A handler is needed because a container's PID 1 ignores signals that it doesn't handle. Call this function before
 /// starting any other thread.
-pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'static) -> Result<(), String> {
+pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'static) -> Result<(), SignalError> {
     let stop: SigSet = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT].into_iter().collect();
-    stop.thread_block().map_err(|error| format!("failed to block signals: {error}"))?;
+    stop.thread_block().map_err(SignalError)?;
     std::thread::spawn(move || std::process::exit(last(stop.wait().unwrap_or(Signal::SIGTERM))));
     Ok(())
 }
 
 /// Listens on all IPv4 and IPv6 addresses. If IPv6 is unavailable, listens on the IPv4 addresses alone.
-pub(crate) fn listen(port: u16) -> io::Result<TcpListener> {
-    TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)))
+pub(crate) fn listen(port: u16) -> Result<TcpListener, ListenError> {
+    let bound = TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)));
+    bound.map_err(|source| ListenError { port, source })
 }
 
 /// A bounded set of open connections, each served by its own thread.
@@ -89,7 +101,8 @@ impl Connections {
         }
         let _ = std::thread::Builder::new().stack_size(self.stack).spawn(move || {
             // The drop order matters: the connection must close before it stops being counted.
-            let (_counted, stream) = (counted, stream);
+            let _counted = counted;
+            let stream = stream;
             answer(&stream);
         });
         Ok(())
@@ -148,6 +161,8 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
     if reader.fill_buf()?.first().is_some_and(|first| !first.is_ascii_alphabetic() && !first.is_ascii_whitespace()) {
         return Ok(Err(400));
     }
+
+    // Read the request line.
     let mut reader = reader.take(MAX_HEAD + 1);
     let mut text = String::new();
     reader.read_line(&mut text)?;
@@ -157,6 +172,8 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
         2 => text = format!("{} HTTP/1.0\n", text.trim()),
         _ => text = format!("{}\n", text.trim()),
     }
+
+    // Read the headers, up to an empty line or the size limit.
     loop {
         let start = text.len();
         reader.read_line(&mut text)?;
@@ -167,6 +184,7 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
             break;
         }
     }
+
     // Append the empty line that ends the headers, in case the client closed the stream without sending it.
     text.push_str("\n\n");
     Ok(parse_head(text.as_bytes()).ok_or(400))
@@ -191,11 +209,13 @@ pub(crate) fn read(stream: &TcpStream) -> io::Result<Result<Request, u16>> {
         Ok(head) => head,
         Err(status) => return Ok(Err(status)),
     };
+
     let length = match head.header("content-length").map_or(Ok(0), str::parse) {
         Ok(claimed) if claimed <= MAX_BODY => claimed,
         Ok(_) => return Ok(Err(413)),
         Err(_) => return Ok(Err(400)),
     };
+
     let mut body = Vec::new();
     reader.take(length).read_to_end(&mut body)?;
     Ok(Ok(Request { head, body }))
@@ -244,7 +264,8 @@ pub(crate) fn respond_with(
     headers: &str,
     body: &str,
 ) -> io::Result<()> {
-    let (reason, length) = (reason(status), body.len());
+    let reason = reason(status);
+    let length = body.len();
     let head = format!(
         "HTTP/1.1 {status} {reason}\r\nContent-Type: {kind}; charset=utf-8\r\nContent-Length: {length}\r\n\
          Connection: close\r\n{headers}\r\n"
@@ -289,6 +310,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let pair = || (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0);
         let connections = Connections::new(1, 128 << 10);
+
+        // The only slot goes to a handler that waits for `go` to be dropped, and then panics.
         let (go, wait) = std::sync::mpsc::channel::<()>();
         let (mut client, stream) = pair();
         let answer = move |_: &TcpStream| {
@@ -298,6 +321,7 @@ mod tests {
         assert!(connections.begin(stream, answer).is_ok());
         assert!(connections.begin(pair().1, |_| ()).is_err(), "the connection is over the limit");
         assert_eq!(connections.open(), 1);
+
         drop(go);
         assert_eq!(client.read(&mut [0]).unwrap(), 0, "the connection should be closed");
         while connections.open() > 0 {

@@ -14,8 +14,8 @@
 //!
 //! The server shuts down gracefully: it stops accepting connections and exits once the open ones are served.
 
-use std::io::Read;
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::io::{self, Read};
+use std::net::{IpAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -27,7 +27,8 @@ use prometheus::{Histogram, HistogramOpts, IntCounterVec, Opts, Registry, TextEn
 use serde_json::json;
 
 use crate::fetch::{self, Server as Upstream};
-use crate::server::{self, Connections};
+use crate::server::{self, Connections, ListenError, Request, SignalError};
+use crate::variable;
 
 /// The maximum number of connections. It is enough for a lab's load test. Each connection has its own thread, so
 /// without a limit, clients could exhaust the memory.
@@ -73,76 +74,102 @@ impl Metrics {
     }
 }
 
-pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let (mut version, mut port, mut delay, mut crash, mut code, mut unhealthy) =
-        ("1.0".to_owned(), 80u16, 0.0, None, 1u8, false);
-    let mut args = args.into_iter();
-    while let Some(a) = args.next() {
-        let mut number =
-            |what: &str| args.next().and_then(|v| v.parse::<f64>().ok()).ok_or(format!("{what} needs a number"));
-        let parsed = match a.as_str() {
-            "--unhealthy" => {
-                unhealthy = true;
-                Ok(())
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("{0} needs a number")]
+    NotANumber(String),
+    #[error("--version needs a value")]
+    MissingVersion,
+    #[error("unknown option {0}")]
+    UnknownOption(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum StartError {
+    #[error(transparent)]
+    Metrics(#[from] prometheus::Error),
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum UpstreamError {
+    #[error("{host} returned status {code}")]
+    Status { host: String, code: u16 },
+    #[error("request to {host} failed: {source}")]
+    Request { host: String, source: io::Error },
+}
+
+struct Options {
+    version: String,
+    port: u16,
+    unhealthy: bool,
+    /// The seconds to wait before listening.
+    delay: f64,
+    /// The seconds after which to exit with `exit_code`.
+    crash_after: Option<f64>,
+    exit_code: u8,
+}
+
+impl Options {
+    fn read(args: Vec<String>) -> Result<Self, UsageError> {
+        let mut options = Self { version: "1.0".to_owned(), port: 80, unhealthy: false, delay: 0.0, crash_after: None, exit_code: 1 };
+
+        let mut args = args.into_iter();
+        while let Some(name) = args.next() {
+            let not_a_number = || UsageError::NotANumber(name.clone());
+            match name.as_str() {
+                "--unhealthy" => options.unhealthy = true,
+                "--delay" => options.delay = number(args.next()).ok_or_else(not_a_number)?,
+                "--crash-after" => options.crash_after = Some(number(args.next()).ok_or_else(not_a_number)?),
+                "--exit-code" => options.exit_code = number(args.next()).ok_or_else(not_a_number)? as u8,
+                "--port" => options.port = number(args.next()).ok_or_else(not_a_number)? as u16,
+                "--version" => options.version = args.next().ok_or(UsageError::MissingVersion)?,
+                _ => return Err(UsageError::UnknownOption(name)),
             }
-            "--delay" => number(&a).map(|n| delay = n),
-            "--crash-after" => number(&a).map(|n| crash = Some(n)),
-            "--exit-code" => number(&a).map(|n| code = n as u8),
-            "--port" => number(&a).map(|n| port = n as u16),
-            "--version" => args.next().map(|v| version = v).ok_or("--version needs a value".into()),
-            other => Err(format!("unknown option {other}")),
-        };
-        if let Err(e) = parsed {
-            eprintln!("web: {e}");
-            return ExitCode::from(2);
         }
+
+        // Environment variables override command-line options, because a service's environment is easier to change than
+        // its command.
+        options.delay = number(variable("SWARMLAB_WEB_DELAY")).unwrap_or(options.delay);
+        options.crash_after = number(variable("SWARMLAB_WEB_CRASH_AFTER")).or(options.crash_after);
+        options.exit_code = number(variable("SWARMLAB_WEB_EXIT_CODE")).map_or(options.exit_code, |code| code as u8);
+        Ok(options)
     }
-    // Environment variables override command-line options, because a service's environment is easier to change than its
-    // command.
-    let number = |name: &str| std::env::var(name).ok().and_then(|v| v.parse::<f64>().ok());
-    delay = number("SWARMLAB_WEB_DELAY").unwrap_or(delay);
-    crash = number("SWARMLAB_WEB_CRASH_AFTER").or(crash);
-    code = number("SWARMLAB_WEB_EXIT_CODE").map_or(code, |n| n as u8);
-    let stopping = Arc::new(AtomicBool::new(false));
-    let stop_flag = stopping.clone();
-    let finish = move |signal: Signal| {
-        println!("stopping: {signal}");
-        stop_flag.store(true, Ordering::SeqCst);
-        // Connect to our own port to wake the thread that is blocked in `accept`. If the server isn't listening yet,
-        // exit immediately.
-        if TcpStream::connect(("127.0.0.1", port)).is_ok() {
-            std::thread::sleep(SHUTDOWN_GRACE);
-        }
-        0
-    };
-    let metrics = match Metrics::new().map_err(|error| error.to_string()) {
-        Ok(metrics) => server::exit_on_stop_signal(finish).map(|()| metrics),
-        Err(error) => Err(error),
-    };
-    let metrics = match metrics {
-        Ok(metrics) => metrics,
+}
+
+fn number(text: Option<String>) -> Option<f64> {
+    text?.parse().ok()
+}
+
+pub(super) fn main(args: Vec<String>) -> ExitCode {
+    match Options::read(args) {
+        Ok(options) => crate::exit_code("web", run(options)),
         Err(error) => {
             eprintln!("web: {error}");
-            return ExitCode::FAILURE;
+            ExitCode::from(2)
         }
-    };
-    let sleep_secs = |seconds: f64| std::thread::sleep(Duration::from_secs_f64(seconds.clamp(0.0, 86_400.0)));
-    sleep_secs(delay);
-    let listener = match server::listen(port) {
-        Ok(l) => l,
-        Err(e) => {
-            eprintln!("web: failed to listen on port {port}: {e}");
-            return ExitCode::FAILURE;
-        }
-    };
-    println!("web {version} listening on port {port}");
-    if let Some(seconds) = crash {
-        std::thread::spawn(move || {
-            sleep_secs(seconds);
-            eprintln!("web: crashing on purpose after {seconds} s");
-            std::process::exit(i32::from(code));
-        });
     }
+}
+
+/// Serves requests until a stop signal arrives and the open connections have finished.
+fn run(options: Options) -> Result<(), StartError> {
+    let Options { version, port, unhealthy, delay, crash_after, exit_code } = options;
+    let metrics = Metrics::new()?;
+
+    let stopping = Arc::new(AtomicBool::new(false));
+    let stop_flag = stopping.clone();
+    server::exit_on_stop_signal(move |signal| shut_down(signal, &stop_flag, port))?;
+
+    sleep_secs(delay);
+    let listener = server::listen(port)?;
+    println!("web {version} listening on port {port}");
+    if let Some(seconds) = crash_after {
+        std::thread::spawn(move || crash(seconds, exit_code));
+    }
+
     let server = Arc::new(Server {
         version,
         unhealthy,
@@ -150,9 +177,42 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         connections: Connections::new(MAX_CONNECTIONS, 128 << 10),
         served: AtomicUsize::new(0),
         stopping,
-        upstream: std::env::var("SWARMLAB_WEB_ASKS").ok().filter(|host| !host.is_empty()),
+        upstream: variable("SWARMLAB_WEB_ASKS"),
         metrics,
     });
+    spawn_udp_server(&server, port);
+    answer_connections(&server, listener);
+
+    while server.connections.open() > 0 {
+        sleep_secs(0.01);
+    }
+    Ok(())
+}
+
+/// Tells the server to stop, and gives it time to exit. Returns the exit code for when it hasn't.
+fn shut_down(signal: Signal, stopping: &AtomicBool, port: u16) -> i32 {
+    println!("stopping: {signal}");
+    stopping.store(true, Ordering::SeqCst);
+
+    // Connect to our own port to wake the thread that is blocked in `accept`. If the server isn't listening yet, exit
+    // immediately.
+    if TcpStream::connect(("127.0.0.1", port)).is_ok() {
+        std::thread::sleep(SHUTDOWN_GRACE);
+    }
+    0
+}
+
+fn crash(seconds: f64, exit_code: u8) {
+    sleep_secs(seconds);
+    eprintln!("web: crashing on purpose after {seconds} s");
+    std::process::exit(exit_code.into());
+}
+
+fn sleep_secs(seconds: f64) {
+    std::thread::sleep(Duration::from_secs_f64(seconds.clamp(0.0, 86_400.0)));
+}
+
+fn spawn_udp_server(server: &Arc<Server>, port: u16) {
     match UdpSocket::bind(("::", port)).or_else(|_| UdpSocket::bind(("0.0.0.0", port))) {
         Ok(socket) => {
             let server = server.clone();
@@ -161,11 +221,6 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         // Keep running, because most labs only need TCP.
         Err(e) => eprintln!("web: failed to listen on UDP port {port}: {e}"),
     }
-    answer_connections(&server, listener);
-    while server.connections.open() > 0 {
-        sleep_secs(0.01);
-    }
-    ExitCode::SUCCESS
 }
 
 /// Accepts connections until a stop signal arrives, then accepts only those that are already queued.
@@ -175,6 +230,7 @@ fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
         if stopping && listener.set_nonblocking(true).is_err() {
             return;
         }
+
         let stream = match listener.accept() {
             Ok((stream, _)) => stream,
             Err(_) if stopping => return,
@@ -183,6 +239,7 @@ fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
                 continue;
             }
         };
+
         let answering = server.clone();
         let accepted = server.connections.begin(stream, move |stream| {
             let _ = serve(&answering, stream);
@@ -193,54 +250,86 @@ fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
     }
 }
 
-fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
-    let (peer, local) = (stream.peer_addr()?, stream.local_addr()?);
+struct Response {
+    status: u16,
+    kind: &'static str,
+    body: String,
+}
+
+impl Response {
+    fn text(status: u16, body: impl Into<String>) -> Self {
+        Self { status, kind: "text/plain", body: body.into() }
+    }
+}
+
+/// Answers, counts and logs one request.
+fn serve(server: &Server, stream: &TcpStream) -> io::Result<()> {
+    let peer = stream.peer_addr()?;
+    let local = stream.local_addr()?;
     let request = match server::read(stream)? {
         Ok(request) => request,
         Err(status) => {
             return server::respond(stream, status, "text/plain", "invalid request\n");
         }
     };
+
     let began = Instant::now();
-    let json = request.wants_json() || request.head.query().contains("format=json");
-    let (method, path) = (request.head.method.as_str(), request.head.path());
-    let n = server.served.fetch_add(1, Ordering::SeqCst) + 1;
-    let (status, kind, body) = match (method, path) {
-        ("GET" | "HEAD", "/") => match server.query_upstream() {
-            Ok(asked) => {
-                let mut me =
-                    me(server, &local.ip().to_canonical().to_string(), &peer.ip().to_canonical().to_string(), n);
-                if let Some(asked) = asked {
-                    me["asked"] = json!(asked);
-                }
-                if json { (200, "application/json", format!("{me}\n")) } else { (200, "text/plain", plain(&me)) }
-            }
-            Err(why) => (502, "text/plain", format!("{why}\n")),
-        },
-        ("GET" | "HEAD", "/health") if server.unhealthy => (503, "text/plain", "unhealthy\n".into()),
-        ("GET" | "HEAD", "/health") => (200, "text/plain", "ok\n".into()),
-        ("GET" | "HEAD", "/metrics") => {
-            let text = TextEncoder::new().encode_to_string(&server.metrics.registry.gather());
-            (200, "text/plain; version=0.0.4", text.unwrap_or_default())
-        }
-        ("GET" | "HEAD", "/env") => {
-            let mut vars: Vec<String> = std::env::vars().map(|(k, v)| format!("{k}={v}\n")).collect();
-            vars.sort();
-            (200, "text/plain", vars.concat())
-        }
-        ("GET" | "HEAD", _) => match page(Path::new(PAGES), path) {
-            Some(text) => (200, if path.ends_with(".html") { "text/html" } else { "text/plain" }, text),
-            None => (404, "text/plain", "not found; try /, /health, /env or /metrics\n".into()),
-        },
-        _ => (405, "text/plain", "only GET and HEAD are supported\n".into()),
-    };
+    let method = request.head.method.as_str();
+    let path = request.head.path();
+    let Response { status, kind, body } = route(server, &request, local.ip(), peer.ip());
     server::respond(stream, status, kind, if method == "HEAD" { "" } else { &body })?;
+
     if !matches!(path, "/health" | "/metrics") {
         server.metrics.requests.with_label_values(&[&status.to_string()]).inc();
         server.metrics.seconds.observe(began.elapsed().as_secs_f64());
     }
     println!("{} {method} {} {status}", peer.ip().to_canonical(), request.head.target);
     Ok(())
+}
+
+fn route(server: &Server, request: &Request, local: IpAddr, peer: IpAddr) -> Response {
+    let served = server.served.fetch_add(1, Ordering::SeqCst) + 1;
+    if !matches!(request.head.method.as_str(), "GET" | "HEAD") {
+        return Response::text(405, "only GET and HEAD are supported\n");
+    }
+
+    match request.head.path() {
+        "/" => front_page(server, request, local, peer, served),
+        "/health" if server.unhealthy => Response::text(503, "unhealthy\n"),
+        "/health" => Response::text(200, "ok\n"),
+        "/metrics" => {
+            let text = TextEncoder::new().encode_to_string(&server.metrics.registry.gather());
+            Response { status: 200, kind: "text/plain; version=0.0.4", body: text.unwrap_or_default() }
+        }
+        "/env" => {
+            let mut lines: Vec<String> = std::env::vars().map(|(name, value)| format!("{name}={value}\n")).collect();
+            lines.sort();
+            Response::text(200, lines.concat())
+        }
+        path => match page(Path::new(PAGES), path) {
+            Some(body) if path.ends_with(".html") => Response { status: 200, kind: "text/html", body },
+            Some(body) => Response::text(200, body),
+            None => Response::text(404, "not found; try /, /health, /env or /metrics\n"),
+        },
+    }
+}
+
+fn front_page(server: &Server, request: &Request, local: IpAddr, peer: IpAddr, served: usize) -> Response {
+    let asked = match server.query_upstream() {
+        Ok(asked) => asked,
+        Err(error) => return Response::text(502, format!("{error}\n")),
+    };
+
+    let mut identity = identity(server, &local.to_canonical().to_string(), &peer.to_canonical().to_string(), served);
+    if let Some(asked) = asked {
+        identity["asked"] = json!(asked);
+    }
+
+    if request.wants_json() || request.head.query().contains("format=json") {
+        Response { status: 200, kind: "application/json", body: format!("{identity}\n") }
+    } else {
+        Response::text(200, plain(&identity))
+    }
 }
 
 /// Reads up to [`MAX_PAGE_SIZE`] bytes of a text file directly inside `folder`.
@@ -255,13 +344,13 @@ fn page(folder: &Path, path: &str) -> Option<String> {
 
 impl Server {
     /// Queries the upstream server, if there is one, and returns its name and latency as text.
-    fn query_upstream(&self) -> Result<Option<String>, String> {
+    fn query_upstream(&self) -> Result<Option<String>, UpstreamError> {
         let Some(host) = &self.upstream else { return Ok(None) };
         let began = Instant::now();
         match fetch::get(Upstream::Host(host), "/", UPSTREAM_TIMEOUT) {
             Ok((200, _)) => Ok(Some(format!("{host}, {} ms", began.elapsed().as_millis()))),
-            Ok((code, _)) => Err(format!("{host} returned status {code}")),
-            Err(error) => Err(format!("request to {host} failed: {error}")),
+            Ok((code, _)) => Err(UpstreamError::Status { host: host.clone(), code }),
+            Err(source) => Err(UpstreamError::Request { host: host.clone(), source }),
         }
     }
 }
@@ -271,26 +360,27 @@ impl Server {
 fn answer_datagrams(server: &Server, socket: &UdpSocket) {
     let mut bytes = [0; 2048];
     loop {
-        let (length, peer) = match socket.recv_from(&mut bytes) {
-            Ok(received) => received,
-            Err(_) => {
-                // Receiving can fail because an earlier reply couldn't be delivered to its client. Sleep to avoid a
-                // busy loop.
-                std::thread::sleep(Duration::from_millis(20));
-                continue;
-            }
+        let Ok((length, peer)) = socket.recv_from(&mut bytes) else {
+            // Receiving can fail because an earlier reply couldn't be delivered to its client. Sleep to avoid a busy loop.
+            std::thread::sleep(Duration::from_millis(20));
+            continue;
         };
-        let n = server.served.fetch_add(1, Ordering::SeqCst) + 1;
+
+        let served = server.served.fetch_add(1, Ordering::SeqCst) + 1;
         let ip = peer.ip().to_canonical();
-        let mut me = me(server, "", &ip.to_string(), n);
-        me.as_object_mut().map(|fields| fields.remove("local"));
-        if socket.send_to(plain(&me).as_bytes(), peer).is_ok() {
+        let mut identity = identity(server, "", &ip.to_string(), served);
+        if let Some(fields) = identity.as_object_mut() {
+            fields.remove("local");
+        }
+
+        if socket.send_to(plain(&identity).as_bytes(), peer).is_ok() {
             println!("{ip} datagram of {length} bytes");
         }
     }
 }
 
-fn me(server: &Server, local: &str, peer: &str, n: usize) -> serde_json::Value {
+/// Describes this server and its client.
+fn identity(server: &Server, local: &str, peer: &str, served: usize) -> serde_json::Value {
     let var = |name: &str| std::env::var(name).unwrap_or_default();
     json!({
         "version": server.version,
@@ -300,33 +390,36 @@ fn me(server: &Server, local: &str, peer: &str, n: usize) -> serde_json::Value {
         "addresses": addresses(),
         "local": local,
         "client": peer,
-        "requests": n,
+        "requests": served,
         "uptime_seconds": server.started.elapsed().as_secs(),
     })
 }
 
-fn plain(me: &serde_json::Value) -> String {
-    let text = |v: &serde_json::Value| match v {
-        serde_json::Value::String(s) => s.clone(),
-        serde_json::Value::Array(a) => a.iter().filter_map(|x| x.as_str()).collect::<Vec<_>>().join(" "),
+/// Formats a JSON object with one `name: value` line per field.
+fn plain(object: &serde_json::Value) -> String {
+    object.as_object().into_iter().flatten().map(|(name, value)| format!("{name}: {}\n", plain_value(value))).collect()
+}
+
+fn plain_value(value: &serde_json::Value) -> String {
+    match value {
+        serde_json::Value::String(text) => text.clone(),
+        serde_json::Value::Array(items) => items.iter().filter_map(|item| item.as_str()).collect::<Vec<_>>().join(" "),
         other => other.to_string(),
-    };
-    me.as_object().into_iter().flatten().map(|(k, v)| format!("{k}: {}\n", text(v))).collect()
+    }
 }
 
 fn addresses() -> Vec<String> {
-    let mut all: Vec<String> = nix::ifaddrs::getifaddrs()
-        .into_iter()
-        .flatten()
-        .filter_map(|i| {
-            let a = i.address?;
-            let ip = a
-                .as_sockaddr_in()
-                .map(|s| s.ip().to_string())
-                .or_else(|| a.as_sockaddr_in6().map(|s| s.ip().to_string()))?;
-            (i.interface_name != "lo").then_some(ip)
-        })
-        .collect();
+    let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
+    let mut all = Vec::new();
+    for interface in interfaces.filter(|interface| interface.interface_name != "lo") {
+        let Some(address) = interface.address else { continue };
+        if let Some(ipv4) = address.as_sockaddr_in() {
+            all.push(ipv4.ip().to_string());
+        } else if let Some(ipv6) = address.as_sockaddr_in6() {
+            all.push(ipv6.ip().to_string());
+        }
+    }
+
     all.sort();
     all.dedup();
     all
@@ -334,13 +427,7 @@ fn addresses() -> Vec<String> {
 
 /// Runs `lab-image probe URL`, the health check client. Succeeds if the status is 200.
 pub(super) fn probe(args: Vec<String>) -> ExitCode {
-    let result = args.first().ok_or_else(|| "expected a URL".to_owned()).and_then(|url| {
-        let rest = url.strip_prefix("http://").ok_or("only http:// URLs are supported")?;
-        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        fetch::get(Upstream::Host(host), &format!("/{path}"), UPSTREAM_TIMEOUT)
-            .map_err(|error| format!("{url}: {error}"))
-    });
-    match result {
+    match fetch_url(&args) {
         Ok((code, body)) => {
             print!("{}", String::from_utf8_lossy(&body));
             if code == 200 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -350,6 +437,25 @@ pub(super) fn probe(args: Vec<String>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ProbeError {
+    #[error("expected a URL")]
+    NoUrl,
+    #[error("only http:// URLs are supported")]
+    NotHttp,
+    #[error("{url}: {source}")]
+    Request { url: String, source: io::Error },
+}
+
+/// Requests the URL in the first argument, and returns the status and body.
+fn fetch_url(args: &[String]) -> Result<(u16, Vec<u8>), ProbeError> {
+    let url = args.first().ok_or(ProbeError::NoUrl)?;
+    let rest = url.strip_prefix("http://").ok_or(ProbeError::NotHttp)?;
+    let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+    fetch::get(Upstream::Host(host), &format!("/{path}"), UPSTREAM_TIMEOUT)
+        .map_err(|source| ProbeError::Request { url: url.clone(), source })
 }
 
 #[cfg(test)]
@@ -374,17 +480,20 @@ mod tests {
 
     #[test]
     fn shutdown_serves_open_connections_and_refuses_new_ones() {
-        let (server, listener) = (Arc::new(server()), TcpListener::bind("127.0.0.1:0").unwrap());
+        let server = Arc::new(server());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let accepting = {
             let server = server.clone();
             std::thread::spawn(move || answer_connections(&server, listener))
         };
+
         let mut open: Vec<TcpStream> = (0..3).map(|_| TcpStream::connect(address).unwrap()).collect();
         server.stopping.store(true, Ordering::SeqCst);
         open.push(TcpStream::connect(address).unwrap());
         accepting.join().unwrap();
         assert!(TcpStream::connect(address).is_err());
+
         for mut stream in open {
             stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
             let mut answer = String::new();
@@ -412,6 +521,7 @@ mod tests {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         std::thread::spawn(move || answer_datagrams(&server, &socket));
+
         let client = UdpSocket::bind("127.0.0.1:0").unwrap();
         client.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         let mut bytes = [0; 4096];

@@ -41,9 +41,82 @@ struct Options {
     urls: Vec<String>,
 }
 
-/// A failed transfer, with curl's exit code and message.
-#[derive(Debug, PartialEq, Eq)]
-struct CurlError(u8, String);
+/// An invalid or unsupported command line.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("option {0}: requires parameter")]
+    MissingValue(String),
+    #[error("option {0}: expected a proper numerical parameter")]
+    NotANumber(String),
+    #[error("option {0}: is not supported by the lab's curl")]
+    UnknownOption(String),
+    #[error("a header must not contain line breaks")]
+    LineBreakInHeader,
+    #[error("(2) no URL specified")]
+    NoUrl,
+}
+
+/// A failed transfer. The messages are curl's.
+#[derive(Debug, thiserror::Error)]
+enum CurlError {
+    #[error("Protocol \"{0}\" not supported")]
+    UnsupportedProtocol(String),
+    #[error("URL rejected: {0}")]
+    MalformedUrl(&'static str),
+    #[error("Could not resolve host: {0}")]
+    UnknownHost(String),
+    #[error("Failed to connect to {server}: {}", reason(.source))]
+    Connect { server: String, source: io::Error },
+    #[error("Connection timed out")]
+    ConnectTimeout,
+    #[error("Operation timed out")]
+    Timeout,
+    #[error("Send failure: {}", reason(.0))]
+    Send(#[source] io::Error),
+    #[error("Recv failure: {}", reason(.0))]
+    Receive(#[source] io::Error),
+    #[error("Empty reply from server")]
+    EmptyReply,
+    #[error(transparent)]
+    InvalidReply(io::Error),
+    #[error("The requested URL returned error: {0}")]
+    HttpStatus(u16),
+    #[error("transfer closed with {0} bytes remaining to read")]
+    Truncated(u64),
+    #[error("chunk hex-length char not a hex digit")]
+    InvalidChunk,
+    #[error("Failure writing output to destination")]
+    Output(#[source] io::Error),
+}
+
+impl CurlError {
+    fn exit_code(&self) -> u8 {
+        match self {
+            Self::UnsupportedProtocol(_) | Self::InvalidReply(_) => 1,
+            Self::MalformedUrl(_) => 3,
+            Self::UnknownHost(_) => 6,
+            Self::Connect { .. } => 7,
+            Self::Truncated(_) => 18,
+            Self::HttpStatus(_) => 22,
+            Self::Output(_) => 23,
+            Self::ConnectTimeout | Self::Timeout => 28,
+            Self::EmptyReply => 52,
+            Self::Send(_) => 55,
+            Self::Receive(_) | Self::InvalidChunk => 56,
+        }
+    }
+}
+
+impl From<http::BodyError> for CurlError {
+    fn from(error: http::BodyError) -> Self {
+        match error {
+            http::BodyError::Short(left) => Self::Truncated(left),
+            http::BodyError::Damaged => Self::InvalidChunk,
+            http::BodyError::Read(error) => Self::Receive(error),
+            http::BodyError::Write(error) => Self::Output(error),
+        }
+    }
+}
 
 /// The details of a transfer that `-w` can print.
 #[derive(Debug, Default)]
@@ -65,17 +138,19 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         exec_installed("curl", &args);
     }
 
+    // The last transfer decides the exit code.
     let mut exit = 0;
     for (at, url) in options.urls.iter().enumerate() {
         let (transfer, result) = run(&options, url, options.outputs.get(at).cloned());
-        if let Err(CurlError(code, message)) = &result {
-            exit = *code;
+        if let Err(error) = &result {
+            exit = error.exit_code();
             if !options.silent || options.show_error {
-                eprintln!("curl: ({code}) {message}");
+                eprintln!("curl: ({exit}) {error}");
             }
         } else {
             exit = 0;
         }
+
         print!("{}", expand_write_out(&options.write_out, &transfer));
         // Flush so that later output, including errors on stderr, appears after this.
         let _ = io::stdout().flush();
@@ -90,7 +165,7 @@ fn is_supported(options: &Options) -> bool {
         && options.urls.iter().all(|text| url::parse(text).is_ok())
 }
 
-fn read(args: Vec<String>) -> Result<Options, String> {
+fn read(args: Vec<String>) -> Result<Options, UsageError> {
     let mut options = Options::default();
     let mut args = Arguments::new(args);
     while let Some(arg) = args.next() {
@@ -101,12 +176,8 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 continue;
             }
         };
-        let value = |args: &mut Arguments| args.value().ok_or_else(|| format!("option {name}: requires parameter"));
-        let seconds = |args: &mut Arguments| {
-            let parsed = args.seconds().ok_or_else(|| format!("option {name}: expected a proper numerical parameter"));
-            // In curl, zero means no limit.
-            parsed.map(|time| Some(time).filter(|time| !time.is_zero()))
-        };
+
+        let value = |args: &mut Arguments| args.value().ok_or_else(|| UsageError::MissingValue(name.clone()));
         match name.as_str() {
             "-s" | "--silent" => options.silent = true,
             "-S" | "--show-error" => options.show_error = true,
@@ -115,85 +186,87 @@ fn read(args: Vec<String>) -> Result<Options, String> {
             "-I" | "--head" => options.head = true,
             "-4" | "--ipv4" => options.only = Some(Kind::A),
             "-6" | "--ipv6" => options.only = Some(Kind::Aaaa),
-            "-m" | "--max-time" => options.max_time = seconds(&mut args)?,
-            "--connect-timeout" => options.connect_timeout = seconds(&mut args)?,
+            "-m" | "--max-time" => options.max_time = time_limit(&name, &mut args)?,
+            "--connect-timeout" => options.connect_timeout = time_limit(&name, &mut args)?,
             "--unix-socket" => options.unix_socket = Some(value(&mut args)?),
             "-H" | "--header" => options.headers.push(value(&mut args)?),
             "-o" | "--output" => options.outputs.push(value(&mut args)?),
             "-w" | "--write-out" => options.write_out = value(&mut args)?,
-            "--url" => {
-                let url = value(&mut args)?;
-                options.urls.push(url);
-            }
-            other => return Err(format!("option {other}: is not supported by the lab's curl")),
+            "--url" => options.urls.push(value(&mut args)?),
+            _ => return Err(UsageError::UnknownOption(name)),
         }
     }
+
     if options.headers.iter().any(|line| line.contains(['\r', '\n'])) {
-        return Err("a header must not contain line breaks".into());
+        return Err(UsageError::LineBreakInHeader);
     }
-    match options.urls.is_empty() {
-        true => Err("(2) no URL specified".into()),
-        false => Ok(options),
+    if options.urls.is_empty() {
+        return Err(UsageError::NoUrl);
     }
+    Ok(options)
+}
+
+/// Parses the value of the option `name` as seconds. In curl, zero means no limit.
+fn time_limit(name: &str, args: &mut Arguments) -> Result<Option<Duration>, UsageError> {
+    let limit = args.seconds().ok_or_else(|| UsageError::NotANumber(name.to_owned()))?;
+    Ok(if limit.is_zero() { None } else { Some(limit) })
 }
 
 /// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
 fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), CurlError>) {
     let (done, result) = mpsc::channel();
-    let (thread_options, url) = (options.clone(), url.to_owned());
-    let work = move || {
+    let thread_options = options.clone();
+    let url = url.to_owned();
+    std::thread::spawn(move || {
         let mut transfer = Transfer::default();
         let result = transmit(&thread_options, &url, output.as_deref(), &mut transfer);
         let _ = done.send((transfer, result));
+    });
+
+    let finished = match options.max_time {
+        Some(limit) => result.recv_timeout(limit).ok(),
+        None => result.recv().ok(),
     };
-    std::thread::spawn(work);
-    let timed_out = || (Transfer::default(), Err(CurlError(28, "Operation timed out".into())));
-    match options.max_time {
-        Some(limit) => result.recv_timeout(limit).unwrap_or_else(|_| timed_out()),
-        None => result.recv().unwrap_or_else(|_| timed_out()),
-    }
+    finished.unwrap_or((Transfer::default(), Err(CurlError::Timeout)))
 }
 
+/// Requests `url`, and writes the response to the file `output` or to stdout.
 fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut Transfer) -> Result<(), CurlError> {
     let url = url::parse(url)?;
     let stream = connect(options, &url, transfer)?;
-    let lost = |error: io::Error| CurlError(56, format!("Recv failure: {}", reason(&error)));
     let method = if options.head { "HEAD" } else { "GET" };
     let request = http::request(method, &url, &options.headers);
-    (&stream).write_all(request.as_bytes()).map_err(|e| CurlError(55, format!("Send failure: {}", reason(&e))))?;
+    (&stream).write_all(request.as_bytes()).map_err(CurlError::Send)?;
+
     let mut reader = io::BufReader::new(&stream);
     let Head { code, text, body } = http::read_head(&mut reader, method).map_err(|error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => CurlError(52, "Empty reply from server".into()),
-        io::ErrorKind::InvalidData => CurlError(1, error.to_string()),
-        _ => lost(error),
+        io::ErrorKind::UnexpectedEof => CurlError::EmptyReply,
+        io::ErrorKind::InvalidData => CurlError::InvalidReply(error),
+        _ => CurlError::Receive(error),
     })?;
     transfer.code = code;
     if options.fail && code >= 400 {
-        return Err(CurlError(22, format!("The requested URL returned error: {code}")));
+        return Err(CurlError::HttpStatus(code));
     }
-    let unwritten = |_| CurlError(23, "Failure writing output to destination".into());
+
     let mut sink: Box<dyn Write> = match output {
         // Don't hold the stdout lock during the transfer. If the transfer times out, the main thread must still be able
         // to print.
         None | Some("-") => Box::new(io::stdout()),
-        Some(path) => Box::new(File::create(path).map_err(unwritten)?),
+        Some(path) => Box::new(File::create(path).map_err(CurlError::Output)?),
     };
     if options.include || options.head {
-        sink.write_all(&text).map_err(unwritten)?;
+        sink.write_all(&text).map_err(CurlError::Output)?;
     }
     let copied = http::copy(&mut reader, body, |bytes| {
         transfer.size += bytes.len() as u64;
         sink.write_all(bytes)
     });
+
     // Flush even if the transfer failed, so that the data received before the failure is shown.
     let flushed = sink.flush();
-    copied.map_err(|error| match error {
-        http::BodyError::Short(left) => CurlError(18, format!("transfer closed with {left} bytes remaining to read")),
-        http::BodyError::Damaged => CurlError(56, "chunk hex-length char not a hex digit".into()),
-        http::BodyError::Read(error) => lost(error),
-        http::BodyError::Write => CurlError(23, "Failure writing output to destination".into()),
-    })?;
-    flushed.map_err(unwritten)
+    copied?;
+    flushed.map_err(CurlError::Output)
 }
 
 /// Connects to the Unix socket if one was given. Otherwise, tries the host's addresses in the order that the DNS server
@@ -202,15 +275,12 @@ fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File
     if let Some(path) = &options.unix_socket {
         return match UnixStream::connect(path) {
             Ok(stream) => Ok(OwnedFd::from(stream).into()),
-            Err(error) => Err(CurlError(7, format!("Failed to connect to {path}: {}", reason(&error)))),
+            Err(source) => Err(CurlError::Connect { server: path.clone(), source }),
         };
     }
-    let addresses = Resolver::new().addresses(&url.host, options.only);
-    if addresses.is_empty() {
-        return Err(CurlError(6, format!("Could not resolve host: {}", url.host)));
-    }
-    let mut last = None;
-    for ip in addresses {
+
+    let mut last_error = None;
+    for ip in Resolver::new().addresses(&url.host, options.only) {
         let address = SocketAddr::new(ip, url.port);
         let connected = match options.connect_timeout {
             Some(limit) => TcpStream::connect_timeout(&address, limit),
@@ -221,15 +291,14 @@ fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File
                 transfer.remote = Some(address);
                 return Ok(OwnedFd::from(stream).into());
             }
-            Err(error) => last = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
-    match last {
-        Some(error) if error.kind() == io::ErrorKind::TimedOut => Err(CurlError(28, "Connection timed out".into())),
-        error => {
-            let why = error.as_ref().map(reason).unwrap_or_default();
-            Err(CurlError(7, format!("Failed to connect to {} port {}: {why}", url.host, url.port)))
-        }
+
+    match last_error {
+        None => Err(CurlError::UnknownHost(url.host.clone())),
+        Some(error) if error.kind() == io::ErrorKind::TimedOut => Err(CurlError::ConnectTimeout),
+        Some(source) => Err(CurlError::Connect { server: format!("{} port {}", url.host, url.port), source }),
     }
 }
 
@@ -241,6 +310,7 @@ fn expand_write_out(format: &str, transfer: &Transfer) -> String {
     while let Some(at) = rest.find(['%', '\\']) {
         text.push_str(&rest[..at]);
         rest = &rest[at..];
+
         let escapes = [("%%", "%"), ("\\n", "\n"), ("\\r", "\r"), ("\\t", "\t")];
         if let Some((escape, meaning)) = escapes.iter().find(|(escape, _)| rest.starts_with(escape)) {
             text.push_str(meaning);
@@ -252,6 +322,7 @@ fn expand_write_out(format: &str, transfer: &Transfer) -> String {
             }
             rest = after;
         } else {
+            // This `%` or `\` has no special meaning.
             text.push_str(&rest[..1]);
             rest = &rest[1..];
         }

@@ -64,6 +64,7 @@ impl Arguments {
         if !self.letters.is_empty() {
             return Some(Argument::Option(format!("-{}", self.letters.remove(0))));
         }
+
         let arg = self.rest.next()?;
         if self.only_operands || arg == "-" || !arg.starts_with('-') {
             return Some(Argument::Operand(arg));
@@ -75,6 +76,7 @@ impl Arguments {
         if arg.starts_with("--") {
             return Some(Argument::Option(arg));
         }
+
         self.letters = arg[1..].to_owned();
         self.next()
     }
@@ -86,6 +88,11 @@ impl Arguments {
             true => self.rest.next(),
             false => Some(std::mem::take(&mut self.letters)),
         }
+    }
+
+    /// Parses the value of the current option as a positive integer.
+    fn count(&mut self) -> Option<u64> {
+        self.value()?.parse().ok().filter(|count| *count > 0)
     }
 
     /// Parses the value of the current option as a number of seconds.

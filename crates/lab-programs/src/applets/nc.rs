@@ -24,7 +24,26 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum payload of an IPv4 UDP datagram.
 const MAX_DATAGRAM: usize = 65_507;
 
-#[derive(Debug, PartialEq, Eq)]
+/// An invalid or unsupported command line.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("the timeout (-w) must be a positive number")]
+    InvalidTimeout,
+    #[error("the receive limit (-W) must be a positive integer")]
+    InvalidLimit,
+    #[error("option {0} is not supported by the lab's nc")]
+    UnknownOption(String),
+    #[error("expected a host and a port")]
+    Operands,
+    #[error("port number invalid: {0}")]
+    InvalidPort(String),
+    #[error("-z can't test a UDP port; use -u alone and send data that the server replies to")]
+    BothModes,
+    #[error("the lab's nc requires -u (send a datagram) or -z (test a TCP port)")]
+    NoMode,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
 struct Options {
     udp: bool,
     only: Option<Kind>,
@@ -44,65 +63,59 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     let addresses = Resolver::new().addresses(&options.host, options.only);
     let Some(address) = addresses.first().map(|ip| SocketAddr::new(*ip, options.port)) else {
         eprintln!("nc: getaddrinfo for host \"{}\" port {}: Name or service not known", options.host, options.port);
         return ExitCode::FAILURE;
     };
-    let kind = if options.udp { "udp" } else { "tcp" };
-    let describe = |error: &io::Error| match error.kind() {
+
+    let succeeded = if options.udp { run_udp(&options, address) } else { run_tcp(&options, address) };
+    if !succeeded {
+        return ExitCode::FAILURE;
+    }
+
+    if options.verbose {
+        let kind = if options.udp { "udp" } else { "tcp" };
+        eprintln!("Connection to {} ({}) {} port [{kind}/*] succeeded!", options.host, address.ip(), options.port);
+    }
+    ExitCode::SUCCESS
+}
+
+/// Sends the datagram, and reports any failure. Returns whether there was a reply.
+fn run_udp(options: &Options, address: SocketAddr) -> bool {
+    let server = format!("{} ({}) {}", options.host, address.ip(), options.port);
+    match exchange(options, address) {
+        Ok(true) => return true,
+        Ok(false) if options.verbose => eprintln!("nc: no answer from {server} (udp)"),
+        Ok(false) => {}
+        Err(error) => eprintln!("nc: {server} (udp): {}", describe(&error)),
+    }
+    false
+}
+
+/// Returns whether the port accepts a connection. Reports a failure only with `-v`, as OpenBSD's `nc` does.
+fn run_tcp(options: &Options, address: SocketAddr) -> bool {
+    let Err(error) = TcpStream::connect_timeout(&address, options.timeout) else { return true };
+    if options.verbose {
+        let server = format!("{} ({}) port {}", options.host, address.ip(), options.port);
+        eprintln!("nc: connect to {server} (tcp) failed: {}", describe(&error));
+    }
+    false
+}
+
+fn describe(error: &io::Error) -> String {
+    match error.kind() {
         io::ErrorKind::TimedOut => "Connection timed out".to_owned(),
         _ => reason(error),
-    };
-    let result = match options.udp {
-        true => exchange(&options, address),
-        false => TcpStream::connect_timeout(&address, options.timeout).map(|_| true),
-    };
-    let at = format!("{} ({}) {}{}", options.host, address.ip(), if options.udp { "" } else { "port " }, options.port);
-    match result {
-        Ok(true) => {
-            if options.verbose {
-                eprintln!(
-                    "Connection to {} ({}) {} port [{kind}/*] succeeded!",
-                    options.host,
-                    address.ip(),
-                    options.port
-                );
-            }
-            ExitCode::SUCCESS
-        }
-        Ok(false) => {
-            if options.verbose {
-                eprintln!("nc: no answer from {at} ({kind})");
-            }
-            ExitCode::FAILURE
-        }
-        Err(error) if options.udp => {
-            eprintln!("nc: {at} ({kind}): {}", describe(&error));
-            ExitCode::FAILURE
-        }
-        Err(error) => {
-            // Report the failure only with `-v`, as OpenBSD's `nc` does.
-            if options.verbose {
-                eprintln!("nc: connect to {at} ({kind}) failed: {}", describe(&error));
-            }
-            ExitCode::FAILURE
-        }
     }
 }
 
-fn read(args: Vec<String>) -> Result<Options, String> {
-    let (mut udp, mut check) = (false, false);
-    let mut options = Options {
-        udp: false,
-        only: None,
-        verbose: false,
-        timeout: DEFAULT_TIMEOUT,
-        replies: None,
-        host: String::new(),
-        port: 0,
-    };
+fn read(args: Vec<String>) -> Result<Options, UsageError> {
+    let mut options = Options { timeout: DEFAULT_TIMEOUT, ..Options::default() };
+    let mut test_tcp = false;
     let mut operands = Vec::new();
+
     let mut args = Arguments::new(args);
     while let Some(arg) = args.next() {
         let name = match arg {
@@ -113,34 +126,26 @@ fn read(args: Vec<String>) -> Result<Options, String> {
             }
         };
         match name.as_str() {
-            "-u" => udp = true,
-            "-z" => check = true,
+            "-u" => options.udp = true,
+            "-z" => test_tcp = true,
             "-v" => options.verbose = true,
             "-4" => options.only = Some(Kind::A),
             "-6" => options.only = Some(Kind::Aaaa),
-            "-w" => {
-                let seconds = args.seconds().filter(|time| !time.is_zero());
-                options.timeout = seconds.ok_or("the timeout (-w) must be a positive number")?;
-            }
-            "-W" => {
-                let count = args.value().and_then(|text| text.parse().ok()).filter(|count| *count > 0);
-                options.replies = Some(count.ok_or("the receive limit (-W) must be a positive integer")?);
-            }
-            other => return Err(format!("option {other} is not supported by the lab's nc")),
+            "-w" => options.timeout = args.seconds().filter(|time| !time.is_zero()).ok_or(UsageError::InvalidTimeout)?,
+            "-W" => options.replies = Some(args.count().ok_or(UsageError::InvalidLimit)?),
+            _ => return Err(UsageError::UnknownOption(name)),
         }
     }
-    let [host, port] = <[String; 2]>::try_from(operands).map_err(|_| "expected a host and a port")?;
-    options.port = port.parse().ok().filter(|port| *port > 0).ok_or(format!("port number invalid: {port}"))?;
+
+    let [host, port] = <[String; 2]>::try_from(operands).map_err(|_| UsageError::Operands)?;
     options.host = host;
-    options.udp = match (udp, check) {
-        (true, false) => true,
-        (false, true) => false,
-        (true, true) => {
-            return Err("-z can't test a UDP port; use -u alone and send data that the server replies to".into());
-        }
-        (false, false) => return Err("the lab's nc requires -u (send a datagram) or -z (test a TCP port)".into()),
-    };
-    Ok(options)
+    options.port = port.parse().ok().filter(|port| *port > 0).ok_or(UsageError::InvalidPort(port))?;
+
+    match (options.udp, test_tcp) {
+        (true, true) => Err(UsageError::BothModes),
+        (false, false) => Err(UsageError::NoMode),
+        _ => Ok(options),
+    }
 }
 
 /// Sends stdin as one datagram and prints the replies. Returns whether there was a reply.
@@ -150,19 +155,24 @@ fn exchange(options: &Options, address: SocketAddr) -> io::Result<bool> {
     send_and_print(options, address, &datagram, &mut io::stdout().lock())
 }
 
+/// Sends one datagram and copies the replies to `sink`. Returns whether there was a reply.
 fn send_and_print(options: &Options, to: SocketAddr, datagram: &[u8], sink: &mut dyn Write) -> io::Result<bool> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     // A connected socket accepts replies only from this address and reports a closed port as an error.
     socket.connect(to)?;
     socket.send(datagram)?;
+
+    // Each reply restarts the timeout.
     let mut bytes = vec![0; MAX_DATAGRAM];
-    let (mut seen, mut until) = (0, Instant::now() + options.timeout);
+    let mut seen = 0;
+    let mut until = Instant::now() + options.timeout;
     while options.replies.is_none_or(|max| seen < max) {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
             break;
         }
+
         socket.set_read_timeout(Some(left))?;
         match socket.recv(&mut bytes) {
             Ok(length) => {
@@ -184,7 +194,7 @@ fn send_and_print(options: &Options, to: SocketAddr, datagram: &[u8], sink: &mut
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Result<Options, String> {
+    fn parse(line: &str) -> Result<Options, UsageError> {
         read(line.split_whitespace().map(str::to_owned).collect())
     }
 
@@ -215,12 +225,15 @@ mod tests {
             }
             server
         });
+
         let mut out = Vec::new();
         assert!(send_and_print(&options, address, b"one\n", &mut out).unwrap());
         assert_eq!(out, b"one\none\n");
+
         // Without a reply, the exchange times out and fails.
         let _server = answer.join().unwrap();
-        (options.timeout, options.replies) = (Duration::from_millis(50), None);
+        options.timeout = Duration::from_millis(50);
+        options.replies = None;
         assert!(!send_and_print(&options, address, b"", &mut out).unwrap());
     }
 

@@ -12,45 +12,76 @@ use crate::resolve::{Data, Kind, Reply, Resolver, arpa, is_name};
 
 const USAGE: &str = "usage: nslookup [-type=a|aaaa|ptr] NAME [SERVER]";
 
-pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let usage = |what: &str| {
-        exec_or_explain("nslookup", &args, &format!("nslookup: {what}\n{USAGE}"));
-        ExitCode::FAILURE
-    };
+/// An invalid or unsupported command line.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("unsupported record type '{0}'")]
+    UnsupportedType(String),
+    #[error("unknown option {0}")]
+    UnknownOption(String),
+    #[error("missing name")]
+    MissingName,
+    #[error("too many arguments")]
+    TooManyArguments,
+    #[error("'{0}' is not a valid DNS name")]
+    InvalidName(String),
+}
 
-    let (mut kinds, mut operands) = (None, Vec::new());
-    for arg in &args {
+struct Options<'a> {
+    name: &'a str,
+    server: Option<&'a str>,
+    kinds: Option<Vec<Kind>>,
+}
+
+pub(super) fn main(args: Vec<String>) -> ExitCode {
+    read(&args).and_then(run).unwrap_or_else(|error| {
+        exec_or_explain("nslookup", &args, &format!("nslookup: {error}\n{USAGE}"));
+        ExitCode::FAILURE
+    })
+}
+
+fn read(args: &[String]) -> Result<Options<'_>, UsageError> {
+    let mut kinds = None;
+    let mut operands = Vec::new();
+    for arg in args {
         let kind = ["-type=", "-q=", "-querytype="].iter().find_map(|prefix| arg.strip_prefix(prefix));
         match kind.map(str::to_ascii_lowercase).as_deref() {
             Some("a") => kinds = Some(vec![Kind::A]),
             Some("aaaa") => kinds = Some(vec![Kind::Aaaa]),
             Some("ptr") => kinds = Some(vec![Kind::Ptr]),
-            Some(other) => return usage(&format!("unsupported record type '{other}'")),
-            None if arg.starts_with('-') => return usage(&format!("unknown option {arg}")),
+            Some(other) => return Err(UsageError::UnsupportedType(other.to_owned())),
+            None if arg.starts_with('-') => return Err(UsageError::UnknownOption(arg.clone())),
             None => operands.push(arg),
         }
     }
-    let [name, server @ ..] = operands.as_slice() else { return usage("missing name") };
-    let mut resolver = Resolver::new();
-    match server {
-        [] => {}
-        [server] => {
-            let Some(address) = resolver.addresses(server, None).first().copied() else {
-                eprintln!("nslookup: bad address '{server}'");
-                return ExitCode::FAILURE;
-            };
-            resolver.servers = vec![address];
-        }
-        _ => return usage("too many arguments"),
+
+    match operands[..] {
+        [] => Err(UsageError::MissingName),
+        [name] => Ok(Options { name, server: None, kinds }),
+        [name, server] => Ok(Options { name, server: Some(server), kinds }),
+        _ => Err(UsageError::TooManyArguments),
     }
-    let (mut names, kinds) = wanted(&resolver, name, kinds);
+}
+
+fn run(options: Options<'_>) -> Result<ExitCode, UsageError> {
+    let mut resolver = Resolver::new();
+    if let Some(server) = options.server {
+        let Some(address) = resolver.addresses(server, None).first().copied() else {
+            eprintln!("nslookup: bad address '{server}'");
+            return Ok(ExitCode::FAILURE);
+        };
+        resolver.servers = vec![address];
+    }
+
+    let (mut names, kinds) = wanted(&resolver, options.name, options.kinds);
     names.retain(|name| is_name(name));
     if names.is_empty() {
-        return usage(&format!("'{name}' is not a valid DNS name"));
+        return Err(UsageError::InvalidName(options.name.to_owned()));
     }
-    let (text, found) = look_up(&resolver.servers, &(names, kinds), |name, kind| resolver.ask(name, kind));
+
+    let (text, found) = look_up(&resolver.servers, &names, &kinds, |name, kind| resolver.ask(name, kind));
     print!("{text}");
-    if found { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    Ok(if found { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Returns the names to try, in order, and the record types to query.
@@ -64,37 +95,52 @@ fn wanted(resolver: &Resolver, name: &str, kinds: Option<Vec<Kind>>) -> (Vec<Str
 /// Runs the queries. Returns the output and whether any record was found.
 fn look_up(
     servers: &[IpAddr],
-    (names, kinds): &(Vec<String>, Vec<Kind>),
+    names: &[String],
+    kinds: &[Kind],
     ask: impl Fn(&str, Kind) -> Option<(IpAddr, Reply)>,
 ) -> (String, bool) {
     let mut failures: Vec<String> = Vec::new();
-    let mut answered = None;
+    let mut first_responder = None;
+
     for name in names {
         let mut sections = String::new();
         for kind in kinds {
             // If no server responds, querying the other record type is pointless.
             let Some((server, reply)) = ask(name, *kind) else { break };
-            answered.get_or_insert(server);
+            first_responder.get_or_insert(server);
+
             sections.push_str(&section(&reply));
-            if reply.records.is_empty() {
-                let failure = match reply.code {
-                    0 => format!("*** Can't find {name}: No answer\n"),
-                    code => format!("** server can't find {name}: {}\n", code_name(code)),
-                };
-                if !failures.contains(&failure) {
-                    failures.push(failure);
-                }
+            if let Some(failure) = failure(name, &reply)
+                && !failures.contains(&failure)
+            {
+                failures.push(failure);
             }
         }
-        if let (false, Some(server)) = (sections.is_empty(), answered) {
+
+        // The first name with records ends the search, and hides the earlier failures.
+        if !sections.is_empty()
+            && let Some(server) = first_responder
+        {
             return (head(server) + &sections, true);
         }
     }
-    match (answered, servers.first()) {
+
+    match (first_responder, servers.first()) {
         (Some(server), _) => (head(server) + &failures.concat() + "\n", false),
         (None, Some(server)) => (head(*server) + ";; connection timed out; no servers could be reached\n\n", false),
         (None, None) => (";; no servers are configured\n\n".to_owned(), false),
     }
+}
+
+/// Returns the line to print for a reply without records.
+fn failure(name: &str, reply: &Reply) -> Option<String> {
+    if !reply.records.is_empty() {
+        return None;
+    }
+    Some(match reply.code {
+        0 => format!("*** Can't find {name}: No answer\n"),
+        code => format!("** server can't find {name}: {}\n", code_name(code)),
+    })
 }
 
 fn head(server: IpAddr) -> String {
@@ -145,8 +191,8 @@ mod tests {
     const SERVER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 11));
 
     fn run(names: &[&str], kinds: &[Kind], ask: impl Fn(&str, Kind) -> Option<Reply>) -> (String, bool) {
-        let wanted = (names.iter().map(|name| (*name).to_owned()).collect(), kinds.to_vec());
-        look_up(&[SERVER], &wanted, |name, kind| ask(name, kind).map(|reply| (SERVER, reply)))
+        let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+        look_up(&[SERVER], &names, kinds, |name, kind| ask(name, kind).map(|reply| (SERVER, reply)))
     }
 
     const HEAD: &str = "Server:\t\t127.0.0.11\nAddress:\t127.0.0.11:53\n\n";

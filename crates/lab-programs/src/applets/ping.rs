@@ -11,15 +11,16 @@ use std::fmt::Write;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 use super::{Argument, Arguments, reason};
 use crate::installed::exec_or_explain;
+use crate::lock;
 use crate::resolve::{Kind, Resolver};
-use crate::server::exit_on_stop_signal;
+use crate::server::{SignalError, exit_on_stop_signal};
 
 const USAGE: &str = "usage: ping [-46q] [-c COUNT] [-i SECONDS] [-W SECONDS] [-w SECONDS] HOST";
 /// The number of bytes after the ICMP header.
@@ -40,6 +41,31 @@ struct Options {
     host: String,
 }
 
+/// An invalid or unsupported command line.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("option {0} needs a number")]
+    NotANumber(String),
+    #[error("unknown option {0}")]
+    UnknownOption(String),
+    #[error("missing host")]
+    MissingHost,
+    #[error("expected one host, but got several")]
+    SeveralHosts,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum PingError {
+    #[error("bad address '{0}'")]
+    UnknownHost(String),
+    #[error("cannot open a socket for ICMP: {}", reason(.0))]
+    Open(#[source] io::Error),
+    #[error("sendto: {}", reason(.0))]
+    Send(#[source] io::Error),
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
     let options = match read(args.clone()) {
         Ok(options) => options,
@@ -48,39 +74,36 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let Some(address) = Resolver::new().addresses(&options.host, options.only).first().copied() else {
-        eprintln!("ping: bad address '{}'", options.host);
-        return ExitCode::FAILURE;
-    };
-    let pinger = match Pinger::open(address) {
-        Ok(pinger) => pinger,
-        Err(error) => {
-            eprintln!("ping: cannot open a socket for ICMP: {}", reason(&error));
-            return ExitCode::FAILURE;
-        }
-    };
-    let tally = Arc::new(Mutex::new(Tally::default()));
-    let (so_far, host) = (Arc::clone(&tally), options.host.clone());
-    let print_summary = move |_| {
-        let tally = so_far.lock().unwrap_or_else(PoisonError::into_inner);
-        print!("{}", tally.text(&host));
-        i32::from(tally.times.is_empty())
-    };
-    if let Err(error) = exit_on_stop_signal(print_summary) {
+
+    ping(&options).unwrap_or_else(|error| {
         eprintln!("ping: {error}");
-        return ExitCode::FAILURE;
-    }
-    println!("PING {} ({address}): {PAYLOAD} data bytes", options.host);
-    if let Err(error) = pinger.run(&options, &tally) {
-        eprintln!("ping: sendto: {}", reason(&error));
-        return ExitCode::FAILURE;
-    }
-    let tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
-    print!("{}", tally.text(&options.host));
-    if tally.times.is_empty() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+        ExitCode::FAILURE
+    })
 }
 
-fn read(args: Vec<String>) -> Result<Options, String> {
+fn ping(options: &Options) -> Result<ExitCode, PingError> {
+    let addresses = Resolver::new().addresses(&options.host, options.only);
+    let address = *addresses.first().ok_or_else(|| PingError::UnknownHost(options.host.clone()))?;
+    let pinger = Pinger::open(address).map_err(PingError::Open)?;
+
+    let tally = Arc::new(Mutex::new(Tally::default()));
+    let so_far = Arc::clone(&tally);
+    let host = options.host.clone();
+    exit_on_stop_signal(move |_| print_summary(&so_far, &host).into())?;
+
+    println!("PING {} ({address}): {PAYLOAD} data bytes", options.host);
+    pinger.run(options, &tally).map_err(PingError::Send)?;
+    Ok(print_summary(&tally, &options.host).into())
+}
+
+/// Prints the statistics, and returns the exit code.
+fn print_summary(tally: &Mutex<Tally>, host: &str) -> u8 {
+    let tally = lock(tally);
+    print!("{}", tally.text(host));
+    if tally.times.is_empty() { 1 } else { 0 }
+}
+
+fn read(args: Vec<String>) -> Result<Options, UsageError> {
     let mut options = Options {
         only: None,
         quiet: false,
@@ -90,6 +113,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
         deadline: None,
         host: String::new(),
     };
+
     let mut args = Arguments::new(args);
     while let Some(arg) = args.next() {
         let name = match arg {
@@ -98,27 +122,26 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 options.host = host;
                 continue;
             }
-            Argument::Operand(_) => return Err("expected one host, but got several".into()),
+            Argument::Operand(_) => return Err(UsageError::SeveralHosts),
         };
-        let number = |name: &str| format!("option {name} needs a number");
+
+        let not_a_number = || UsageError::NotANumber(name.clone());
         match name.as_str() {
             "-4" => options.only = Some(Kind::A),
             "-6" => options.only = Some(Kind::Aaaa),
             "-q" => options.quiet = true,
-            "-c" => {
-                let count = args.value().and_then(|text| text.parse().ok()).filter(|count| *count > 0);
-                options.count = Some(count.ok_or_else(|| number("-c"))?);
-            }
-            "-i" => options.interval = args.seconds().ok_or_else(|| number("-i"))?.max(MIN_INTERVAL),
-            "-W" => options.timeout = args.seconds().ok_or_else(|| number("-W"))?,
-            "-w" => options.deadline = Some(args.seconds().ok_or_else(|| number("-w"))?),
-            other => return Err(format!("unknown option {other}")),
+            "-c" => options.count = Some(args.count().ok_or_else(not_a_number)?),
+            "-i" => options.interval = args.seconds().ok_or_else(not_a_number)?.max(MIN_INTERVAL),
+            "-W" => options.timeout = args.seconds().ok_or_else(not_a_number)?,
+            "-w" => options.deadline = Some(args.seconds().ok_or_else(not_a_number)?),
+            _ => return Err(UsageError::UnknownOption(name)),
         }
     }
-    match options.host.is_empty() {
-        true => Err("missing host".into()),
-        false => Ok(options),
+
+    if options.host.is_empty() {
+        return Err(UsageError::MissingHost);
     }
+    Ok(options)
 }
 
 #[derive(Default)]
@@ -135,7 +158,10 @@ impl Tally {
             "\n--- {host} ping statistics ---\n{} packets transmitted, {received} packets received, {lost}% packet loss\n",
             self.sent
         );
-        if let (Some(min), Some(max)) = (self.times.iter().min(), self.times.iter().max()) {
+
+        if let Some(min) = self.times.iter().min()
+            && let Some(max) = self.times.iter().max()
+        {
             let all: Duration = self.times.iter().sum();
             let average = all / u32::try_from(received).unwrap_or(u32::MAX);
             let [min, average, max] = [*min, average, *max].map(milliseconds);
@@ -147,6 +173,30 @@ impl Tally {
 
 fn milliseconds(time: Duration) -> String {
     format!("{}.{:03}", time.as_millis(), time.as_micros() % 1000)
+}
+
+/// The echo requests that have been sent.
+#[derive(Default)]
+struct Requests {
+    sent_at: Vec<Instant>,
+    /// Indexes into `sent_at`.
+    answered: BTreeSet<usize>,
+}
+
+impl Requests {
+    /// Marks a request as answered, and returns its round-trip time. Returns `None` for a duplicate or unknown reply.
+    fn answer(&mut self, sequence: u16) -> Option<Duration> {
+        // The 16-bit sequence number wraps around, so several requests can have the same number. Match the reply to the
+        // most recent of them.
+        let newest = self.sent_at.len().checked_sub(1)?;
+        let back = usize::from((newest as u16).wrapping_sub(sequence));
+        let index = newest.checked_sub(back)?;
+        self.answered.insert(index).then(|| self.sent_at[index].elapsed())
+    }
+
+    fn all_answered(&self) -> bool {
+        self.answered.len() == self.sent_at.len()
+    }
 }
 
 struct Pinger {
@@ -172,42 +222,41 @@ impl Pinger {
         Ok(Self { socket: socket.into(), to, id, raw })
     }
 
+    /// Sends echo requests and prints the replies, until the count or the deadline is reached.
     fn run(&self, options: &Options, tally: &Mutex<Tally>) -> io::Result<()> {
-        let start = Instant::now();
-        let end = options.deadline.map(|deadline| start + deadline);
-        let mut sent: Vec<Instant> = Vec::new();
-        let mut answered = BTreeSet::new();
+        let end = options.deadline.map(|deadline| Instant::now() + deadline);
+        let mut requests = Requests::default();
         loop {
-            let last = options.count.is_some_and(|count| sent.len() as u64 + 1 >= count);
             let now = Instant::now();
-            self.socket.send_to(&echo(self.to, self.id, sent.len() as u16), SocketAddr::new(self.to, 0))?;
-            sent.push(now);
-            tally.lock().unwrap_or_else(PoisonError::into_inner).sent += 1;
+            let request = echo(self.to, self.id, requests.sent_at.len() as u16);
+            self.socket.send_to(&request, SocketAddr::new(self.to, 0))?;
+            requests.sent_at.push(now);
+            lock(tally).sent += 1;
+
+            // Receive replies until the next request is due or, after the last request, until the timeout.
+            let last = options.count.is_some_and(|count| requests.sent_at.len() as u64 >= count);
             let pause = if last { options.timeout } else { options.interval };
             let until = end.map_or(now + pause, |end| end.min(now + pause));
             while let Some((bytes, ttl)) = self.receive(until) {
                 let Some(sequence) = reply(&bytes, self.to, self.raw.then_some(self.id)) else { continue };
-                // The 16-bit sequence number wraps around, so several requests can have the same number. Match the
-                // reply to the most recent of them.
-                let newest = sent.len() - 1;
-                let back = usize::from((newest as u16).wrapping_sub(sequence));
-                let Some(at) = newest.checked_sub(back) else { continue };
-                let (Some(begin), true) = (sent.get(at), answered.insert(at)) else { continue };
-                let time = begin.elapsed();
+                let Some(time) = requests.answer(sequence) else { continue };
+
                 // Count the reply before printing it. If a signal interrupts `ping` in between, the summary must not
                 // count fewer replies than were printed.
-                let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut tally = lock(tally);
                 tally.times.push(time);
                 if !options.quiet {
                     let ttl = ttl.map(|ttl| format!(" ttl={ttl}")).unwrap_or_default();
-                    let (length, time) = (bytes.len(), milliseconds(time));
+                    let length = bytes.len();
+                    let time = milliseconds(time);
                     println!("{length} bytes from {}: seq={sequence}{ttl} time={time} ms", self.to);
                 }
-                drop(tally);
-                if last && answered.len() == sent.len() {
+
+                if last && requests.all_answered() {
                     return Ok(());
                 }
             }
+
             if last || end.is_some_and(|end| Instant::now() >= end) {
                 return Ok(());
             }
@@ -227,15 +276,16 @@ impl Pinger {
             if from.ip() != self.to {
                 continue;
             }
+
             let packet = &buffer[..length];
             // Only raw IPv4 sockets include the IP header.
-            match (self.raw, self.to) {
-                (true, IpAddr::V4(_)) => {
-                    let header = usize::from(packet.first()? & 15) * 4;
-                    let Some(message) = packet.get(header..) else { continue };
-                    return Some((message.to_vec(), packet.get(8).copied()));
-                }
-                _ => return Some((packet.to_vec(), None)),
+            if !self.raw || self.to.is_ipv6() {
+                return Some((packet.to_vec(), None));
+            }
+            let header_length = usize::from(packet.first()? & 15) * 4;
+            let ttl = packet.get(8).copied();
+            if let Some(message) = packet.get(header_length..) {
+                return Some((message.to_vec(), ttl));
             }
         }
     }
@@ -322,7 +372,7 @@ mod tests {
         let options = read("-qc3 -W 0.5 -i .2 web").unwrap();
         assert_eq!((options.count, options.quiet, options.host.as_str()), (Some(3), true, "web"));
         assert_eq!((options.timeout, options.interval), (Duration::from_millis(500), Duration::from_millis(200)));
-        let refused = |line| read(line).err().unwrap();
+        let refused = |line| read(line).err().unwrap().to_string();
         assert_eq!(refused("-c 0 web"), "option -c needs a number");
         assert_eq!(refused("-W -1 web"), "option -W needs a number");
         assert_eq!(refused("-f web"), "unknown option -f");

@@ -35,6 +35,15 @@ pub struct Request {
     pub body: Value,
 }
 
+/// The reason a change doesn't apply to a service.
+#[derive(Debug, thiserror::Error)]
+pub enum Inapplicable {
+    #[error("only replicated services can be scaled")]
+    NotReplicated,
+    #[error("this service has no image")]
+    NoImage,
+}
+
 impl Change {
     /// Returns the API path of the object that must be fetched before applying this change, if any.
     pub fn reads(&self) -> Option<String> {
@@ -57,13 +66,9 @@ impl Change {
 
     /// Builds the API request, given the `current` state of the service or node. Fails if the change can't be applied
     /// to that object.
-    pub fn request(self, current: &Value) -> Result<Request, String> {
+    pub fn request(self, current: &Value) -> Result<Request, Inapplicable> {
         let mut spec = current["Spec"].clone();
-        let update = |service: &str, version: u64, more: &str, body: Value| Request {
-            method: "POST",
-            target: format!("/services/{}/update?version={version}{more}", id(service)),
-            body,
-        };
+
         Ok(match self {
             Self::Create { name, image, replicas, port } => {
                 let ports =
@@ -76,13 +81,13 @@ impl Change {
             }
             Self::Scale { service, version, replicas } => {
                 let replicated =
-                    spec.pointer_mut("/Mode/Replicated").ok_or("only replicated services can be scaled")?;
+                    spec.pointer_mut("/Mode/Replicated").ok_or(Inapplicable::NotReplicated)?;
                 *replicated = json!({ "Replicas": replicas });
                 update(&service, version, "", spec)
             }
             Self::Update { service, version, image } => {
-                let now = spec.pointer_mut("/TaskTemplate/ContainerSpec/Image").ok_or("this service has no image")?;
-                *now = json!(image.trim());
+                let field = spec.pointer_mut("/TaskTemplate/ContainerSpec/Image").ok_or(Inapplicable::NoImage)?;
+                *field = json!(image.trim());
                 update(&service, version, "", spec)
             }
             // For a rollback, the managers ignore the spec in the request and use the previous spec that they have
@@ -98,6 +103,12 @@ impl Change {
             }
         })
     }
+}
+
+/// Builds the request that replaces a service's spec.
+fn update(service: &str, version: u64, extra_query: &str, spec: Value) -> Request {
+    let target = format!("/services/{}/update?version={version}{extra_query}", id(service));
+    Request { method: "POST", target, body: spec }
 }
 
 /// Removes non-alphanumeric characters from an ID, so that it can't alter the request path.

@@ -58,6 +58,17 @@ struct State {
     engine: usize,
 }
 
+/// What the polling thread remembers between polls.
+struct Polling {
+    next_full_refresh: Instant,
+    /// The board's version at the last full refresh.
+    refreshed_version: u64,
+    /// The engine's last response to a request for the tasks that should be running.
+    last_tasks: Vec<u8>,
+    /// Whether no task was changing at the last poll.
+    idle: bool,
+}
+
 /// A browser page's subscription to the swarm's state. Dropping this value ends the subscription.
 pub struct Page<'a> {
     hub: &'a Hub,
@@ -73,7 +84,8 @@ impl Drop for Page<'_> {
 impl Page<'_> {
     /// Waits for changes that this browser page hasn't received yet. Returns `None` on timeout.
     pub fn next(&mut self, timeout: Duration) -> Option<Value> {
-        let (end, mut state) = (Instant::now() + timeout, self.hub.state());
+        let end = Instant::now() + timeout;
+        let mut state = self.hub.state();
         loop {
             if state.fresh {
                 let (moment, parts) = state.board.since(self.moment);
@@ -82,6 +94,7 @@ impl Page<'_> {
                     return Some(parts.into());
                 }
             }
+
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return None;
@@ -100,8 +113,7 @@ impl Hub {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A poisoned lock can be ignored, because every update is a single step and can't leave the state inconsistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        crate::lock(&self.state)
     }
 
     /// Returns the manager in use.
@@ -129,47 +141,57 @@ impl Hub {
 
     /// Polls the engine forever.
     pub fn poll_forever(&self) {
-        let (mut next_refresh, mut last) = (Instant::now(), Vec::new());
-        let (mut idle, mut seen) = (false, 0);
+        let mut polling = Polling { next_full_refresh: Instant::now(), refreshed_version: 0, last_tasks: Vec::new(), idle: false };
         loop {
-            let stale = {
-                let mut state = self.state();
-                while state.pages == 0 {
-                    // Nothing is polled while no browser page is connected, so do a full refresh once a page connects.
-                    next_refresh = Instant::now();
-                    state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
-                }
-                if Instant::now() >= next_refresh {
-                    state.stale.extend(LISTS.map(|(kind, _)| kind));
-                    next_refresh = Instant::now() + FULL_REFRESH_INTERVAL;
-                    last.clear();
-                    // Forget the removals that happened before the previous full refresh. Every browser page that is
-                    // still connected has had a minute to receive them.
-                    let before = std::mem::replace(&mut seen, state.board.since(u64::MAX).0);
-                    state.board.forget(before);
-                }
-                std::mem::take(&mut state.stale)
-            };
-            let began = Instant::now();
-            let polled = self.lists(&stale).and_then(|()| self.tasks(&mut last, idle && stale.is_empty()));
-            let took = began.elapsed();
-            let pause = match &polled {
-                Ok(is_changing) => {
-                    idle = !is_changing;
-                    let (factor, least) =
-                        if idle { (IDLE_PAUSE_FACTOR, IDLE_INTERVAL) } else { (ACTIVE_PAUSE_FACTOR, ACTIVE_INTERVAL) };
-                    (took * factor).clamp(least, MAX_INTERVAL)
-                }
-                Err(_) => IDLE_INTERVAL,
-            };
+            let stale = self.take_stale(&mut polling);
+            let polled = self.poll(&stale, &mut polling);
+            let pause = *polled.as_ref().unwrap_or(&IDLE_INTERVAL);
             self.report_error(polled.err(), stale);
             self.wait(pause);
         }
     }
 
+    /// Waits until a browser page is connected, and returns the kinds of object to refetch.
+    fn take_stale(&self, polling: &mut Polling) -> BTreeSet<&'static str> {
+        let mut state = self.state();
+        while state.pages == 0 {
+            // Nothing is polled while no browser page is connected, so do a full refresh once a page connects.
+            polling.next_full_refresh = Instant::now();
+            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
+
+        if Instant::now() >= polling.next_full_refresh {
+            state.stale.extend(LISTS.map(|(kind, _)| kind));
+            polling.next_full_refresh = Instant::now() + FULL_REFRESH_INTERVAL;
+            polling.last_tasks.clear();
+
+            // Forget the removals that happened before the previous full refresh. Every browser page that is still
+            // connected has had a minute to receive them.
+            state.board.forget(polling.refreshed_version);
+            polling.refreshed_version = state.board.now();
+        }
+        std::mem::take(&mut state.stale)
+    }
+
+    /// Refetches the stale lists and the tasks. Returns how long to pause before the next poll.
+    fn poll(&self, stale: &BTreeSet<&'static str>, polling: &mut Polling) -> Result<Duration, ApiError> {
+        let began = Instant::now();
+        self.lists(stale)?;
+        let changing = self.tasks(&mut polling.last_tasks, polling.idle && stale.is_empty())?;
+        polling.idle = !changing;
+
+        let took = began.elapsed();
+        if changing {
+            Ok((took * ACTIVE_PAUSE_FACTOR).clamp(ACTIVE_INTERVAL, MAX_INTERVAL))
+        } else {
+            Ok((took * IDLE_PAUSE_FACTOR).clamp(IDLE_INTERVAL, MAX_INTERVAL))
+        }
+    }
+
     /// Waits for `pause` or until the engine reports an event. A burst of events causes a single refresh.
     fn wait(&self, pause: Duration) {
-        let (end, mut state) = (Instant::now() + pause, self.state());
+        let end = Instant::now() + pause;
+        let mut state = self.state();
         while state.stale.is_empty() {
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -199,6 +221,7 @@ impl Hub {
         let mut state = self.state();
         let now: BTreeSet<&String> = parts.iter().map(|(name, _)| name).collect();
         let gone: Vec<String> = state.board.names(kind).filter(|name| !now.contains(name)).cloned().collect();
+
         let mut changed = false;
         for name in gone {
             changed |= state.board.set(&name, Value::Null);
@@ -206,6 +229,7 @@ impl Hub {
         for (name, part) in parts {
             changed |= state.board.set(&name, part);
         }
+
         if changed {
             self.changed.notify_all();
         }
@@ -217,16 +241,8 @@ impl Hub {
             let filters = query(&[("filters", r#"{"scope":["swarm"]}"#)]);
             let path = if *kind == "network" { format!("{path}{filters}") } else { (*path).to_owned() };
             let list = self.engine().get(&path, TIMEOUT)?;
-            let part = |one: &Value| {
-                let id = one["ID"].as_str().or_else(|| one["Id"].as_str())?;
-                let part = match *kind {
-                    "service" => view::service(one),
-                    "node" => view::node(one),
-                    _ => view::network(one),
-                };
-                Some((format!("{kind}:{id}"), part))
-            };
-            self.show(&format!("{kind}:"), list.as_array().into_iter().flatten().filter_map(part).collect());
+            let parts = list.as_array().into_iter().flatten().filter_map(|object| view::part(kind, object));
+            self.show(&format!("{kind}:"), parts.collect());
         }
         Ok(())
     }
@@ -245,10 +261,9 @@ impl Hub {
             }
             *last = now;
         }
+
         let all = engine.bytes("/tasks", TIMEOUT)?;
-        let parse_error =
-            |error| ApiError { status: 0, message: format!("failed to parse the engine's task list: {error}") };
-        let all: Vec<Task> = serde_json::from_slice(&all).map_err(parse_error)?;
+        let all: Vec<Task> = serde_json::from_slice(&all).map_err(ApiError::InvalidTaskList)?;
         let changed = self.show("task:", all.iter().map(Task::part).collect());
         Ok(changed || all.iter().any(Task::is_changing))
     }
@@ -262,6 +277,7 @@ impl Hub {
         }
     }
 
+    /// Follows the engine's event stream until it ends.
     fn listen(&self) -> std::io::Result<()> {
         let filters = json!({
             "type": ["service", "node", "network", "secret", "config", "container"],
@@ -274,9 +290,12 @@ impl Hub {
         if reply.code != 200 {
             return Ok(());
         }
+
         // Disable the timeout, because there may be no events for days.
         reply.reader.get_ref().limit(None)?;
         self.refresh();
+
+        // Each line is one event.
         let mut rest = Vec::new();
         let copied = http::copy(&mut reply.reader, reply.body, |bytes| {
             rest.extend_from_slice(bytes);

@@ -9,6 +9,10 @@ use serde_json::{Value, json};
 const MAX_LINE_CHARS: usize = 4000;
 /// The maximum number of bytes buffered for one line.
 const MAX_LINE_BYTES: usize = 64 << 10;
+/// The maximum length of a frame, including its header.
+const MAX_FRAME_LENGTH: usize = HEADER_LENGTH + (16 << 20);
+/// The stream number of stderr in a frame header.
+const STDERR: u8 = 2;
 /// The length of Docker's frame header: the stream number, three zero bytes and the payload length.
 const HEADER_LENGTH: usize = 8;
 
@@ -20,32 +24,46 @@ pub struct Lines {
     plain: Option<bool>,
 }
 
+/// The position of one line in the stream.
+struct Frame {
+    header_length: usize,
+    /// The length including the header.
+    length: usize,
+    is_stderr: bool,
+}
+
 impl Lines {
     /// Consumes `bytes` and calls `show` for each complete line.
     pub fn take(&mut self, bytes: &[u8], mut show: impl FnMut(Value)) -> io::Result<()> {
         self.rest.extend_from_slice(bytes);
-        loop {
-            let Some(head) = self.rest.first_chunk::<HEADER_LENGTH>() else { return Ok(()) };
-            let plain = *self.plain.get_or_insert(!(matches!(head[0], 0..=2) && head[1..4] == [0; 3]));
-            let (start, end) = match plain {
-                true => match self.rest.iter().position(|byte| *byte == b'\n') {
-                    Some(end) => (0, end + 1),
-                    None if self.rest.len() > MAX_LINE_BYTES => (0, self.rest.len()),
-                    None => return Ok(()),
-                },
-                false => {
-                    (HEADER_LENGTH, HEADER_LENGTH + u32::from_be_bytes([head[4], head[5], head[6], head[7]]) as usize)
-                }
-            };
-            if end > HEADER_LENGTH + (16 << 20) {
+        while let Some(frame) = self.next_frame() {
+            if frame.length > MAX_FRAME_LENGTH {
                 return Err(io::ErrorKind::InvalidData.into());
             }
-            if self.rest.len() < end {
-                return Ok(());
-            }
-            let (errors, piece) = (start > 0 && head[0] == 2, self.rest.drain(..end).skip(start).collect::<Vec<u8>>());
-            show(line(&String::from_utf8_lossy(&piece), errors));
+            let Some(text) = self.rest.get(frame.header_length..frame.length) else { break };
+            show(line(&String::from_utf8_lossy(text), frame.is_stderr));
+            self.rest.drain(..frame.length);
         }
+        Ok(())
+    }
+
+    /// Locates the first buffered line, which may be incomplete. Returns `None` if its length isn't known yet.
+    fn next_frame(&mut self) -> Option<Frame> {
+        let header = self.rest.first_chunk::<HEADER_LENGTH>()?;
+        let looks_like_header = matches!(header, [0..=STDERR, 0, 0, 0, ..]);
+        let plain = *self.plain.get_or_insert(!looks_like_header);
+
+        if !plain {
+            let length = HEADER_LENGTH + u32::from_be_bytes(*header.last_chunk()?) as usize;
+            return Some(Frame { header_length: HEADER_LENGTH, length, is_stderr: header[0] == STDERR });
+        }
+
+        let length = match self.rest.iter().position(|byte| *byte == b'\n') {
+            Some(newline) => newline + 1,
+            None if self.rest.len() > MAX_LINE_BYTES => self.rest.len(),
+            None => return None,
+        };
+        Some(Frame { header_length: 0, length, is_stderr: false })
     }
 }
 
@@ -86,7 +104,8 @@ mod tests {
     use super::*;
 
     fn lines(pieces: &[&[u8]]) -> Vec<Value> {
-        let (mut lines, mut shown) = (Lines::default(), Vec::new());
+        let mut lines = Lines::default();
+        let mut shown = Vec::new();
         for piece in pieces {
             lines.take(piece, |line| shown.push(line)).unwrap();
         }

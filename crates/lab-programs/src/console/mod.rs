@@ -20,15 +20,16 @@ mod logs;
 mod pages;
 mod view;
 
+use std::io;
 use std::net::TcpListener;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::docker::{Docker, SOCKET};
-use crate::random_name;
-use crate::server as serving;
+use crate::docker::{Docker, InvalidHost};
+use crate::server::{self, ListenError, SignalError};
+use crate::{random_name, variable};
 use hub::Hub;
 use pages::AppState;
 
@@ -52,13 +53,37 @@ pub struct Console {
     pub local: bool,
 }
 
+/// The reason the console can't start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StartError {
+    #[error("unexpected argument; the only option is --allow-changes")]
+    UnexpectedArgument,
+    #[error("failed to read {path}: {source}")]
+    ReadKey { path: String, source: io::Error },
+    #[error("failed to generate an access key: {0}")]
+    GenerateKey(#[source] io::Error),
+    #[error("the access key must be at least {MIN_KEY_LENGTH} characters long and contain only letters and digits")]
+    InvalidKey,
+    #[error("the console needs at least one manager to connect to")]
+    NoManager,
+    #[error(transparent)]
+    Host(#[from] InvalidHost),
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error(transparent)]
+    LocalAddress(io::Error),
+}
+
 impl Console {
-    /// Serves the console forever. Fails if `managers` is empty or the listener has no address.
-    pub fn serve(self, listener: &TcpListener) -> Result<(), String> {
+    /// Serves the console forever.
+    pub(crate) fn run(self, listener: &TcpListener) -> Result<(), StartError> {
         if self.managers.is_empty() {
-            return Err("the console needs at least one manager to connect to".to_owned());
+            return Err(StartError::NoManager);
         }
-        let port = listener.local_addr().map_err(|error| error.to_string())?.port();
+
+        let port = listener.local_addr().map_err(StartError::LocalAddress)?.port();
         let about = json!({ "name": self.name, "changes": self.changes });
         let state = Arc::new(AppState {
             hub: Hub::new(self.managers, about),
@@ -66,6 +91,7 @@ impl Console {
             changes: self.changes,
             local: self.local.then_some(port),
         });
+
         for follow in [Hub::poll_forever, Hub::watch_events_forever] {
             let state = state.clone();
             std::thread::spawn(move || follow(&state.hub));
@@ -76,37 +102,37 @@ impl Console {
 }
 
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
-    match begin(&args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("console: {why}");
-            ExitCode::FAILURE
-        }
-    }
+    crate::exit_code("console", begin(&args))
 }
 
-fn begin(args: &[String]) -> Result<(), String> {
+fn begin(args: &[String]) -> Result<(), StartError> {
     let changes = match args {
         [] => false,
         [one] if one == "--allow-changes" => true,
-        _ => return Err("unexpected argument; the only option is --allow-changes".to_owned()),
+        _ => return Err(StartError::UnexpectedArgument),
     };
-    serving::exit_on_stop_signal(|_| 0)?;
-    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let key = match (variable("CONSOLE_KEY_FILE"), variable("CONSOLE_KEY")) {
-        (Some(path), _) => std::fs::read_to_string(&path).map_err(|error| format!("failed to read {path}: {error}"))?,
-        (None, Some(key)) => key,
-        (None, None) => random_name().map_err(|error| format!("failed to generate an access key: {error}"))?,
-    };
-    let key = key.trim().to_owned();
-    if key.len() < MIN_KEY_LENGTH || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
-        return Err(format!(
-            "the access key must be at least {MIN_KEY_LENGTH} characters long and contain only letters and digits"
-        ));
-    }
-    let listener = serving::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;
+    server::exit_on_stop_signal(|_| 0)?;
+
+    let key = access_key()?;
+    let listener = server::listen(PORT)?;
     println!("console listening on port {PORT}; open http://NODE:{PORT}/{key}/ (or use the published port)");
-    let managers = vec![Docker::at(variable("DOCKER_HOST").as_deref().unwrap_or(SOCKET))?];
-    Console { managers, name: variable("CONSOLE_NAME").unwrap_or_default(), key, changes, local: false }
-        .serve(&listener)
+
+    let managers = vec![Docker::from_env()?];
+    let name = variable("CONSOLE_NAME").unwrap_or_default();
+    Console { managers, name, key, changes, local: false }.run(&listener)
+}
+
+/// Returns the access key that the environment names, or generates one.
+fn access_key() -> Result<String, StartError> {
+    let key = match (variable("CONSOLE_KEY_FILE"), variable("CONSOLE_KEY")) {
+        (Some(path), _) => std::fs::read_to_string(&path).map_err(|source| StartError::ReadKey { path, source })?,
+        (None, Some(key)) => key,
+        (None, None) => random_name().map_err(StartError::GenerateKey)?,
+    };
+
+    let key = key.trim();
+    if key.len() < MIN_KEY_LENGTH || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
+        return Err(StartError::InvalidKey);
+    }
+    Ok(key.to_owned())
 }

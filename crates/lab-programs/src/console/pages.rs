@@ -6,15 +6,15 @@
 use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::changes::{self, Change};
+use super::changes::{self, Change, Inapplicable};
 use super::hub::Hub;
 use super::logs::Lines;
-use crate::docker::{Docker, query};
+use crate::docker::{ApiError, Docker, query};
 use crate::fetch::{self, ClientRequest};
 use crate::http;
 use crate::server::{self, Connections, Request};
@@ -51,6 +51,20 @@ pub struct AppState {
     pub local: Option<u16>,
 }
 
+impl AppState {
+    /// Returns the part of `path` after the access key, or `None` if the key or the host is wrong.
+    fn authorize<'p>(&self, host: &str, path: &'p str) -> Option<&'p str> {
+        // Check the `Host` header to prevent DNS rebinding.
+        if let Some(port) = self.local
+            && host != format!("127.0.0.1:{port}")
+            && host != format!("localhost:{port}")
+        {
+            return None;
+        }
+        path.strip_prefix('/')?.strip_prefix(self.key.as_str())
+    }
+}
+
 /// Serves requests forever.
 pub fn serve(state: &Arc<AppState>, listener: &TcpListener) {
     let connections = Connections::new(MAX_CLIENTS, 1 << 20);
@@ -73,20 +87,13 @@ fn answer(state: &AppState, stream: &TcpStream) -> io::Result<()> {
         Ok(request) => request,
         Err(status) => return respond(stream, status, "text/plain", "invalid request\n"),
     };
+
     let host = request.head.header("host").unwrap_or_default();
-    // Check the `Host` header to prevent DNS rebinding.
-    let named = state
-        .local
-        .is_none_or(|port| [format!("127.0.0.1:{port}"), format!("localhost:{port}")].contains(&host.to_owned()));
-    let path = request.head.path().strip_prefix('/').and_then(|path| path.strip_prefix(state.key.as_str()));
-    let Some(path) = path.filter(|_| named) else {
-        return respond(
-            stream,
-            404,
-            "text/plain",
-            "Not found. Check that you copied the whole URL, including the key.\n",
-        );
+    let Some(path) = state.authorize(host, request.head.path()) else {
+        let advice = "Not found. Check that you copied the whole URL, including the key.\n";
+        return respond(stream, 404, "text/plain", advice);
     };
+
     match (request.head.method.as_str(), path) {
         ("GET", "") => {
             let headers = format!("{HEADERS}Location: /{}/\r\n", state.key);
@@ -95,7 +102,10 @@ fn answer(state: &AppState, stream: &TcpStream) -> io::Result<()> {
         ("GET", "/live") => live(&state.hub, stream),
         ("GET", "/logs") => logs(&state.hub, &request, stream),
         ("POST", "/do") => {
-            let (status, body) = change(state, &request, host);
+            let (status, body) = match change(state, &request, host) {
+                Ok(answer) => (200, json!({ "warnings": answer["Warnings"] })),
+                Err(error) => (error.status(), json!({ "trouble": error.to_string() })),
+            };
             respond(stream, status, "application/json", &body.to_string())
         }
         ("GET", path) => match FILES.iter().find(|(name, ..)| path.strip_prefix('/') == Some(name)) {
@@ -126,56 +136,68 @@ fn live(hub: &Hub, stream: &TcpStream) -> io::Result<()> {
     }
 }
 
+/// Streams the logs of a service or task to the browser.
 fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     let wanted =
         form_urlencoded::parse(request.head.query().as_bytes()).find(|(name, _)| name == "service" || name == "task");
     let Some((kind, id)) = wanted else {
         return respond(stream, 400, "text/plain", "the URL must include ?service=ID or ?task=ID\n");
     };
+
     let options =
         [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("details", "1"), ("follow", "1"), ("tail", TAIL)];
     let target = format!("/{kind}s/{}/logs{}", changes::id(&id), query(&options));
     let engine = hub.engine();
     let client_request = ClientRequest { method: "GET", target: &target, headers: &[], body: b"" };
+
     begin(stream)?;
-    let mut reply = match fetch::open(engine.server(), client_request, TIMEOUT) {
-        Ok(reply) if reply.code == 200 => reply,
-        other => {
-            let why = other
-                .map_or_else(|error| error.to_string(), |reply| format!("the engine returned status {}", reply.code));
-            return send_event(stream, Some(&json!({ "end": why })));
-        }
-    };
+    match fetch::open(engine.server(), client_request, TIMEOUT) {
+        Ok(reply) if reply.code == 200 => relay_logs(reply, stream),
+        Ok(reply) => send_end(stream, &format!("the engine returned status {}", reply.code)),
+        Err(error) => send_end(stream, &error.to_string()),
+    }
+}
+
+/// Relays log lines until the engine or the browser disconnects.
+fn relay_logs(reply: fetch::Reply, stream: &TcpStream) -> io::Result<()> {
     // Disable the timeout, because there may be no log output for days.
     reply.reader.get_ref().limit(None)?;
-    let end = reply.reader.get_ref().end()?;
+    let disconnect_engine = reply.reader.get_ref().end()?;
+
     // The channel is bounded, so a slow browser applies backpressure to the engine instead of filling this process's
     // memory.
-    let (send, receive) = mpsc::sync_channel(100);
-    let reading = std::thread::Builder::new().stack_size(1 << 20).spawn(move || {
-        let mut lines = Lines::default();
-        let _ = http::copy(&mut reply.reader, reply.body, |bytes| {
-            let mut disconnected = false;
-            lines.take(bytes, |line| disconnected |= send.send(line).is_err())?;
-            if disconnected { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
-        });
-    })?;
-    let sent = loop {
-        let sent = match receive.recv_timeout(KEEPALIVE_INTERVAL) {
-            Ok(line) => send_event(stream, Some(&line)),
-            Err(RecvTimeoutError::Timeout) => send_event(stream, None),
-            Err(RecvTimeoutError::Disconnected) => {
-                break send_event(stream, Some(&json!({ "end": "end of logs" })));
-            }
-        };
-        if sent.is_err() {
-            break sent;
-        }
-    };
-    drop(receive);
-    end();
+    let (sender, receiver) = mpsc::sync_channel(100);
+    let reading = std::thread::Builder::new().stack_size(1 << 20).spawn(move || read_lines(reply, &sender))?;
+    let sent = send_lines(&receiver, stream);
+
+    // The reading thread may be blocked on the channel or on the engine.
+    drop(receiver);
+    disconnect_engine();
     let _ = reading.join();
     sent
+}
+
+fn read_lines(mut reply: fetch::Reply, sender: &SyncSender<Value>) {
+    let mut lines = Lines::default();
+    let _ = http::copy(&mut reply.reader, reply.body, |bytes| {
+        let mut disconnected = false;
+        lines.take(bytes, |line| disconnected |= sender.send(line).is_err())?;
+        if disconnected { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+    });
+}
+
+fn send_lines(lines: &Receiver<Value>, stream: &TcpStream) -> io::Result<()> {
+    loop {
+        match lines.recv_timeout(KEEPALIVE_INTERVAL) {
+            Ok(line) => send_event(stream, Some(&line))?,
+            Err(RecvTimeoutError::Timeout) => send_event(stream, None)?,
+            Err(RecvTimeoutError::Disconnected) => return send_end(stream, "end of logs"),
+        }
+    }
+}
+
+fn send_end(stream: &TcpStream, reason: &str) -> io::Result<()> {
+    send_event(stream, Some(&json!({ "end": reason })))
 }
 
 /// Adds to `image` the digest that its tag currently points to, if the registry provides a digest. The `docker service`
@@ -194,35 +216,56 @@ fn pin(engine: &Docker, image: &mut String) {
     }
 }
 
-/// Applies a change request. Returns the status and body of the response.
-fn change(state: &AppState, request: &Request, host: &str) -> (u16, Value) {
-    let reject = |status, why: String| (status, json!({ "trouble": why }));
-    let same_origin =
-        request.head.header("origin").and_then(|origin| origin.split_once("://")).is_some_and(|(_, from)| from == host);
+/// The reason a change request failed.
+#[derive(Debug, thiserror::Error)]
+enum ChangeError {
+    #[error("cross-origin requests are not allowed to make changes")]
+    CrossOrigin,
+    #[error("this console is read-only; start it with --allow-changes to make changes")]
+    ReadOnly,
+    #[error("invalid change request: {0}")]
+    Malformed(#[from] serde_json::Error),
+    #[error(transparent)]
+    Inapplicable(#[from] Inapplicable),
+    #[error(transparent)]
+    Engine(#[from] ApiError),
+}
+
+impl ChangeError {
+    fn status(&self) -> u16 {
+        match self {
+            Self::Malformed(_) | Self::Inapplicable(_) => 400,
+            Self::CrossOrigin | Self::ReadOnly => 403,
+            Self::Engine(_) => 502,
+        }
+    }
+}
+
+/// Applies a change request, and returns the engine's response.
+fn change(state: &AppState, request: &Request, host: &str) -> Result<Value, ChangeError> {
+    let origin = request.head.header("origin").and_then(|origin| origin.split_once("://"));
+    let same_origin = origin.is_some_and(|(_scheme, origin_host)| origin_host == host);
     if !same_origin {
-        return reject(403, "cross-origin requests are not allowed to make changes".to_owned());
+        return Err(ChangeError::CrossOrigin);
     }
     if !state.changes {
-        return reject(403, "this console is read-only; start it with --allow-changes to make changes".to_owned());
+        return Err(ChangeError::ReadOnly);
     }
-    let mut change: Change = match serde_json::from_slice(&request.body) {
-        Ok(change) => change,
-        Err(error) => return reject(400, format!("invalid change request: {error}")),
-    };
+
+    let mut change: Change = serde_json::from_slice(&request.body)?;
     let engine = state.hub.engine();
     if let Some(image) = change.image() {
         pin(&engine, image);
     }
-    let current = change.reads().map_or(Ok(Value::Null), |target| engine.get(&target, TIMEOUT));
-    let api_request = match current.map(|current| change.request(&current)) {
-        Ok(Ok(api_request)) => api_request,
-        Ok(Err(why)) => return reject(400, why),
-        Err(api_error) => return reject(502, api_error.to_string()),
+
+    // An update sends the whole spec, so it starts from the object's current state.
+    let current = match change.reads() {
+        Some(target) => engine.get(&target, TIMEOUT)?,
+        None => Value::Null,
     };
+    let api_request = change.request(&current)?;
+
     let done = engine.change(api_request.method, &api_request.target, &[], &api_request.body, TIMEOUT);
     state.hub.refresh();
-    match done {
-        Ok(answer) => (200, json!({ "warnings": answer["Warnings"] })),
-        Err(api_error) => reject(502, api_error.to_string()),
-    }
+    Ok(done?)
 }

@@ -98,9 +98,21 @@ fn labels(of: &Value) -> Value {
     labels.map(|(name, value)| (short(name), json!(text(value)))).collect::<Map<_, _>>().into()
 }
 
+/// Returns the key and the JSON value that are sent to the browser for a service, node or network.
+pub fn part(kind: &str, object: &Value) -> Option<(String, Value)> {
+    let id = object["ID"].as_str().or_else(|| object["Id"].as_str())?;
+    let part = match kind {
+        "service" => service(object),
+        "node" => node(object),
+        _ => network(object),
+    };
+    Some((format!("{kind}:{id}"), part))
+}
+
 /// Returns the JSON that is sent to the browser for a node.
 pub fn node(node: &Value) -> Value {
-    let (spec, description) = (&node["Spec"], &node["Description"]);
+    let spec = &node["Spec"];
+    let description = &node["Description"];
     let resources = &description["Resources"];
     json!({
         "name": text(&description["Hostname"]), "role": text(&spec["Role"]), "leader": node["ManagerStatus"]["Leader"] == true,
@@ -116,6 +128,8 @@ pub fn node(node: &Value) -> Value {
 pub fn service(service: &Value) -> Value {
     let spec = &service["Spec"];
     let task = &spec["TaskTemplate"];
+
+    // The mode is the one key of `Mode` that isn't null.
     let mode = spec["Mode"].as_object().and_then(|mode| mode.iter().find(|(_, options)| !options.is_null()));
     let (mode, options) = mode.map_or(("", &Value::Null), |(mode, options)| (mode.as_str(), options));
     let wanted = match mode {
@@ -124,12 +138,12 @@ pub fn service(service: &Value) -> Value {
         // A global service has one task per eligible node, so there is no fixed count.
         _ => None,
     };
-    let ports = service["Endpoint"]["Ports"].as_array().into_iter().flatten().map(|port| {
-        let inside = port["PublishMode"] == "host";
-        json!({ "published": port["PublishedPort"], "target": port["TargetPort"], "protocol": text(&port["Protocol"]), "host": inside })
-    });
+
+    let ports = service["Endpoint"]["Ports"].as_array().into_iter().flatten().map(port);
+    // Older clients put the networks in the service's spec instead of the task's.
     let networks = task["Networks"].as_array().filter(|all| !all.is_empty()).or_else(|| spec["Networks"].as_array());
     let networks = networks.into_iter().flatten().map(|network| text(&network["Target"]));
+
     json!({
         "name": text(&spec["Name"]), "mode": mode, "wanted": wanted, "labels": labels(&spec["Labels"]),
         "image": image(task["ContainerSpec"]["Image"].as_str().unwrap_or_default()), "version": service["Version"]["Index"],
@@ -137,6 +151,13 @@ pub fn service(service: &Value) -> Value {
         "created": text(&service["CreatedAt"]), "updated": text(&service["UpdatedAt"]),
         "update": text(&service["UpdateStatus"]["State"]), "why": text(&service["UpdateStatus"]["Message"]),
         "back": service["PreviousSpec"].is_object(),
+    })
+}
+
+fn port(port: &Value) -> Value {
+    json!({
+        "published": port["PublishedPort"], "target": port["TargetPort"], "protocol": text(&port["Protocol"]),
+        "host": port["PublishMode"] == "host",
     })
 }
 
@@ -152,26 +173,39 @@ pub fn network(network: &Value) -> Value {
 
 /// Returns the JSON that is sent to the browser for one event from `/events`.
 pub fn event(event: &Value) -> Value {
-    let attributes = &event["Actor"]["Attributes"];
-    // Keep only the attributes that changed. The others, such as a container's labels, are the same in every event.
-    let changes = attributes.as_object().into_iter().flatten().filter_map(|(name, value)| {
-        let what = name.strip_suffix(".new")?;
+    let actor = &event["Actor"];
+    json!({
+        "at": event["time"], "kind": text(&event["Type"]), "did": text(&event["Action"]),
+        "name": short(actor_name(actor)), "what": changes(&actor["Attributes"]).join(", "),
+    })
+}
+
+/// Returns the name of an event's object. The name of a task's container loses the task ID at its end and, for a global
+/// service, the node ID.
+fn actor_name(actor: &Value) -> &str {
+    let attributes = &actor["Attributes"];
+    let mut name = attributes["name"].as_str().or_else(|| actor["ID"].as_str()).unwrap_or_default();
+    for label in ["com.docker.swarm.task.id", "com.docker.swarm.node.id"] {
+        let id = attributes[label].as_str().unwrap_or_default();
+        name = name.strip_suffix(id).and_then(|rest| rest.strip_suffix('.')).unwrap_or(name);
+    }
+    name
+}
+
+/// Describes the attributes that changed. The others, such as a container's labels, are the same in every event.
+fn changes(attributes: &Value) -> Vec<String> {
+    let mut changes = Vec::new();
+    for (name, value) in attributes.as_object().into_iter().flatten() {
+        let Some(what) = name.strip_suffix(".new") else { continue };
         let old = text(&attributes[&format!("{what}.old")]);
         let from = if old.is_empty() { old } else { format!("{old} → ") };
-        Some(format!("{}: {from}{}", short(&what.replace("updatestate", "update")), text(value)))
-    });
-    let name = attributes["name"].as_str().or_else(|| event["Actor"]["ID"].as_str()).unwrap_or_default();
-    // Shorten the name of a task's container by removing the task ID at its end. For a global service, remove the node
-    // ID too.
-    let name = ["com.docker.swarm.task.id", "com.docker.swarm.node.id"].iter().fold(name, |name, id| {
-        let id = attributes[*id].as_str().unwrap_or_default();
-        name.strip_suffix(id).and_then(|name| name.strip_suffix('.')).unwrap_or(name)
-    });
-    let code = attributes["exitCode"].as_str().map(|code| format!("exit code {}", short(code)));
-    json!({
-        "at": event["time"], "kind": text(&event["Type"]), "did": text(&event["Action"]), "name": short(name),
-        "what": changes.chain(code).collect::<Vec<_>>().join(", "),
-    })
+        changes.push(format!("{}: {from}{}", short(&what.replace("updatestate", "update")), text(value)));
+    }
+
+    if let Some(code) = attributes["exitCode"].as_str() {
+        changes.push(format!("exit code {}", short(code)));
+    }
+    changes
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The subset of Prometheus's configuration file format that is needed to monitor a swarm. Unknown fields are rejected
 //! with an error that names them.
 
-use std::fmt;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use regex::Regex;
@@ -14,6 +14,41 @@ use super::labels::Labels;
 const MAX_FILE_SIZE: u64 = 1 << 20;
 /// The minimum scrape and evaluation interval. Anything shorter would only waste CPU time.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
+
+/// An error in a configuration or rule file.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {source}", .path.display())]
+pub struct FileError<E> {
+    pub path: PathBuf,
+    pub source: E,
+}
+
+/// The reason a YAML file couldn't be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum YamlError {
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    #[error("the file is larger than 1 MiB")]
+    TooLarge,
+    #[error(transparent)]
+    Parse(Box<serde_saphyr::Error>),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    #[error(transparent)]
+    Yaml(#[from] YamlError),
+    #[error("not a valid duration string: {0:?}")]
+    InvalidDuration(String),
+    #[error("scrape and evaluation intervals must be at least 500ms")]
+    IntervalTooShort,
+    #[error("found multiple scrape configs with job name {job:?}")]
+    DuplicateJob { job: String },
+    #[error("dns_sd_configs of {}: the lab's monitor supports only `type: A` with a `port`", .names.join(", "))]
+    UnsupportedDns { names: Vec<String> },
+    #[error("job {job:?}: relabel configuration for replace action requires 'target_label' value")]
+    MissingTargetLabel { job: String },
+}
 
 /// The contents of `prometheus.yml`.
 #[derive(Debug, Default, Deserialize)]
@@ -56,6 +91,20 @@ pub struct Job {
     pub dockerswarm_sd_configs: Vec<Swarm>,
     #[serde(default)]
     pub relabel_configs: Vec<Relabel>,
+}
+
+impl Job {
+    fn validate(&self) -> Result<(), ConfigError> {
+        for dns in &self.dns_sd_configs {
+            if dns.kind.as_deref() != Some("A") || dns.port.is_none() {
+                return Err(ConfigError::UnsupportedDns { names: dns.names.clone() });
+            }
+        }
+        if self.relabel_configs.iter().any(|rule| rule.action == Action::Replace && rule.target_label.is_none()) {
+            return Err(ConfigError::MissingTargetLabel { job: self.job_name.clone() });
+        }
+        Ok(())
+    }
 }
 
 fn metrics_path() -> String {
@@ -168,11 +217,10 @@ impl Relabel {
 pub struct AnchoredRegex(pub Regex);
 
 impl TryFrom<String> for AnchoredRegex {
-    type Error = String;
+    type Error = regex::Error;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        let anchored = Regex::new(&format!("^(?s:{text})$")).map_err(|error| error.to_string())?;
-        Ok(Self(anchored))
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        Regex::new(&format!("^(?s:{text})$")).map(Self)
     }
 }
 
@@ -189,21 +237,25 @@ impl Default for AnchoredRegex {
 pub struct Span(pub Duration);
 
 impl TryFrom<String> for Span {
-    type Error = String;
+    type Error = ConfigError;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        span(&text).map(Self).ok_or_else(|| format!("not a valid duration string: {text:?}"))
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        span(&text).map(Self).ok_or(ConfigError::InvalidDuration(text))
     }
 }
 
 /// Parses a Prometheus duration. Weeks and years are not supported.
 pub fn span(text: &str) -> Option<Duration> {
-    let (mut rest, mut total) = (text, Duration::ZERO);
+    let mut rest = text;
+    let mut total = Duration::ZERO;
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-        let number: u64 = rest[..digits].parse().ok()?;
-        let unit = rest[digits..].find(|c: char| c.is_ascii_digit()).map_or(rest.len(), |at| digits + at);
-        let millis = match &rest[digits..unit] {
+        // Each term is a number and a unit.
+        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len()));
+        rest = after;
+
+        let number: u64 = number.parse().ok()?;
+        let millis = match unit {
             "ms" => 1,
             "s" => 1000,
             "m" => 60_000,
@@ -212,56 +264,45 @@ pub fn span(text: &str) -> Option<Duration> {
             _ => return None,
         };
         total = total.checked_add(Duration::from_millis(number.checked_mul(millis)?))?;
-        rest = &rest[unit..];
     }
     (!text.is_empty()).then_some(total)
 }
 
 /// Parses a YAML configuration or rule file.
-pub fn yaml<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<T, String> {
-    let failed = |error: &dyn fmt::Display| format!("{}: {error}", path.display());
-    let size = std::fs::metadata(path).map_err(|error| failed(&error))?.len();
-    if size > MAX_FILE_SIZE {
-        return Err(failed(&"the file is larger than 1 MiB"));
+pub fn yaml<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<T, YamlError> {
+    if std::fs::metadata(path)?.len() > MAX_FILE_SIZE {
+        return Err(YamlError::TooLarge);
     }
-    let text = std::fs::read_to_string(path).map_err(|error| failed(&error))?;
-    serde_saphyr::from_str(&text).map_err(|error| failed(&error))
+    parse_yaml(&std::fs::read_to_string(path)?)
+}
+
+pub fn parse_yaml<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, YamlError> {
+    serde_saphyr::from_str(text).map_err(|error| YamlError::Parse(Box::new(error)))
 }
 
 impl Config {
     /// Reads and validates a configuration file.
-    pub fn read(path: &Path) -> Result<Self, String> {
-        let config: Self = yaml(path)?;
-        let invalid = |what: String| Err(format!("{}: {what}", path.display()));
-        let spans = [config.global.scrape_interval, config.global.evaluation_interval];
-        if spans
-            .iter()
-            .chain(config.scrape_configs.iter().flat_map(|job| &job.scrape_interval))
-            .any(|one| one.0 < MIN_INTERVAL)
-        {
-            return invalid("scrape and evaluation intervals must be at least 500ms".to_owned());
-        }
-        for (at, job) in config.scrape_configs.iter().enumerate() {
-            let name = &job.job_name;
-            if config.scrape_configs[..at].iter().any(|other| other.job_name == *name) {
-                return invalid(format!("found multiple scrape configs with job name {name:?}"));
-            }
-            if let Some(dns) =
-                job.dns_sd_configs.iter().find(|dns| dns.kind.as_deref() != Some("A") || dns.port.is_none())
-            {
-                return invalid(format!(
-                    "dns_sd_configs of {}: the lab's monitor supports only `type: A` with a `port`",
-                    dns.names.join(", ")
-                ));
-            }
-            let lacks_target = |one: &Relabel| one.action == Action::Replace && one.target_label.is_none();
-            if job.relabel_configs.iter().any(lacks_target) {
-                return invalid(format!(
-                    "job {name:?}: relabel configuration for replace action requires 'target_label' value"
-                ));
-            }
-        }
+    pub fn read(path: &Path) -> Result<Self, FileError<ConfigError>> {
+        let in_file = |source: ConfigError| FileError { path: path.to_owned(), source };
+        let config: Self = yaml(path).map_err(|error| in_file(error.into()))?;
+        config.validate().map_err(in_file)?;
         Ok(config)
+    }
+
+    fn validate(&self) -> Result<(), ConfigError> {
+        let mut intervals = vec![self.global.scrape_interval, self.global.evaluation_interval];
+        intervals.extend(self.scrape_configs.iter().filter_map(|job| job.scrape_interval));
+        if intervals.iter().any(|interval| interval.0 < MIN_INTERVAL) {
+            return Err(ConfigError::IntervalTooShort);
+        }
+
+        for (at, job) in self.scrape_configs.iter().enumerate() {
+            if self.scrape_configs[..at].iter().any(|earlier| earlier.job_name == job.job_name) {
+                return Err(ConfigError::DuplicateJob { job: job.job_name.clone() });
+            }
+            job.validate()?;
+        }
+        Ok(())
     }
 
     /// Returns the scrape interval of a job.
@@ -304,7 +345,7 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("monitor-config-{}", std::process::id()));
         let read = |text: &str| {
             std::fs::write(&dir, text).unwrap();
-            Config::read(&dir)
+            Config::read(&dir).map_err(|error| error.to_string())
         };
         assert!(
             read("scrape_configs: [{job_name: a, kubernetes_sd_configs: []}]").unwrap_err().contains("kubernetes_sd")

@@ -10,6 +10,24 @@ pub const NAME: &str = "__name__";
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Hash)]
 pub struct Labels(pub BTreeMap<String, String>);
 
+/// The labels by which series are grouped or matched.
+#[derive(Debug, Clone)]
+pub enum Grouping {
+    /// Only these labels: `by (...)` or `on (...)`.
+    By(Vec<String>),
+    /// All labels except these and the metric name: `without (...)` or `ignoring (...)`.
+    Without(Vec<String>),
+}
+
+impl Grouping {
+    fn keeps(&self, name: &String) -> bool {
+        match self {
+            Self::By(names) => names.contains(name),
+            Self::Without(names) => name != NAME && !names.contains(name),
+        }
+    }
+}
+
 impl Labels {
     /// Creates a label set from name-value pairs.
     pub fn of(pairs: &[(&str, &str)]) -> Self {
@@ -36,12 +54,10 @@ impl Labels {
         self
     }
 
-    /// If `by` is `true`, keeps only the labels in `names`. Otherwise, removes those labels and the metric name.
-    pub fn grouped(&self, by: bool, names: &[String]) -> Self {
-        let wanted = |name: &str| names.iter().any(|one| one == name) == by && (by || name != NAME);
-        Self(
-            self.0.iter().filter(|(name, _)| wanted(name)).map(|(name, value)| (name.clone(), value.clone())).collect(),
-        )
+    /// Returns the labels that identify this series' group.
+    pub fn grouped(&self, grouping: &Grouping) -> Self {
+        let kept = self.0.iter().filter(|(name, _)| grouping.keeps(name));
+        Self(kept.map(|(name, value)| (name.clone(), value.clone())).collect())
     }
 }
 
@@ -72,7 +88,7 @@ mod tests {
     #[test]
     fn groups_keep_or_drop_what_is_named() {
         let labels = Labels::of(&[(NAME, "up"), ("job", "nodes"), ("instance", "a")]);
-        assert_eq!(labels.grouped(true, &["job".into()]), Labels::of(&[("job", "nodes")]));
-        assert_eq!(labels.grouped(false, &["job".into()]), Labels::of(&[("instance", "a")]));
+        assert_eq!(labels.grouped(&Grouping::By(vec!["job".into()])), Labels::of(&[("job", "nodes")]));
+        assert_eq!(labels.grouped(&Grouping::Without(vec!["job".into()])), Labels::of(&[("instance", "a")]));
     }
 }

@@ -16,17 +16,18 @@ mod targets;
 pub(crate) mod tool;
 pub(crate) mod trial;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use config::Config;
-use rules::Rules;
+use config::{Config, ConfigError, FileError};
+use rules::{RuleError, Rules};
 use samples::Store;
 use targets::Targets;
 
-use crate::server;
+use crate::lock;
+use crate::server::{self, ListenError, SignalError};
 
 /// The default path of the configuration file, as in the official Prometheus image.
 const CONFIG: &str = "/etc/prometheus/prometheus.yml";
@@ -49,35 +50,39 @@ fn now() -> i64 {
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-// A poisoned lock can be ignored, because every update is a single step and can't leave the data inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// The reason the monitor can't start.
+#[derive(Debug, thiserror::Error)]
+enum StartError {
+    #[error("unknown option {0}; the only option is --config.file=FILE")]
+    UnknownOption(String),
+    #[error(transparent)]
+    Config(#[from] FileError<ConfigError>),
+    #[error(transparent)]
+    Rules(#[from] FileError<RuleError>),
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
 }
 
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
-    match begin(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("monitor: {why}");
-            ExitCode::FAILURE
-        }
-    }
+    crate::exit_code("monitor", begin(args))
 }
 
-fn begin(args: Vec<String>) -> Result<(), String> {
+fn begin(args: Vec<String>) -> Result<(), StartError> {
     let mut path = PathBuf::from(CONFIG);
     for arg in args {
         match arg.trim_start_matches("--").split_once('=') {
             Some(("config.file", file)) => path = file.into(),
-            _ => return Err(format!("unknown option {arg}; the only option is --config.file=FILE")),
+            _ => return Err(StartError::UnknownOption(arg)),
         }
     }
-    let config = Config::read(&path)?;
-    let rules = Rules::read(&config, &path)?;
+    let (config, rules) = load(&path)?;
+
     server::exit_on_stop_signal(|_| 0)?;
-    let listener = server::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;
-    let (jobs, alerts) = (config.scrape_configs.len(), rules.count());
-    println!("monitor listening on port {PORT}; jobs: {jobs}, rules: {alerts}");
+    let listener = server::listen(PORT)?;
+    println!("monitor listening on port {PORT}; jobs: {}, rules: {}", config.scrape_configs.len(), rules.count());
+
     let monitor = Arc::new(Monitor {
         targets: Targets::new(&config),
         config,
@@ -89,15 +94,25 @@ fn begin(args: Vec<String>) -> Result<(), String> {
         std::thread::spawn(move || scrape::scrape_forever(&monitor, job));
     }
     let evaluator = monitor.clone();
-    std::thread::spawn(move || {
-        loop {
-            std::thread::sleep(evaluator.config.global.evaluation_interval.0);
-            let mut store = evaluator.store.write().unwrap_or_else(PoisonError::into_inner);
-            for line in lock(&evaluator.rules).evaluate(&mut store, now()) {
-                println!("{line}");
-            }
-        }
-    });
+    std::thread::spawn(move || evaluate_rules_forever(&evaluator));
+
     prometheus_api::serve(&monitor, &listener);
     Ok(())
+}
+
+/// Reads a configuration file and its rule files.
+fn load(path: &Path) -> Result<(Config, Rules), StartError> {
+    let config = Config::read(path)?;
+    let rules = Rules::read(&config, path)?;
+    Ok((config, rules))
+}
+
+fn evaluate_rules_forever(monitor: &Monitor) {
+    loop {
+        std::thread::sleep(monitor.config.global.evaluation_interval.0);
+        let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
+        for line in lock(&monitor.rules).evaluate(&mut store, now()) {
+            println!("{line}");
+        }
+    }
 }

@@ -1,13 +1,15 @@
 //! The monitor's web page, and the parts of the Prometheus HTTP API that the page and Prometheus's own tools use.
 
+use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, PoisonError};
 
 use serde_json::{Value as Json, json};
 
 use super::labels::Labels;
-use super::promql::{Query, Value};
-use super::{Monitor, config, lock, now};
+use super::promql::{EvalError, ParseError, Query, Value};
+use super::{Monitor, config, now};
+use crate::lock;
 use crate::server::{self, Connections, Request};
 
 const PAGE: &str = include_str!("page.html");
@@ -15,6 +17,25 @@ const PAGE: &str = include_str!("page.html");
 const MAX_CLIENTS: usize = 32;
 /// The maximum number of steps in a range query, as in Prometheus.
 const MAX_STEPS: i64 = 11_000;
+
+/// The reason a query request is rejected. The messages follow Prometheus's.
+#[derive(Debug, thiserror::Error)]
+enum BadRequest {
+    #[error("invalid parameter {0:?}: a value is required")]
+    Missing(&'static str),
+    #[error("invalid parameter {name:?}: cannot parse {text:?} to a valid timestamp")]
+    InvalidTime { name: &'static str, text: String },
+    #[error("invalid parameter \"query\": {0}")]
+    InvalidQuery(#[from] ParseError),
+    #[error("zero or negative query resolution step widths are not accepted")]
+    InvalidStep,
+    #[error("invalid parameter \"end\": end timestamp must not be before start time")]
+    EndBeforeStart,
+    #[error("exceeded maximum resolution of {MAX_STEPS} points per timeseries")]
+    TooManySteps,
+    #[error(transparent)]
+    Evaluation(#[from] EvalError),
+}
 
 /// Serves requests forever.
 pub fn serve(monitor: &Arc<Monitor>, listener: &TcpListener) {
@@ -31,6 +52,7 @@ fn answer(monitor: &Monitor, stream: &TcpStream) -> std::io::Result<()> {
             return server::respond(stream, status, "text/plain", "invalid request\n");
         }
     };
+
     let result = match request.head.path() {
         "/" | "/graph" => return server::respond(stream, 200, "text/html", PAGE),
         "/-/healthy" | "/-/ready" => return server::respond(stream, 200, "text/plain", "ready\n"),
@@ -40,9 +62,10 @@ fn answer(monitor: &Monitor, stream: &TcpStream) -> std::io::Result<()> {
         "/api/v1/alerts" => Ok(alerts(monitor)),
         _ => return server::respond(stream, 404, "text/plain", "404 page not found\n"),
     };
+
     let (status, body) = match result {
         Ok(data) => (200, json!({ "status": "success", "data": data })),
-        Err(why) => (400, json!({ "status": "error", "errorType": "bad_data", "error": why })),
+        Err(error) => (400, json!({ "status": "error", "errorType": "bad_data", "error": error.to_string() })),
     };
     server::respond(stream, status, "application/json", &body.to_string())
 }
@@ -54,17 +77,31 @@ fn parameter(request: &Request, name: &str) -> Option<String> {
 }
 
 /// Parses a parameter given as Unix seconds or an RFC 3339 time, and returns Unix milliseconds.
-fn time(request: &Request, name: &str) -> Result<Option<i64>, String> {
+fn time(request: &Request, name: &'static str) -> Result<Option<i64>, BadRequest> {
     let Some(text) = parameter(request, name) else { return Ok(None) };
-    let date = || text.parse::<jiff::Timestamp>().ok().map(|time| time.as_millisecond());
-    let seconds = text.parse::<f64>().ok().filter(|seconds| seconds.is_finite());
-    let millis = seconds.map(|seconds| (seconds * 1000.0) as i64).or_else(date);
-    millis.map(Some).ok_or_else(|| format!("invalid parameter {name:?}: cannot parse {text:?} to a valid timestamp"))
+    if let Ok(seconds) = text.parse::<f64>()
+        && seconds.is_finite()
+    {
+        return Ok(Some((seconds * 1000.0) as i64));
+    }
+    match text.parse::<jiff::Timestamp>() {
+        Ok(time) => Ok(Some(time.as_millisecond())),
+        Err(_) => Err(BadRequest::InvalidTime { name, text }),
+    }
 }
 
-fn query(request: &Request) -> Result<Query, String> {
-    let text = parameter(request, "query").unwrap_or_default();
-    Query::parse(&text).map_err(|why| format!("invalid parameter \"query\": {why}"))
+/// Parses the `step` parameter, given as seconds or as a duration, and returns a positive number of milliseconds.
+fn step(request: &Request) -> Option<i64> {
+    let text = parameter(request, "step")?;
+    let millis = match text.parse::<f64>() {
+        Ok(seconds) => (seconds * 1000.0) as i64,
+        Err(_) => i64::try_from(config::span(&text)?.as_millis()).ok()?,
+    };
+    (millis > 0).then_some(millis)
+}
+
+fn query(request: &Request) -> Result<Query, ParseError> {
+    Query::parse(&parameter(request, "query").unwrap_or_default())
 }
 
 fn point(at: i64, value: f64) -> Json {
@@ -80,8 +117,9 @@ pub fn format_value(value: f64) -> String {
     }
 }
 
-fn instant(monitor: &Monitor, request: &Request) -> Result<Json, String> {
-    let (query, at) = (query(request)?, time(request, "time")?.unwrap_or_else(now));
+fn instant(monitor: &Monitor, request: &Request) -> Result<Json, BadRequest> {
+    let query = query(request)?;
+    let at = time(request, "time")?.unwrap_or_else(now);
     let store = monitor.store.read().unwrap_or_else(PoisonError::into_inner);
     Ok(match query.at(&store, at)? {
         Value::Number(number) => json!({ "resultType": "scalar", "result": point(at, number) }),
@@ -92,37 +130,29 @@ fn instant(monitor: &Monitor, request: &Request) -> Result<Json, String> {
     })
 }
 
-fn range(monitor: &Monitor, request: &Request) -> Result<Json, String> {
+/// Evaluates a query at every step of a time range.
+fn range(monitor: &Monitor, request: &Request) -> Result<Json, BadRequest> {
     let query = query(request)?;
-    let needed =
-        |name: &str| time(request, name)?.ok_or_else(|| format!("invalid parameter {name:?}: a value is required"));
-    let (start, end) = (needed("start")?, needed("end")?);
-    let step = parameter(request, "step").unwrap_or_default();
-    let step = step
-        .parse::<f64>()
-        .ok()
-        .map(|seconds| (seconds * 1000.0) as i64)
-        .or_else(|| config::span(&step).and_then(|step| i64::try_from(step.as_millis()).ok()));
-    let step = step.filter(|step| *step > 0).ok_or("zero or negative query resolution step widths are not accepted")?;
+    let start = time(request, "start")?.ok_or(BadRequest::Missing("start"))?;
+    let end = time(request, "end")?.ok_or(BadRequest::Missing("end"))?;
+    let step = step(request).ok_or(BadRequest::InvalidStep)?;
     if end < start {
-        return Err("invalid parameter \"end\": end timestamp must not be before start time".to_owned());
+        return Err(BadRequest::EndBeforeStart);
     }
     if (end - start) / step > MAX_STEPS {
-        return Err(format!("exceeded maximum resolution of {MAX_STEPS} points per timeseries"));
+        return Err(BadRequest::TooManySteps);
     }
+
     let store = monitor.store.read().unwrap_or_else(PoisonError::into_inner);
-    let mut series: std::collections::BTreeMap<Labels, Vec<Json>> = std::collections::BTreeMap::new();
+    let mut series: BTreeMap<Labels, Vec<Json>> = BTreeMap::new();
     let mut at = start;
     while at <= end {
-        let all = match query.at(&store, at)? {
-            Value::Number(number) => vec![(Labels::default(), number)],
-            Value::Vector(all) => all,
-        };
-        for (labels, value) in all {
+        for (labels, value) in query.at(&store, at)?.into_vector() {
             series.entry(labels).or_default().push(point(at, value));
         }
         at += step;
     }
+
     let result: Vec<Json> =
         series.into_iter().map(|(labels, values)| json!({ "metric": labels.0, "values": values })).collect();
     Ok(json!({ "resultType": "matrix", "result": result }))

@@ -5,10 +5,21 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::config::{Config, Span, yaml};
+use super::config::{Config, FileError, Span, YamlError, parse_yaml, yaml};
 use super::labels::{Labels, NAME};
-use super::promql::{Query, Value};
+use super::promql::{ParseError, Query};
 use super::samples::Store;
+
+/// The reason a rule file is rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum RuleError {
+    #[error(transparent)]
+    Yaml(#[from] YamlError),
+    #[error("{expr}: a rule must have exactly one of `alert` or `record`")]
+    AmbiguousKind { expr: String },
+    #[error("{expr}: {source}")]
+    InvalidQuery { expr: String, source: ParseError },
+}
 
 /// A rule file.
 #[derive(Debug, Deserialize)]
@@ -58,6 +69,14 @@ impl Alert {
     pub fn state(&self) -> &'static str {
         if self.firing { "firing" } else { "pending" }
     }
+
+    /// Returns the labels of the `ALERTS` series that records this alert.
+    fn series(&self) -> Labels {
+        let mut labels = self.labels.clone();
+        labels.set(NAME, "ALERTS");
+        labels.set("alertstate", self.state());
+        labels
+    }
 }
 
 /// The rules and the results of their last evaluation.
@@ -72,29 +91,29 @@ pub struct Rules {
 
 impl Rules {
     /// Reads all rule files of the configuration at `config_path`.
-    pub fn read(config: &Config, config_path: &Path) -> Result<Self, String> {
+    pub fn read(config: &Config, config_path: &Path) -> Result<Self, FileError<RuleError>> {
         let mut rules = Self::default();
         for name in &config.rule_files {
             let path = config_path.parent().unwrap_or(Path::new("/")).join(name);
-            rules.add(yaml(&path)?).map_err(|why| format!("{}: {why}", path.display()))?;
+            let file = yaml(&path).map_err(RuleError::Yaml);
+            file.and_then(|file| rules.add(file)).map_err(|source| FileError { path, source })?;
         }
         Ok(rules)
     }
 
     /// Parses the text of one rule file.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, RuleError> {
         let mut rules = Self::default();
-        rules.add(serde_saphyr::from_str(text).map_err(|error| error.to_string())?)?;
+        rules.add(parse_yaml(text)?)?;
         Ok(rules)
     }
 
-    fn add(&mut self, file: File) -> Result<(), String> {
+    fn add(&mut self, file: File) -> Result<(), RuleError> {
         for rule in file.groups.into_iter().flat_map(|group| group.rules) {
-            let invalid = |what: &str| format!("{}: {what}", rule.expr);
             if rule.alert.is_some() == rule.record.is_some() {
-                return Err(invalid("a rule must have exactly one of `alert` or `record`"));
+                return Err(RuleError::AmbiguousKind { expr: rule.expr });
             }
-            let query = Query::parse(&rule.expr).map_err(|error| invalid(&error))?;
+            let query = Query::parse(&rule.expr).map_err(|source| RuleError::InvalidQuery { expr: rule.expr.clone(), source })?;
             self.all.push((rule, query));
         }
         Ok(())
@@ -112,38 +131,53 @@ impl Rules {
 
     /// Evaluates all rules. Returns a log line for each alert that fired or resolved, and for each query that failed.
     pub fn evaluate(&mut self, store: &mut Store, now: i64) -> Vec<String> {
-        let (mut lines, mut alerts, mut series) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut alerts = BTreeMap::new();
+        let mut series = Vec::new();
+
         for (rule, query) in &self.all {
             let found = match query.at(store, now) {
-                Ok(Value::Vector(found)) => found,
-                Ok(Value::Number(number)) => vec![(Labels::default(), number)],
+                Ok(found) => found.into_vector(),
                 Err(why) => {
                     lines.push(format!("rule {}: {why}", rule.expr));
                     continue;
                 }
             };
+
             for (labels, value) in found {
                 let mut labels = labels.unnamed();
                 rule.labels.iter().for_each(|(name, value)| labels.set(name, value));
+
                 if let Some(record) = &rule.record {
                     labels.set(NAME, record);
                     series.push((labels, value));
-                    continue;
+                } else {
+                    let alert = self.alert(rule, labels, value, now);
+                    series.push((alert.series(), 1.0));
+                    alerts.insert(alert.labels.clone(), alert);
                 }
-                labels.set("alertname", rule.alert.as_deref().unwrap_or_default());
-                let since = self.alerts.get(&labels).map_or(now, |known| known.since);
-                let lasts = rule.lasts.map_or(0, |lasts| i64::try_from(lasts.0.as_millis()).unwrap_or(i64::MAX));
-                let annotations =
-                    rule.annotations.iter().map(|(name, text)| (name.clone(), expand_template(text, &labels, value)));
-                let annotations = annotations.collect();
-                let alert = Alert { labels: labels.clone(), annotations, since, value, firing: now - since >= lasts };
-                let mut shown = labels.clone();
-                shown.set(NAME, "ALERTS");
-                shown.set("alertstate", alert.state());
-                series.push((shown, 1.0));
-                alerts.insert(labels, alert);
             }
         }
+
+        lines.extend(self.replace_alerts(alerts));
+        self.write_series(store, series, now);
+        lines
+    }
+
+    /// Builds the alert for one result of an alerting rule. An alert that is already active keeps its start time.
+    fn alert(&self, rule: &Rule, mut labels: Labels, value: f64, now: i64) -> Alert {
+        labels.set("alertname", rule.alert.as_deref().unwrap_or_default());
+        let since = self.alerts.get(&labels).map_or(now, |known| known.since);
+        let lasts = rule.lasts.map_or(0, |lasts| i64::try_from(lasts.0.as_millis()).unwrap_or(i64::MAX));
+
+        let templates = rule.annotations.iter();
+        let annotations = templates.map(|(name, text)| (name.clone(), expand_template(text, &labels, value))).collect();
+        Alert { labels, annotations, since, value, firing: now - since >= lasts }
+    }
+
+    /// Replaces the active alerts. Returns a log line for each alert that starts or stops firing.
+    fn replace_alerts(&mut self, alerts: BTreeMap<Labels, Alert>) -> Vec<String> {
+        let mut lines = Vec::new();
         let fires = |of: &BTreeMap<Labels, Alert>, labels: &Labels| of.get(labels).is_some_and(|alert| alert.firing);
         for alert in alerts.values().filter(|alert| alert.firing && !fires(&self.alerts, &alert.labels)) {
             let summary = alert.annotations.get("summary").map(|text| format!(": {text}")).unwrap_or_default();
@@ -152,20 +186,27 @@ impl Rules {
         for alert in self.alerts.values().filter(|alert| alert.firing && !fires(&alerts, &alert.labels)) {
             lines.push(format!("RESOLVED {}", alert.labels));
         }
+
+        self.alerts = alerts;
+        lines
+    }
+
+    /// Stores an evaluation's series, and marks those that only the previous evaluation wrote as stale.
+    fn write_series(&mut self, store: &mut Store, series: Vec<(Labels, f64)>, now: i64) {
         let written: BTreeSet<Labels> = series.iter().map(|(labels, _)| labels.clone()).collect();
         self.written.difference(&written).for_each(|stale| store.end(stale, now));
         for (labels, value) in series {
             store.add(&labels, now, value);
         }
-        (self.alerts, self.written) = (alerts, written);
-        lines
+        self.written = written;
     }
 }
 
 /// Expands `{{ $value }}`, `{{ $value | humanizeDuration }}` and `{{ $labels.NAME }}`. Other template syntax is left
 /// unchanged.
 fn expand_template(text: &str, labels: &Labels, value: f64) -> String {
-    let (mut expanded, mut rest) = (String::new(), text);
+    let mut expanded = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once("{{") {
         let Some((inside, after)) = after.split_once("}}") else { break };
         expanded.push_str(before);
@@ -197,6 +238,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::monitor::promql::Value;
 
     fn rules(yaml: &str) -> Rules {
         let rule: Rule = serde_saphyr::from_str(yaml).unwrap();
@@ -209,18 +251,23 @@ mod tests {
         let mut rules = rules(
             "{alert: Down, expr: up == 0, for: 10s, labels: {level: page}, annotations: {summary: '{{ $labels.node }} is gone'}}",
         );
-        let (mut store, up) = (Store::new(Duration::from_secs(3600)), Labels::of(&[(NAME, "up"), ("node", "a")]));
+        let mut store = Store::new(Duration::from_secs(3600));
+        let up = Labels::of(&[(NAME, "up"), ("node", "a")]);
+
+        // Adds a sample at second `at`, and returns the log lines and the alerts' states.
         let mut step = |at: i64, value: f64| {
             store.add(&up, at * 1000, value);
             let lines = rules.evaluate(&mut store, at * 1000);
             (lines, rules.alerts().iter().map(|alert| alert.state()).collect::<Vec<_>>())
         };
+
         assert_eq!(step(1, 1.0), (vec![], vec![]));
         assert_eq!(step(5, 0.0), (vec![], vec!["pending"]));
         let fires = r#"FIRING {alertname="Down", level="page", node="a"}: a is gone"#;
         assert_eq!(step(15, 0.0), (vec![fires.to_owned()], vec!["firing"]));
         assert_eq!(step(20, 0.0), (vec![], vec!["firing"]));
         assert_eq!(step(25, 1.0).0, [r#"RESOLVED {alertname="Down", level="page", node="a"}"#]);
+
         let left = Query::parse("ALERTS").unwrap().at(&store, 26_000).unwrap();
         assert_eq!(left, Value::Vector(vec![]));
     }

@@ -14,6 +14,19 @@ const MAX_SAMPLES: usize = 2000;
 /// The maximum number of targets scraped per job.
 const MAX_TARGETS: usize = 200;
 
+/// The reason a target counts as down.
+#[derive(Debug, thiserror::Error)]
+enum ScrapeError {
+    #[error(transparent)]
+    Request(std::io::Error),
+    #[error("server returned HTTP status {0}")]
+    Status(u16),
+    #[error("the target returned more than {MAX_SAMPLES} samples")]
+    TooManySamples,
+    #[error("expected a metric name and a value, got {0:?}")]
+    InvalidLine(String),
+}
+
 /// Repeatedly discovers and scrapes a job's targets. Never returns.
 pub fn scrape_forever(monitor: &Monitor, job: usize) {
     let interval = monitor.config.interval(job);
@@ -21,12 +34,14 @@ pub fn scrape_forever(monitor: &Monitor, job: usize) {
         let began = Instant::now();
         let mut found = monitor.targets.find(&monitor.config.scrape_configs[job]);
         found.truncate(MAX_TARGETS);
+
         // Scrape in parallel, so that a slow target doesn't delay the others.
         std::thread::scope(|scope| {
             for target in &mut found {
                 scope.spawn(|| scrape(monitor, target, interval));
             }
         });
+
         // When a target has disappeared, mark its series as stale.
         let at = now();
         let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
@@ -35,58 +50,65 @@ pub fn scrape_forever(monitor: &Monitor, job: usize) {
         }
         store.forget(at);
         drop(store);
+
         std::thread::sleep(interval.saturating_sub(began.elapsed()));
     }
 }
 
+/// Fetches a target's metrics and stores them.
 fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
-    let (began, at) = (Instant::now(), now());
+    let began = Instant::now();
+    let at = now();
     let answer = fetch::get(Server::Host(&target.address), &target.path, limit);
-    let took = began.elapsed().as_secs_f64();
-    let samples = match answer {
+    target.took = began.elapsed().as_secs_f64();
+    target.scraped = at;
+
+    let scraped = match answer {
         Ok((200, body)) => read(&String::from_utf8_lossy(&body)),
-        Ok((code, _)) => Err(format!("server returned HTTP status {code}")),
-        Err(error) => Err(error.to_string()),
+        Ok((code, _)) => Err(ScrapeError::Status(code)),
+        Err(error) => Err(ScrapeError::Request(error)),
     };
-    let mut seen = BTreeSet::new();
+    target.error = scraped.as_ref().err().map(ScrapeError::to_string);
+
+    // Even a failed scrape yields two samples about the scrape itself.
+    let up = if scraped.is_ok() { 1.0 } else { 0.0 };
+    let mut samples = vec![(Labels::of(&[(NAME, "up")]), up), (Labels::of(&[(NAME, "scrape_duration_seconds")]), target.took)];
+    samples.extend(scraped.unwrap_or_default());
+    store_samples(monitor, target, samples, at);
+}
+
+/// Stores the samples of one scrape, and marks the target's other series as stale.
+fn store_samples(monitor: &Monitor, target: &mut Target, samples: Vec<(Labels, f64)>, at: i64) {
     let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
-    let mut add = |mut labels: Labels, value: f64| {
-        for (name, value) in &target.labels.0 {
-            // The target's configured labels override labels in the scraped data, so that one target can't impersonate
-            // another.
-            if let Some(exported) = labels.0.insert(name.clone(), value.clone()) {
+    let mut seen = BTreeSet::new();
+    for (mut labels, value) in samples {
+        // The target's configured labels override labels in the scraped data, so that one target can't impersonate
+        // another.
+        for (name, configured) in &target.labels.0 {
+            if let Some(exported) = labels.0.insert(name.clone(), configured.clone()) {
                 labels.set(&format!("exported_{name}"), exported);
             }
         }
         if store.add(&labels, at, value) {
             seen.insert(labels);
         }
-    };
-    let up = if samples.is_ok() { 1.0 } else { 0.0 };
-    add(Labels::of(&[(NAME, "up")]), up);
-    add(Labels::of(&[(NAME, "scrape_duration_seconds")]), took);
-    target.error = match samples {
-        Ok(samples) => {
-            samples.into_iter().for_each(|(labels, value)| add(labels, value));
-            None
-        }
-        Err(error) => Some(error),
-    };
+    }
+
     for stale in target.series.difference(&seen) {
         store.end(stale, at);
     }
-    (target.series, target.scraped, target.took) = (seen, at, took);
+    target.series = seen;
 }
 
 /// Parses one `name{label="value"} 1.5` sample per line. Timestamps and comments are ignored.
-fn read(text: &str) -> Result<Vec<(Labels, f64)>, String> {
+fn read(text: &str) -> Result<Vec<(Labels, f64)>, ScrapeError> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut samples = Vec::new();
     for line in lines {
         if samples.len() == MAX_SAMPLES {
-            return Err(format!("the target returned more than {MAX_SAMPLES} samples"));
+            return Err(ScrapeError::TooManySamples);
         }
-        samples.push(sample(line).ok_or_else(|| format!("expected a metric name and a value, got {:?}", cut(line)))?);
+        samples.push(sample(line).ok_or_else(|| ScrapeError::InvalidLine(cut(line)))?);
     }
     Ok(samples)
 }
@@ -95,10 +117,12 @@ fn cut(line: &str) -> String {
     line.chars().take(60).collect()
 }
 
+/// Parses a line such as `name{label="value"} 1.5`.
 pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
     let name = line.find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != ':')?;
     let mut labels = Labels::of(&[(NAME, &line[..name])]);
     let mut rest = line[name..].trim_start();
+
     if let Some(inside) = rest.strip_prefix('{') {
         rest = inside.trim_start();
         while !rest.starts_with('}') {
@@ -110,6 +134,7 @@ pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
         }
         rest = rest[1..].trim_start();
     }
+
     let value = rest.split_whitespace().next()?;
     (name > 0).then_some((labels, value.parse().ok()?))
 }

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::config::{Config, Job, Role, Swarm};
 use super::labels::Labels;
-use super::lock;
-use crate::docker::Docker;
+use crate::docker::{ApiError, Docker, InvalidHost};
+use crate::lock;
 use crate::resolve::{Kind, Resolver};
 
 /// The timeout for requests to a manager.
@@ -18,6 +18,17 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The prefix of internal labels, which are removed after relabelling.
 const META: &str = "__";
 const SWARM: &str = "__meta_dockerswarm_";
+
+/// The reason a swarm's targets couldn't be listed.
+#[derive(Debug, thiserror::Error)]
+enum DiscoveryError {
+    #[error(transparent)]
+    Host(#[from] InvalidHost),
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    #[error("the response to {path} is not a JSON array")]
+    NotAList { path: &'static str },
+}
 
 /// A scrape target.
 #[derive(Debug, Clone, Default)]
@@ -53,16 +64,14 @@ impl Targets {
 
     /// Discovers a job's targets. Targets that were already known keep their list of series.
     pub fn find(&self, job: &Job) -> Vec<Target> {
-        let found = discover(job);
-        let known: Vec<Target> = self.0.iter().flat_map(|job| lock(job).clone()).collect();
-        let same = |target: &Target| known.iter().find(|old| old.labels == target.labels);
+        let mut found = discover(job);
+        let known = self.all();
+        for target in &mut found {
+            if let Some(old) = known.iter().find(|old| old.labels == target.labels) {
+                target.series = old.series.clone();
+            }
+        }
         found
-            .into_iter()
-            .map(|target| match same(&target) {
-                Some(old) => Target { series: old.series.clone(), ..target },
-                None => target,
-            })
-            .collect()
     }
 
     /// Replaces a job's targets. Returns the old targets that aren't in the new list.
@@ -74,33 +83,36 @@ impl Targets {
     }
 }
 
+/// Collects a job's targets from its static, DNS and swarm configurations.
 fn discover(job: &Job) -> Vec<Target> {
     let mut found: Vec<Labels> = Vec::new();
-    let at = |address: &str| Labels::of(&[("__address__", address)]);
-    for one in &job.static_configs {
-        for address in &one.targets {
-            let mut labels = at(address);
-            one.labels.iter().for_each(|(name, value)| labels.set(name, value));
+
+    for config in &job.static_configs {
+        for address in &config.targets {
+            let mut labels = Labels::of(&[("__address__", address)]);
+            config.labels.iter().for_each(|(name, value)| labels.set(name, value));
             found.push(labels);
         }
     }
+
     for dns in &job.dns_sd_configs {
         for name in &dns.names {
-            let addresses = Resolver::new().addresses(name, Some(Kind::A));
             let port = dns.port.unwrap_or(80);
-            found.extend(addresses.iter().map(|ip| {
-                let mut labels = at(&format!("{ip}:{port}"));
+            for ip in Resolver::new().addresses(name, Some(Kind::A)) {
+                let mut labels = Labels::of(&[("__address__", &format!("{ip}:{port}"))]);
                 labels.set("__meta_dns_name", name);
-                labels
-            }));
+                found.push(labels);
+            }
         }
     }
+
     for swarm in &job.dockerswarm_sd_configs {
         match of_swarm(swarm) {
             Ok(all) => found.extend(all),
             Err(why) => eprintln!("job {}: {}: {why}", job.job_name, swarm.host),
         }
     }
+
     let mut targets: Vec<Target> = found.into_iter().filter_map(|labels| target(job, labels)).collect();
     targets.sort_by(|a, b| a.labels.cmp(&b.labels));
     targets.dedup_by(|a, b| a.labels == b.labels);
@@ -114,7 +126,9 @@ fn target(job: &Job, mut labels: Labels) -> Option<Target> {
     for rule in &job.relabel_configs {
         labels = rule.apply(labels)?;
     }
-    let (address, path) = (labels.get("__address__").to_owned(), labels.get("__metrics_path__").to_owned());
+
+    let address = labels.get("__address__").to_owned();
+    let path = labels.get("__metrics_path__").to_owned();
     if address.is_empty() {
         return None;
     }
@@ -125,47 +139,45 @@ fn target(job: &Job, mut labels: Labels) -> Option<Target> {
     Some(Target { address, path, labels, ..Target::default() })
 }
 
-fn ask(swarm: &Swarm, path: &str) -> Result<Vec<Value>, String> {
-    match Docker::at(&swarm.host)?.get(path, TIMEOUT) {
-        Ok(Value::Array(all)) => Ok(all),
-        Ok(_) => Err(format!("the response to {path} is not a JSON array")),
-        Err(api_error) => Err(api_error.to_string()),
+fn ask(swarm: &Swarm, path: &'static str) -> Result<Vec<Value>, DiscoveryError> {
+    match Docker::from_host(&swarm.host)?.get(path, TIMEOUT)? {
+        Value::Array(all) => Ok(all),
+        _ => Err(DiscoveryError::NotAList { path }),
     }
 }
 
-fn of_swarm(swarm: &Swarm) -> Result<Vec<Labels>, String> {
+fn of_swarm(swarm: &Swarm) -> Result<Vec<Labels>, DiscoveryError> {
     let nodes: BTreeMap<String, Labels> =
         ask(swarm, "/nodes")?.iter().map(|node| (text(&node["ID"]), node_labels(node))).collect();
-    if swarm.role == Role::Nodes {
-        return Ok(nodes
-            .into_values()
-            .map(|mut labels| {
-                let address = format!("{}:{}", labels.get(&format!("{SWARM}node_address")), swarm.port);
-                labels.set("__address__", address);
-                labels
-            })
-            .collect());
+    match swarm.role {
+        Role::Nodes => Ok(nodes.into_values().map(|labels| node_target(labels, swarm.port)).collect()),
+        Role::Tasks => task_targets(swarm, &nodes),
     }
+}
+
+fn node_target(mut labels: Labels, port: u16) -> Labels {
+    let address = format!("{}:{port}", labels.get(&format!("{SWARM}node_address")));
+    labels.set("__address__", address);
+    labels
+}
+
+/// Returns a target for each address and port of each task.
+fn task_targets(swarm: &Swarm, nodes: &BTreeMap<String, Labels>) -> Result<Vec<Labels>, DiscoveryError> {
     let services: BTreeMap<String, Value> =
         ask(swarm, "/services")?.into_iter().map(|service| (text(&service["ID"]), service)).collect();
+
     let mut found = Vec::new();
     for task in ask(swarm, "/tasks")? {
         let service = services.get(&text(&task["ServiceID"])).unwrap_or(&Value::Null);
         let node = nodes.get(&text(&task["NodeID"])).cloned().unwrap_or_default();
         let common = task_labels(&task, service, node);
+        let ports = scrape_ports(service, swarm.port);
+
         for attached in task["NetworksAttachments"].as_array().into_iter().flatten() {
+            let network = text(&attached["Network"]["Spec"]["Name"]);
             for address in attached["Addresses"].as_array().into_iter().flatten() {
                 let ip = address.as_str().and_then(|cidr| cidr.split('/').next()).unwrap_or_default();
-                let network = text(&attached["Network"]["Spec"]["Name"]);
-                let published = service["Endpoint"]["Ports"].as_array().into_iter().flatten();
-                let mut ports: Vec<u64> = published
-                    .filter(|port| port["Protocol"] == "tcp")
-                    .filter_map(|port| port["PublishedPort"].as_u64())
-                    .collect();
-                if ports.is_empty() {
-                    ports.push(swarm.port.into());
-                }
-                for port in ports {
+                for port in &ports {
                     let mut labels = common.clone();
                     labels.set("__address__", format!("{ip}:{port}"));
                     labels.set(&format!("{SWARM}network_name"), &network);
@@ -175,6 +187,14 @@ fn of_swarm(swarm: &Swarm) -> Result<Vec<Labels>, String> {
         }
     }
     Ok(found)
+}
+
+/// Returns a service's published TCP ports, or `default` if it has none.
+fn scrape_ports(service: &Value, default: u16) -> Vec<u64> {
+    let published = service["Endpoint"]["Ports"].as_array().into_iter().flatten();
+    let tcp = published.filter(|port| port["Protocol"] == "tcp");
+    let ports: Vec<u64> = tcp.filter_map(|port| port["PublishedPort"].as_u64()).collect();
+    if ports.is_empty() { vec![default.into()] } else { ports }
 }
 
 fn text(value: &Value) -> String {
@@ -211,6 +231,7 @@ fn node_labels(node: &Value) -> Labels {
     ] {
         labels.set(&format!("{SWARM}node_{name}"), node.pointer(at).map(text).unwrap_or_default());
     }
+
     own_labels(&mut labels, "node_label_", &node["Spec"]["Labels"]);
     labels
 }
@@ -227,6 +248,7 @@ fn task_labels(task: &Value, service: &Value, mut labels: Labels) -> Labels {
     ] {
         labels.set(&format!("{SWARM}{name}"), text(value));
     }
+
     let mode = if service["Spec"]["Mode"]["Global"].is_object() { "global" } else { "replicated" };
     labels.set(&format!("{SWARM}service_mode"), mode);
     own_labels(&mut labels, "service_label_", &service["Spec"]["Labels"]);

@@ -1,20 +1,31 @@
 //! The two `promtool` commands that the labs need, with promtool's output format. `query instant` queries the lab's
 //! monitor or a real Prometheus, and `check config` checks a configuration file.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use serde_json::Value;
 
-use super::config::Config;
 use super::labels::Labels;
-use super::rules::Rules;
+use super::{StartError, load};
 use crate::fetch::{self, Server};
 use crate::installed::exec_or_explain;
 
 const USAGE: &str = "usage: promtool query instant http://HOST:PORT QUERY\n       promtool check config FILE";
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, thiserror::Error)]
+enum ToolError {
+    #[error("query error: {0}")]
+    Request(#[from] std::io::Error),
+    #[error("query error: {0}")]
+    InvalidResponse(#[from] serde_json::Error),
+    #[error("query error: {kind}: {message}")]
+    Rejected { kind: String, message: String },
+    #[error("Checking {}\n  FAILED: {source}", .file.display())]
+    InvalidConfig { file: PathBuf, source: Box<StartError> },
+}
 
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -26,6 +37,7 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::from(2);
         }
     };
+
     match result {
         Ok(text) => {
             print!("{text}");
@@ -38,36 +50,42 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
     }
 }
 
-fn instant(server: &str, query: &str) -> Result<String, String> {
+/// Runs an instant query on `server`, and returns the text to print.
+fn instant(server: &str, query: &str) -> Result<String, ToolError> {
     let host = server.strip_prefix("http://").unwrap_or(server).trim_end_matches('/');
     let query: String = form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let target = format!("/api/v1/query?query={query}");
-    let failed = |error: &dyn std::fmt::Display| format!("query error: {error}");
-    let (_, body) = fetch::get(Server::Host(host), &target, TIMEOUT).map_err(|error| failed(&error))?;
-    let answer: Value = serde_json::from_slice(&body).map_err(|error| failed(&error))?;
+
+    let (_, body) = fetch::get(Server::Host(host), &target, TIMEOUT)?;
+    let answer: Value = serde_json::from_slice(&body)?;
     if answer["status"] != "success" {
-        return Err(failed(&format!("{}: {}", text(&answer["errorType"]), text(&answer["error"]))));
+        return Err(ToolError::Rejected { kind: text(&answer["errorType"]).into(), message: text(&answer["error"]).into() });
     }
-    let shown = |point: &Value| format!("{} @[{}]\n", text(&point[1]), point[0]);
+
     let result = &answer["data"]["result"];
     if answer["data"]["resultType"] == "scalar" {
-        return Ok(format!("scalar: {}", shown(result)));
+        return Ok(format!("scalar: {}\n", format_point(result)));
     }
-    let line = |one: &Value| {
-        let labels = one["metric"].as_object().into_iter().flatten();
-        let labels = Labels(labels.map(|(name, value)| (name.clone(), text(value).to_owned())).collect());
-        format!("{labels} => {}", shown(&one["value"]))
-    };
-    Ok(result.as_array().into_iter().flatten().map(line).collect())
+    Ok(result.as_array().into_iter().flatten().map(format_series).collect())
+}
+
+fn format_series(series: &Value) -> String {
+    let labels = series["metric"].as_object().into_iter().flatten();
+    let labels = Labels(labels.map(|(name, value)| (name.clone(), text(value).to_owned())).collect());
+    format!("{labels} => {}\n", format_point(&series["value"]))
+}
+
+/// Formats a `[time, value]` pair.
+fn format_point(point: &Value) -> String {
+    format!("{} @[{}]", text(&point[1]), point[0])
 }
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn check(file: &Path) -> Result<String, String> {
-    let config = Config::read(file).map_err(|why| format!("Checking {}\n  FAILED: {why}", file.display()))?;
-    let rules = Rules::read(&config, file).map_err(|why| format!("Checking {}\n  FAILED: {why}", file.display()))?;
+fn check(file: &Path) -> Result<String, ToolError> {
+    let (_, rules) = load(file).map_err(|error| ToolError::InvalidConfig { file: file.into(), source: error.into() })?;
     let rules = match rules.count() {
         0 => String::new(),
         count => format!(", {count} rules found"),

@@ -27,12 +27,16 @@ pub enum TrialError {
     Rejected(String),
 }
 
+fn rejected(error: impl std::error::Error) -> TrialError {
+    TrialError::Rejected(error.to_string())
+}
+
 /// Evaluates a rule file after each second, and returns the monitor's log with the second before each line.
 ///
 /// # Errors
 /// Fails if the file or a series is invalid.
 pub fn try_rules(yaml: &str, series: &[&str]) -> Result<Vec<String>, TrialError> {
-    let mut rules = Rules::parse(yaml).map_err(TrialError::Rejected)?;
+    let mut rules = Rules::parse(yaml).map_err(rejected)?;
     let mut log = Vec::new();
     play(series, |store, now| {
         log.extend(rules.evaluate(store, now).iter().map(|line| format!("{} {line}", now / 1000)));
@@ -45,11 +49,11 @@ pub fn try_rules(yaml: &str, series: &[&str]) -> Result<Vec<String>, TrialError>
 /// # Errors
 /// Fails if the query or a series is invalid.
 pub fn try_query(query: &str, series: &[&str]) -> Result<Vec<String>, TrialError> {
-    let query = Query::parse(query).map_err(TrialError::Rejected)?;
+    let query = Query::parse(query).map_err(rejected)?;
     let mut end = 0;
     let store = play(series, |_, now| end = now)?;
 
-    Ok(match query.at(&store, end).map_err(TrialError::Rejected)? {
+    Ok(match query.at(&store, end).map_err(rejected)? {
         Value::Number(number) => vec![format!("scalar: {number:.6}")],
         Value::Vector(all) => all.iter().map(|(labels, value)| format!("{labels} => {value:.6}")).collect(),
     })

@@ -104,21 +104,27 @@ impl Followed {
     /// Set `moved` if this program saw the tag change to `now`. Such a change is deliberate, so the service is then
     /// updated regardless of which images it ran before.
     pub fn step(&self, now: &str, tasks: &Tasks, back: bool, moved: bool) -> Step {
-        let ran_before = tasks.digests.contains(now);
-        match self.update.as_str() {
-            "updating" | "rollback_started" => Step::Wait,
-            _ if self.digest.as_deref() == Some(now) => match tasks.running.iter().any(|running| running != now) {
-                // Some tasks aren't running the image that is in the service's spec. The managers have either paused
-                // the update or not started it yet.
-                true if self.update.ends_with("paused") => Step::Stuck,
-                true => Step::Wait,
-                false => Step::Nothing,
-            },
-            _ if moved => Step::Update,
-            rolled if ran_before && rolled.starts_with("rollback_") => Step::RolledBack,
-            _ if ran_before && !back => Step::Older,
-            _ => Step::Update,
+        if matches!(self.update.as_str(), "updating" | "rollback_started") {
+            return Step::Wait;
         }
+
+        if self.digest.as_deref() == Some(now) {
+            if tasks.running.iter().all(|running| running == now) {
+                return Step::Nothing;
+            }
+            // Some tasks aren't running the image that is in the service's spec. The managers have either paused the
+            // update or not started it yet.
+            return if self.update.ends_with("paused") { Step::Stuck } else { Step::Wait };
+        }
+
+        let ran_before = tasks.digests.contains(now);
+        if moved || !ran_before {
+            return Step::Update;
+        }
+        if self.update.starts_with("rollback_") {
+            return Step::RolledBack;
+        }
+        if back { Step::Update } else { Step::Older }
     }
 }
 
@@ -138,6 +144,7 @@ mod tests {
     fn tags_are_followed_to_new_images_but_not_to_old_ones() {
         let task = |digest: &str, desired: &str| json!({ "DesiredState": desired, "Spec": { "ContainerSpec": { "Image": format!("r:5000/shop:1@{digest}") } } });
         let tasks = Tasks::read(&json!([task("old", "shutdown"), task("bad", "shutdown"), task("now", "running")]));
+
         let step = |digest: &str, update, back| {
             service("r:5000/shop:1@now", update).unwrap().step(digest, &tasks, back, false)
         };
@@ -152,10 +159,14 @@ mod tests {
             Step::RolledBack,
             "otherwise it would retry the bad image forever"
         );
+
+        // The spec already names the new image.
         let fresh = service("r:5000/shop:1@new", "").unwrap();
         assert_eq!(fresh.step("new", &tasks, false, false), Step::Wait, "the update has not started yet");
         assert_eq!(fresh.step("new", &Tasks::default(), false, false), Step::Nothing, "a service without tasks");
         assert_eq!(service("r:5000/shop:1@new", "paused").unwrap().step("new", &tasks, false, false), Step::Stuck);
+
+        // The program saw the tag move to the old image.
         let wanted = |update| service("r:5000/shop:1@now", update).unwrap().step("old", &tasks, false, true);
         assert_eq!(wanted("completed"), Step::Update, "the tag was moved back deliberately");
         assert_eq!(wanted("rollback_completed"), Step::Update);

@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use credentials::Credentials;
 use follow::{Followed, Step, Tasks};
 
-use crate::docker::{ApiError, Docker, SOCKET, printable, query};
-use crate::server;
+use crate::docker::{ApiError, Docker, InvalidHost, printable, query};
+use crate::{server, variable};
 
 /// An API filter that selects the services with automatic updates enabled. The label is the one that Swarmpit, a
 /// third-party Swarm UI, uses for this purpose.
@@ -41,6 +41,29 @@ For private registries, mount the file written by `docker login` at /root/.docke
   --timeout SECONDS   with --once, how long to wait for the updates (default: 600)
   --back              allow returning to an image that the service ran before";
 
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("{0} must be a positive number of seconds")]
+    InvalidSeconds(String),
+    #[error("unknown option {0}")]
+    UnknownOption(String),
+    #[error(transparent)]
+    Host(#[from] InvalidHost),
+}
+
+/// The reason services couldn't be checked.
+#[derive(Debug, thiserror::Error)]
+enum PollError {
+    #[error(transparent)]
+    ListServices(ApiError),
+    #[error("service {0:?} does not exist, or its image has no tag")]
+    NoSuchService(String),
+    #[error("registry {0} is unavailable")]
+    RegistryUnavailable(String),
+    #[error("failed to resolve {image}: {source}")]
+    Resolve { image: String, source: ApiError },
+}
+
 struct Options {
     interval: Duration,
     once: bool,
@@ -50,19 +73,19 @@ struct Options {
 }
 
 impl Options {
-    fn read(args: Vec<String>) -> Result<Self, String> {
-        let seconds = |name: &str, text: Option<String>| {
-            let seconds = text.as_deref().and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0);
-            seconds.map(Duration::from_secs).ok_or(format!("{name} must be a positive number of seconds"))
+    fn read(args: Vec<String>) -> Result<Self, UsageError> {
+        let interval = match variable("REDEPLOY_INTERVAL") {
+            Some(text) => seconds("REDEPLOY_INTERVAL", Some(text))?,
+            None => Duration::from_secs(60),
         };
-        let interval = std::env::var("REDEPLOY_INTERVAL").ok().filter(|text| !text.is_empty());
         let mut options = Self {
-            interval: interval.map_or(Ok(Duration::from_secs(60)), |text| seconds("REDEPLOY_INTERVAL", Some(text)))?,
+            interval,
             once: false,
             timeout: Duration::from_secs(600),
             back: false,
             services: Vec::new(),
         };
+
         let mut args = args.into_iter();
         while let Some(arg) = args.next() {
             let (name, value) = match arg.split_once('=') {
@@ -75,11 +98,23 @@ impl Options {
                 "--once" if value.is_none() => options.once = true,
                 "--back" if value.is_none() => options.back = true,
                 service if !service.starts_with('-') => options.services.push(name),
-                _ => return Err(format!("unknown option {name}")),
+                _ => return Err(UsageError::UnknownOption(name)),
             }
         }
         Ok(options)
     }
+}
+
+/// Parses the value of the option or variable `name`.
+fn seconds(name: &str, text: Option<String>) -> Result<Duration, UsageError> {
+    match text.unwrap_or_default().parse() {
+        Ok(seconds) if seconds > 0 => Ok(Duration::from_secs(seconds)),
+        _ => Err(UsageError::InvalidSeconds(name.to_owned())),
+    }
+}
+
+fn configure(args: Vec<String>) -> Result<(Options, Docker), UsageError> {
+    Ok((Options::read(args)?, Docker::from_env()?))
 }
 
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
@@ -87,20 +122,20 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
         println!("{USAGE}");
         return ExitCode::SUCCESS;
     }
-    let host = std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
-    let options = Options::read(args);
-    let (options, docker) = match (options, Docker::at(host.as_deref().unwrap_or(SOCKET))) {
-        (Ok(options), Ok(docker)) => (options, docker),
-        (Err(why), _) | (_, Err(why)) => {
+    let (options, docker) = match configure(args) {
+        Ok(configured) => configured,
+        Err(why) => {
             eprintln!("redeploy: {why}\n\n{USAGE}");
             return ExitCode::from(2);
         }
     };
-    let once = options.once;
+
+    let code_when_stopped = if options.once { 1 } else { 0 };
     // It is safe to exit at any time, because the managers finish any update in progress.
-    if let Err(error) = server::exit_on_stop_signal(move |_| i32::from(once)) {
+    if let Err(error) = server::exit_on_stop_signal(move |_| code_when_stopped) {
         eprintln!("redeploy: {error}");
     }
+
     let mut redeploy = Redeploy {
         docker,
         back: options.back,
@@ -111,6 +146,7 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
     if options.once {
         return if redeploy.once(options.timeout) { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
+
     println!("redeploy polls every {} s", options.interval.as_secs());
     loop {
         redeploy.poll(&mut BTreeMap::new());
@@ -119,7 +155,14 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
 }
 
 /// The digest of each tag, or the error from resolving it.
-type ResolvedTags = BTreeMap<String, Result<String, String>>;
+type ResolvedTags = BTreeMap<String, Result<String, PollError>>;
+
+/// What a service's image tag pointed to at the last poll.
+struct LastDigest {
+    digest: String,
+    /// Whether the digest has changed since the service was last updated.
+    moved: bool,
+}
 
 struct Redeploy {
     docker: Docker,
@@ -128,9 +171,8 @@ struct Redeploy {
     services: Vec<String>,
     /// The last message logged for each service, used to suppress repeats.
     last_logged: BTreeMap<String, String>,
-    /// Maps each service to the digest that its image tag pointed to at the last poll, and to whether that digest has
-    /// changed since the service was last updated.
-    last_digests: BTreeMap<String, (String, bool)>,
+    /// The state of each service's tag, by service name.
+    last_digests: BTreeMap<String, LastDigest>,
 }
 
 impl Redeploy {
@@ -143,7 +185,8 @@ impl Redeploy {
 
     /// Polls until no update is in progress. Returns whether all services are up to date.
     fn once(&mut self, timeout: Duration) -> bool {
-        let (end, mut tags) = (Instant::now() + timeout, BTreeMap::new());
+        let end = Instant::now() + timeout;
+        let mut tags = BTreeMap::new();
         loop {
             match self.poll(&mut tags) {
                 Some(Outcome::Done) => {
@@ -157,7 +200,7 @@ impl Redeploy {
                     println!("updates are still in progress after {} seconds", timeout.as_secs());
                     return false;
                 }
-                _ => return false,
+                Some(Outcome::Failed) | None => return false,
             }
         }
     }
@@ -168,33 +211,28 @@ impl Redeploy {
         let services = match self.followed() {
             Ok(services) => services,
             Err(why) => {
-                self.log("swarm", why);
+                self.log("swarm", why.to_string());
                 return None;
             }
         };
         self.last_logged.remove("swarm");
+
         let credentials = Credentials::read(&credentials_file()).unwrap_or_else(|why| {
-            self.log("credentials", why);
+            self.log("credentials", why.to_string());
             Credentials::default()
         });
+
         // Remember unreachable registries, so that each causes only one timeout per poll.
         let mut unavailable = BTreeSet::new();
         let mut all = Outcome::Done;
         for service in &services {
-            let registry = credentials::registry(&service.image).to_owned();
-            let now = tags.entry(service.image.clone()).or_insert_with(|| match unavailable.contains(&registry) {
-                true => Err(format!("registry {registry} is unavailable")),
-                false => self.resolve(&service.image, &credentials).map_err(|api_error| {
-                    if matches!(api_error.status, 0 | 500..) {
-                        unavailable.insert(registry);
-                    }
-                    format!("failed to resolve {}: {api_error}", service.image)
-                }),
-            });
-            let outcome = match now.clone() {
-                Ok(now) => self.follow(service, &now, &credentials),
+            let digest = tags
+                .entry(service.image.clone())
+                .or_insert_with(|| self.resolve_if_available(&service.image, &credentials, &mut unavailable));
+            let outcome = match digest {
+                Ok(digest) => self.follow(service, digest, &credentials),
                 Err(why) => {
-                    self.log(&service.name, why);
+                    self.log(&service.name, why.to_string());
                     Outcome::Failed
                 }
             };
@@ -203,13 +241,15 @@ impl Redeploy {
         Some(all)
     }
 
-    fn followed(&mut self) -> Result<Vec<Followed>, String> {
+    /// Lists the services to keep up to date: the named ones, or else those with the label.
+    fn followed(&mut self) -> Result<Vec<Followed>, PollError> {
         let filters = match self.services.is_empty() {
             true => json!({ "label": [LABEL] }),
             false => json!({ "name": self.services }),
         };
         let found = self.docker.get(&format!("/services{}", query(&[("filters", &filters.to_string())])), TIMEOUT);
-        let found = found.map_err(|api_error| api_error.to_string())?;
+        let found = found.map_err(PollError::ListServices)?;
+
         let mut all = Vec::new();
         for service in found.as_array().into_iter().flatten() {
             let name = service["Spec"]["Name"].as_str().unwrap_or_default();
@@ -222,11 +262,27 @@ impl Redeploy {
                 None => self.log(name, "cannot check for updates: the service's image has no tag".to_owned()),
             }
         }
-        let missing = |name: &&String| !all.iter().any(|service| service.name == **name);
-        match self.services.iter().find(missing) {
-            Some(name) => Err(format!("service {name:?} does not exist, or its image has no tag")),
-            None => Ok(all),
+
+        for name in &self.services {
+            if !all.iter().any(|service| service.name == *name) {
+                return Err(PollError::NoSuchService(name.clone()));
+            }
         }
+        Ok(all)
+    }
+
+    /// Resolves a tag, unless its registry is in `unavailable`. Adds the registry to that set if it is down.
+    fn resolve_if_available(&self, image: &str, credentials: &Credentials, unavailable: &mut BTreeSet<String>) -> Result<String, PollError> {
+        let registry = credentials::registry(image).to_owned();
+        if unavailable.contains(&registry) {
+            return Err(PollError::RegistryUnavailable(registry));
+        }
+
+        let resolved = self.resolve(image, credentials);
+        if resolved.as_ref().is_err_and(ApiError::is_outage) {
+            unavailable.insert(registry);
+        }
+        resolved.map_err(|source| PollError::Resolve { image: image.to_owned(), source })
     }
 
     /// Resolves a tag to its digest.
@@ -240,7 +296,7 @@ impl Redeploy {
         let digest = digest.filter(|digest| digest.len() < 256 && !digest.chars().any(char::is_control));
         digest
             .map(str::to_owned)
-            .ok_or(ApiError { status: 500, message: "the registry did not return a valid digest".to_owned() })
+            .ok_or(ApiError::InvalidDigest)
     }
 
     fn tasks(&self, service: &Followed) -> Result<Tasks, ApiError> {
@@ -248,6 +304,7 @@ impl Redeploy {
         self.docker.get(&format!("/tasks{}", query(&[("filters", &filters)])), TIMEOUT).map(|tasks| Tasks::read(&tasks))
     }
 
+    /// Updates a service if its tag, which points to the digest `now`, calls for it. Logs the service's state.
     fn follow(&mut self, service: &Followed, now: &str, credentials: &Credentials) -> Outcome {
         let tasks = match self.tasks(service) {
             Ok(tasks) => tasks,
@@ -256,42 +313,29 @@ impl Redeploy {
                 return Outcome::Failed;
             }
         };
-        let (image, name) = (&service.image, &service.name);
-        // Shorten the digest to the length of Docker's short IDs.
-        let short = now.get(..SHORT_DIGEST_LENGTH).unwrap_or(now);
-        let (before, moved) = self.last_digests.remove(name).unwrap_or_else(|| (now.to_owned(), false));
-        let mut moved = moved || before != now;
-        let (message, outcome) = match service.step(now, &tasks, self.back, moved) {
-            Step::Nothing => (format!("runs {image} and is up to date ({short})"), Outcome::Done),
-            Step::Wait => ("an update is in progress".to_owned(), Outcome::InProgress),
-            Step::Stuck => {
-                let message = format!("the update to {short} is paused; run `docker service ps {name}` for details");
-                (message, Outcome::Failed)
-            }
-            Step::RolledBack => {
-                let message =
-                    format!("was rolled back from {short}, which {image} still points to; waiting for a new image");
-                (message, Outcome::Failed)
-            }
-            Step::Older => {
-                let message = format!(
-                    "{image} points to {short}, which the service ran before; not updating (pass --back to allow this)"
-                );
-                (message, Outcome::Failed)
-            }
-            Step::Update => match self.update(service, now, credentials) {
-                Ok(()) => {
-                    moved = false;
-                    (format!("{image} has moved: updating to {short}"), Outcome::InProgress)
-                }
+
+        let last = self.last_digests.remove(&service.name);
+        let mut moved = last.is_some_and(|last| last.moved || last.digest != now);
+        let step = service.step(now, &tasks, self.back, moved);
+
+        let mut message = describe(step, service, now);
+        let mut outcome = Outcome::of(step);
+        if step == Step::Update {
+            match self.update(service, now, credentials) {
+                Ok(()) => moved = false,
                 // Another client updated the service first. The next poll will see that change.
-                Err(api_error) if api_error.message.contains("out of sequence") => return Outcome::InProgress,
-                Err(api_error) => (format!("failed to update to {short}: {api_error}"), Outcome::Failed),
-            },
-        };
-        self.last_digests.insert(name.clone(), (now.to_owned(), moved));
-        self.log(name, message);
+                Err(api_error) if api_error.is_version_conflict() => return Outcome::InProgress,
+                Err(api_error) => {
+                    message = format!("failed to update to {}: {api_error}", shorten(now));
+                    outcome = Outcome::Failed;
+                }
+            }
+        }
+
+        self.last_digests.insert(service.name.clone(), LastDigest { digest: now.to_owned(), moved });
+        self.log(&service.name, message);
         outcome
+
     }
 
     fn update(&self, service: &Followed, digest: &str, credentials: &Credentials) -> Result<(), ApiError> {
@@ -314,6 +358,35 @@ enum Outcome {
     Done,
     Failed,
     InProgress,
+}
+
+impl Outcome {
+    fn of(step: Step) -> Self {
+        match step {
+            Step::Nothing => Self::Done,
+            Step::Wait | Step::Update => Self::InProgress,
+            Step::Stuck | Step::RolledBack | Step::Older => Self::Failed,
+        }
+    }
+}
+
+/// Returns the log message for a service whose tag points to `digest`.
+fn describe(step: Step, service: &Followed, digest: &str) -> String {
+    let Followed { image, name, .. } = service;
+    let short = shorten(digest);
+    match step {
+        Step::Nothing => format!("runs {image} and is up to date ({short})"),
+        Step::Wait => "an update is in progress".to_owned(),
+        Step::Stuck => format!("the update to {short} is paused; run `docker service ps {name}` for details"),
+        Step::RolledBack => format!("was rolled back from {short}, which {image} still points to; waiting for a new image"),
+        Step::Older => format!("{image} points to {short}, which the service ran before; not updating (pass --back to allow this)"),
+        Step::Update => format!("{image} has moved: updating to {short}"),
+    }
+}
+
+/// Shortens a digest to the length of Docker's short IDs.
+fn shorten(digest: &str) -> &str {
+    digest.get(..SHORT_DIGEST_LENGTH).unwrap_or(digest)
 }
 
 fn credentials_file() -> PathBuf {

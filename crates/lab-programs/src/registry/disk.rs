@@ -111,6 +111,7 @@ impl Store {
         if !self.has_manifest(name, &digest) {
             return Ok(None);
         }
+
         let Some(file) = found(File::open(self.blob_file(&digest)))? else { return Ok(None) };
         let mut bytes = Vec::new();
         file.take(manifest::MAX_SIZE).read_to_end(&mut bytes)?;
@@ -125,6 +126,7 @@ impl Store {
             write(&path, bytes)?;
         }
         write_link(&self.revision(name, &digest), &digest)?;
+
         if let Some(tag) = tag {
             let tag = self.tag(name, tag);
             write_link(&tag.join("index/sha256").join(digest.hex()), &digest)?;
@@ -139,6 +141,7 @@ impl Store {
             Reference::Tag(tag) => return Ok(found(fs::remove_dir_all(self.tag(name, tag)))?.is_some()),
             Reference::Digest(digest) => digest,
         };
+
         for tag in self.tags(name)?.unwrap_or_default().iter().filter_map(|tag| Tag::new(tag)) {
             let current = found(fs::read_to_string(self.tag(name, &tag).join("current/link")))?;
             if current.is_some_and(|current| current.trim() == digest.as_str()) {

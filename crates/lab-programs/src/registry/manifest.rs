@@ -13,6 +13,23 @@ const IMAGES: [&str; 2] =
 const INDEXES: [&str; 2] =
     ["application/vnd.docker.distribution.manifest.list.v2+json", "application/vnd.oci.image.index.v1+json"];
 
+/// The reason a manifest is rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum ManifestError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("schema version {0} is not supported; expected 2")]
+    SchemaVersion(u64),
+    #[error("the manifest is neither an image (config, layers) nor an index (manifests)")]
+    UnknownShape,
+    #[error("media type {0:?} does not match the manifest's contents")]
+    WrongMediaType(String),
+    #[error("the manifest's media type is {kind:?}, but it was sent as {claimed:?}")]
+    WrongContentType { kind: String, claimed: String },
+    #[error("{0:?} is not a SHA-256 digest")]
+    InvalidDigest(String),
+}
+
 /// The parts of a manifest that the registry needs.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Manifest {
@@ -44,35 +61,38 @@ struct Descriptor {
 
 impl Manifest {
     /// Parses and validates a manifest. `claimed` is the media type that the client sent.
-    pub fn parse(bytes: &[u8], claimed: Option<&str>) -> Result<Self, String> {
-        let raw: RawManifest = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    pub fn parse(bytes: &[u8], claimed: Option<&str>) -> Result<Self, ManifestError> {
+        let raw: RawManifest = serde_json::from_slice(bytes)?;
         if raw.schema_version != 2 {
-            return Err(format!("schema version {} is not supported; expected 2", raw.schema_version));
+            return Err(ManifestError::SchemaVersion(raw.schema_version));
         }
+
         // Reject a document that is both an image and an index, because different clients could resolve it to different
         // images.
-        let (known, blobs, manifests) = match (raw.config, raw.layers, raw.manifests) {
+        let ([docker_type, oci_type], blobs, manifests) = match (raw.config, raw.layers, raw.manifests) {
             (Some(config), Some(layers), None) => {
                 let pushed = layers.into_iter().filter(|layer| layer.urls.is_empty());
                 (IMAGES, std::iter::once(config).chain(pushed).collect(), vec![])
             }
             (None, None, Some(manifests)) => (INDEXES, vec![], manifests),
-            _ => return Err("the manifest is neither an image (config, layers) nor an index (manifests)".to_owned()),
+            _ => return Err(ManifestError::UnknownShape),
         };
-        let kind = raw.media_type.unwrap_or_else(|| known[1].to_owned());
-        if !known.contains(&kind.as_str()) {
-            return Err(format!("media type {kind:?} does not match the manifest's contents"));
+
+        let kind = raw.media_type.unwrap_or_else(|| oci_type.to_owned());
+        if kind != docker_type && kind != oci_type {
+            return Err(ManifestError::WrongMediaType(kind));
         }
         if let Some(claimed) = claimed.filter(|claimed| *claimed != kind) {
-            return Err(format!("the manifest's media type is {kind:?}, but it was sent as {claimed:?}"));
+            return Err(ManifestError::WrongContentType { kind, claimed: claimed.to_owned() });
         }
-        let digests = |all: Vec<Descriptor>| -> Result<Vec<Digest>, String> {
-            let read =
-                |one: Descriptor| Digest::new(&one.digest).ok_or(format!("{:?} is not a SHA-256 digest", one.digest));
-            all.into_iter().map(read).collect()
-        };
+
         Ok(Self { kind, blobs: digests(blobs)?, manifests: digests(manifests)? })
     }
+}
+
+fn digests(descriptors: Vec<Descriptor>) -> Result<Vec<Digest>, ManifestError> {
+    let texts = descriptors.into_iter().map(|descriptor| descriptor.digest);
+    texts.map(|text| Digest::new(&text).ok_or(ManifestError::InvalidDigest(text))).collect()
 }
 
 #[cfg(test)]
@@ -85,13 +105,16 @@ mod tests {
         let digest = Digest::of(b"x");
         let one = format!("{{\"digest\":\"{digest}\"}}");
         let read = |text: String, kind| Manifest::parse(text.as_bytes(), kind);
+
         let image =
             format!("\"schemaVersion\":2,\"config\":{one},\"layers\":[{one},{{\"digest\":\"?\",\"urls\":[\"u\"]}}]");
         let found = read(format!("{{{image}}}"), Some(IMAGES[1])).unwrap();
         assert_eq!((found.kind.as_str(), found.blobs.len()), (IMAGES[1], 2), "foreign layers are not required");
+
         let index =
             read(format!("{{\"schemaVersion\":2,\"mediaType\":\"{}\",\"manifests\":[{one}]}}", INDEXES[0]), None);
         assert_eq!(index.unwrap().manifests, [digest]);
+
         assert!(read(format!("{{{image},\"manifests\":[{one}]}}"), None).is_err(), "both an image and an index");
         assert!(
             read(format!("{{{image},\"mediaType\":\"{}\"}}", INDEXES[1]), None).is_err(),

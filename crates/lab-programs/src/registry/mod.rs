@@ -18,12 +18,12 @@ pub(crate) mod users;
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
@@ -31,12 +31,12 @@ use serde_json::json;
 use disk::Store;
 use response::{Code, Response};
 use routes::{Failed, Payload};
-use settings::Settings;
+use settings::{Settings, SettingsError};
 use uploads::Uploads;
 use users::Users;
 
 use crate::http::host_and_port;
-use crate::server::{self, Connections, Head};
+use crate::server::{self, Connections, Head, SignalError};
 
 /// The maximum number of concurrent connections. Each engine pulls three layers at a time and pushes five.
 const MAX_CLIENTS: usize = 256;
@@ -55,62 +55,78 @@ struct Registry {
     deletes: bool,
 }
 
-pub(crate) fn main(args: Vec<String>) -> ExitCode {
-    match begin(&args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            eprintln!("registry: {why}");
-            ExitCode::FAILURE
-        }
-    }
+/// The reason the registry can't start.
+#[derive(Debug, thiserror::Error)]
+enum StartError {
+    #[error("unknown argument {0:?}; configure the registry with environment variables such as REGISTRY_HTTP_ADDR=:5000")]
+    UnknownArgument(String),
+    #[error(transparent)]
+    Settings(#[from] SettingsError),
+    #[error("failed to read the htpasswd file {}: {source}", .path.display())]
+    Users { path: PathBuf, source: io::Error },
+    #[error("failed to load {}: {source}", .path.display())]
+    Pem { path: PathBuf, source: pem::Error },
+    #[error("failed to load {}: {source}", .path.display())]
+    Certificate { path: PathBuf, source: rustls::Error },
+    #[error(transparent)]
+    Tls(rustls::Error),
+    #[error("failed to open the storage directory {}: {source}", .path.display())]
+    Storage { path: PathBuf, source: io::Error },
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+    #[error("failed to listen on {address}: {source}")]
+    Listen { address: String, source: io::Error },
 }
 
-fn begin(args: &[String]) -> Result<(), String> {
+pub(crate) fn main(args: Vec<String>) -> ExitCode {
+    crate::exit_code("registry", begin(&args))
+}
+
+fn begin(args: &[String]) -> Result<(), StartError> {
     if let Some(arg) = args.first() {
-        return Err(format!(
-            "unknown argument {arg:?}; configure the registry with environment variables such as REGISTRY_HTTP_ADDR=:5000"
-        ));
+        return Err(StartError::UnknownArgument(arg.clone()));
     }
     let settings = Settings::read(std::env::vars())?;
     for name in &settings.ignored {
         eprintln!("registry: {name} is not supported and will be ignored");
     }
-    let failed = |what: String| move |error: io::Error| format!("{what}: {error}");
+
     let users = match settings.users {
-        Some((realm, path)) => {
-            let reading = failed(format!("failed to read the htpasswd file {}", path.display()));
-            Some(Users::new(realm, path).map_err(reading)?)
-        }
+        Some((realm, path)) => Some(Users::new(realm, path.clone()).map_err(|source| StartError::Users { path, source })?),
         None => None,
     };
     let tls = settings.tls.map(|(certificate, key)| tls_config(&certificate, &key)).transpose()?;
     let store = Store::open(&settings.folder)
-        .map_err(failed(format!("failed to open the storage directory {}", settings.folder.display())))?;
+        .map_err(|source| StartError::Storage { path: settings.folder.clone(), source })?;
+
     // It is safe to exit at any time, because uploads can be resumed after a restart.
     server::exit_on_stop_signal(|_| 0)?;
-    let listener = listen(&settings.address).map_err(failed(format!("failed to listen on {}", settings.address)))?;
+    let listener = listen(&settings.address).map_err(|source| StartError::Listen { address: settings.address.clone(), source })?;
     println!("registry listening on {}, images in {}", settings.address, settings.folder.display());
+
     let registry = Arc::new(Registry { store, uploads: Uploads::default(), users, deletes: settings.deletes });
     let cleaned = registry.clone();
-    std::thread::spawn(move || {
-        loop {
-            Uploads::clean(&cleaned.store);
-            std::thread::sleep(PURGE_INTERVAL);
-        }
-    });
+    std::thread::spawn(move || purge_uploads_forever(&cleaned.store));
     serve(&registry, &listener, tls);
     Ok(())
 }
 
-fn tls_config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, String> {
-    let load_failed = |path: &Path, why: String| format!("failed to load {}: {why}", path.display());
+fn purge_uploads_forever(store: &Store) {
+    loop {
+        Uploads::clean(store);
+        std::thread::sleep(PURGE_INTERVAL);
+    }
+}
+
+fn tls_config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, StartError> {
     let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
-    let chain: Vec<CertificateDer<'_>> = chain.map_err(|error| load_failed(certificate, error.to_string()))?;
-    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| load_failed(key, error.to_string()))?;
+    let chain: Vec<CertificateDer<'_>> = chain.map_err(|source| StartError::Pem { path: certificate.into(), source })?;
+    let secret = PrivateKeyDer::from_pem_file(key).map_err(|source| StartError::Pem { path: key.into(), source })?;
+
     let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let config = config.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+    let config = config.with_safe_default_protocol_versions().map_err(StartError::Tls)?;
     let config = config.with_no_client_auth().with_single_cert(chain, secret);
-    config.map(Arc::new).map_err(|error| load_failed(certificate, error.to_string()))
+    config.map(Arc::new).map_err(|source| StartError::Certificate { path: certificate.into(), source })
 }
 
 fn listen(address: &str) -> io::Result<TcpListener> {
@@ -118,7 +134,7 @@ fn listen(address: &str) -> io::Result<TcpListener> {
     let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT or :PORT");
     let port = port.and_then(|port| port.parse().ok()).ok_or_else(invalid)?;
     match host.trim_matches(['[', ']']) {
-        "" => server::listen(port),
+        "" => server::listen(port).map_err(|error| error.source),
         host => TcpListener::bind((host, port)),
     }
 }
@@ -144,11 +160,13 @@ fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerCon
         }
         None => exchange(registry, &mut stream.try_clone()?, stream)?,
     };
+
     if !consumed {
         // Read and discard the rest of the request before closing. If the connection closed while the client was still
         // sending, the client could lose the response.
         stream.shutdown(Shutdown::Write)?;
-        let (end, mut stream) = (Instant::now() + DRAIN_TIMEOUT, stream.take(MAX_DRAIN_BYTES));
+        let end = Instant::now() + DRAIN_TIMEOUT;
+        let mut stream = stream.take(MAX_DRAIN_BYTES);
         let mut piece = vec![0; 16 << 10];
         while Instant::now() < end && stream.read(&mut piece)? > 0 {}
     }
@@ -175,33 +193,45 @@ fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStr
             return Ok(false);
         }
     };
-    let admitted = registry.users.as_ref().map_or(Ok(true), |users| users.admits(head.header("authorization")));
-    let payload = Payload::new(&head, &mut reader);
-    let (response, consumed) = match (admitted, payload) {
-        (Ok(true), Some(mut payload)) => {
+
+    // The payload is `None` if the headers that give its length are invalid.
+    let mut payload = Payload::new(&head, &mut reader);
+    let admitted = registry.admits(&head);
+    let response = match (&admitted, &mut payload) {
+        (Err(error), _) => internal_error(&head, error),
+        (Ok(false), _) => registry.challenge(),
+        (Ok(true), None) => Response::new(400),
+        (Ok(true), Some(payload)) => {
             if head.header("expect").is_some_and(|what| what.eq_ignore_ascii_case("100-continue")) {
                 stream.borrow_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
             }
-            let response = routes::handle(registry, &head, &mut payload).unwrap_or_else(|failed| match failed {
-                Failed::Client(response) => *response,
-                Failed::Internal(error) => internal_error(&head, &error),
-            });
-            (response, payload.consumed)
+            match routes::handle(registry, &head, payload) {
+                Ok(response) => response,
+                Err(Failed::Client(response)) => *response,
+                Err(Failed::Internal(error)) => internal_error(&head, &error),
+            }
         }
-        (Ok(false), payload) => {
-            let realm = registry.users.as_ref().map_or("", |users| &users.realm);
-            let response = Code::Unauthorized.about(json!(null));
-            (
-                response.with("WWW-Authenticate", format!("Basic realm=\"{realm}\"")),
-                payload.is_some_and(|body| body.consumed),
-            )
-        }
-        (Err(error), _) => (internal_error(&head, &error), false),
-        (_, None) => (Response::new(400), false),
     };
+
     println!("{}", line(peer, &head, response.status));
     response.write(*stream.borrow_mut(), head.method == "HEAD")?;
-    Ok(consumed)
+    Ok(admitted.is_ok() && payload.is_some_and(|payload| payload.consumed))
+}
+
+impl Registry {
+    /// Returns whether a request has valid credentials or needs none.
+    fn admits(&self, head: &Head) -> io::Result<bool> {
+        match &self.users {
+            Some(users) => users.admits(head.header("authorization")),
+            None => Ok(true),
+        }
+    }
+
+    /// Returns the response that asks a client for credentials.
+    fn challenge(&self) -> Response {
+        let realm = self.users.as_ref().map_or("", |users| &users.realm);
+        Code::Unauthorized.about(json!(null)).with("WWW-Authenticate", format!("Basic realm=\"{realm}\""))
+    }
 }
 
 /// Logs an internal error and returns a generic response that hides the details from the client.

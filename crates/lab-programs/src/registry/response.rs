@@ -61,14 +61,18 @@ impl Response {
             Body::Length(length) | Body::File(_, length) => *length,
             Body::Bytes(bytes) => bytes.len() as u64,
         };
+
         let mut head = format!("HTTP/1.1 {} {}\r\n", self.status, reason(self.status));
         head +=
             "Docker-Distribution-Api-Version: registry/2.0\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n";
         if self.status != 204 {
             head += &format!("Content-Length: {length}\r\n");
         }
-        self.headers.iter().for_each(|(name, value)| head += &format!("{name}: {value}\r\n"));
+        for (name, value) in &self.headers {
+            head += &format!("{name}: {value}\r\n");
+        }
         to.write_all((head + "\r\n").as_bytes())?;
+
         match self.body {
             Body::Bytes(bytes) if !head_only => to.write_all(&bytes)?,
             Body::File(file, length) if !head_only => {

@@ -70,70 +70,82 @@ impl From<Response> for Failed {
 
 /// Routes and handles a request.
 pub fn handle(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Result<Response> {
-    let (method, path) = (head.method.as_str(), head.path());
+    let method = head.method.as_str();
+    let path = head.path();
     let reads = matches!(method, "GET" | "HEAD");
     let Some(path) = path.strip_prefix("/v2/") else {
         return Ok(match path {
             "/" if reads => Response::new(200),
             "/v2" if reads => Response::new(301).with("Location", "/v2/"),
-            _ => Response::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec()),
+            _ => not_found(),
         });
     };
+
+    // A repository's name can contain slashes, so match the path from its end.
     let parts: Vec<&str> = path.split('/').collect();
-    let named = |parts: &[&str]| {
-        let name = parts.join("/");
-        Name::new(&name).ok_or_else(|| Failed::from(Code::NameInvalid.about(json!({ "name": name }))))
-    };
     match (method, parts.as_slice()) {
         ("GET" | "HEAD", [""]) => Ok(Response::json(&json!({}))),
         ("GET", ["_catalog"]) => catalogue(registry, head),
-        ("GET", [name @ .., "tags", "list"]) => tags(registry, head, &named(name)?),
-        (_, [name @ .., "manifests", reference]) => {
-            let name = named(name)?;
-            let Some(reference) = Reference::new(reference) else {
-                let code = if reference.contains(':') { Code::DigestInvalid } else { Code::TagInvalid };
-                return Ok(code.about(json!({ "reference": reference })));
-            };
-            match method {
-                "GET" | "HEAD" => get_manifest(registry, &name, &reference),
-                "PUT" => put_manifest(registry, head, payload, &name, &reference),
-                "DELETE" if registry.deletes => match registry.store.remove_manifest(&name, &reference)? {
-                    true => Ok(Response::new(202)),
-                    false => Ok(Code::ManifestUnknown.about(of(&reference))),
-                },
-                _ => Ok(Code::Unsupported.about(Value::Null)),
-            }
-        }
+        ("GET", [name @ .., "tags", "list"]) => tags(registry, head, &repository(name)?),
+        (_, [name @ .., "manifests", reference]) => handle_manifest(registry, head, payload, &repository(name)?, reference),
         ("POST", [name @ .., "blobs", "uploads", ""] | [name @ .., "blobs", "uploads"]) => {
-            begin(registry, head, payload, &named(name)?)
+            begin(registry, head, payload, &repository(name)?)
         }
-        (_, [name @ .., "blobs", "uploads", id]) => {
-            let (name, unknown) = (named(name)?, || Code::UploadUnknown.about(json!({ "upload": id })));
-            let id = UploadId::new(id).ok_or_else(unknown)?;
-            let upload = match registry.uploads.open(&registry.store, &name, &id) {
-                Ok(upload) => upload,
-                Err(OpenError::Unknown) => return Ok(unknown()),
-                Err(OpenError::Busy) => {
-                    return Ok(Code::UploadInvalid.about(json!("another request is writing to this upload")));
-                }
-                Err(OpenError::Failed(error)) => return Err(error.into()),
-            };
-            continue_upload(registry, head, payload, &name, &id, upload)
+        (_, [name @ .., "blobs", "uploads", id]) => handle_upload(registry, head, payload, &repository(name)?, id),
+        (_, [name @ .., "blobs", digest]) => handle_blob(registry, head, &repository(name)?, digest),
+        _ => Ok(not_found()),
+    }
+}
+
+fn not_found() -> Response {
+    Response::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec())
+}
+
+/// Parses a repository's name from its path segments.
+fn repository(parts: &[&str]) -> Result<Name> {
+    let name = parts.join("/");
+    Name::new(&name).ok_or_else(|| Code::NameInvalid.about(json!({ "name": name })).into())
+}
+
+fn handle_manifest(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name, reference: &str) -> Result<Response> {
+    let Some(reference) = Reference::new(reference) else {
+        let code = if reference.contains(':') { Code::DigestInvalid } else { Code::TagInvalid };
+        return Ok(code.about(json!({ "reference": reference })));
+    };
+
+    match head.method.as_str() {
+        "GET" | "HEAD" => get_manifest(registry, name, &reference),
+        "PUT" => put_manifest(registry, head, payload, name, &reference),
+        "DELETE" if registry.deletes => {
+            let existed = registry.store.remove_manifest(name, &reference)?;
+            Ok(if existed { Response::new(202) } else { Code::ManifestUnknown.about(of(&reference)) })
         }
-        (_, [name @ .., "blobs", digest]) => {
-            let name = named(name)?;
-            let invalid = || Code::DigestInvalid.about(json!({ "digest": digest }));
-            let digest = Digest::new(digest).ok_or_else(invalid)?;
-            match method {
-                "GET" | "HEAD" => blob(registry, head, &name, &digest),
-                "DELETE" if registry.deletes => match registry.store.remove_blob(&name, &digest)? {
-                    true => Ok(Response::new(202)),
-                    false => Ok(Code::BlobUnknown.about(json!(digest.as_str()))),
-                },
-                _ => Ok(Code::Unsupported.about(Value::Null)),
-            }
+        _ => Ok(Code::Unsupported.about(Value::Null)),
+    }
+}
+
+fn handle_upload(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name, id: &str) -> Result<Response> {
+    let unknown = || Code::UploadUnknown.about(json!({ "upload": id }));
+    let id = UploadId::new(id).ok_or_else(unknown)?;
+
+    match registry.uploads.open(&registry.store, name, &id) {
+        Ok(upload) => continue_upload(registry, head, payload, name, &id, upload),
+        Err(OpenError::Unknown) => Ok(unknown()),
+        Err(OpenError::Busy) => Ok(Code::UploadInvalid.about(json!("another request is writing to this upload"))),
+        Err(OpenError::Failed(error)) => Err(error.into()),
+    }
+}
+
+fn handle_blob(registry: &Registry, head: &Head, name: &Name, digest: &str) -> Result<Response> {
+    let digest = Digest::new(digest).ok_or_else(|| Code::DigestInvalid.about(json!({ "digest": digest })))?;
+
+    match head.method.as_str() {
+        "GET" | "HEAD" => blob(registry, head, name, &digest),
+        "DELETE" if registry.deletes => {
+            let existed = registry.store.remove_blob(name, &digest)?;
+            Ok(if existed { Response::new(202) } else { Code::BlobUnknown.about(json!(digest.as_str())) })
         }
-        _ => Ok(Response::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec())),
+        _ => Ok(Code::Unsupported.about(Value::Null)),
     }
 }
 
@@ -158,17 +170,20 @@ fn page(head: &Head, all: Vec<String>, follows: impl Fn(&str, &str) -> bool) -> 
         }
         None => DEFAULT_PAGE_SIZE,
     };
+
     let last = parameter(head, "last").unwrap_or_default();
     let mut rest = all.into_iter().filter(|name| last.is_empty() || follows(name, &last));
     let shown: Vec<String> = rest.by_ref().take(size).collect();
-    let next = shown.last().filter(|_| rest.next().is_some()).map(|last| {
-        let query = form_urlencoded::Serializer::new(String::new())
-            .append_pair("last", last)
-            .append_pair("n", &size.to_string())
-            .finish();
-        format!("<{}?{query}>; rel=\"next\"", head.path())
-    });
+
+    let has_more = rest.next().is_some();
+    let next = if has_more { shown.last().map(|last| next_page_link(head, last, size)) } else { None };
     Ok((shown, next))
+}
+
+fn next_page_link(head: &Head, last: &str, size: usize) -> String {
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.append_pair("last", last).append_pair("n", &size.to_string());
+    format!("<{}?{}>; rel=\"next\"", head.path(), query.finish())
 }
 
 fn listed(list: &Value, next: Option<String>) -> Response {
@@ -207,25 +222,13 @@ fn put_manifest(
     name: &Name,
     reference: &Reference,
 ) -> Result<Response> {
-    let mut bytes = Vec::new();
-    let read = payload.copy(|piece| {
-        if (bytes.len() + piece.len()) as u64 > manifest::MAX_SIZE {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-        bytes.extend_from_slice(piece);
-        Ok(())
-    });
-    if let Err(error) = read {
-        return Ok(match error {
-            BodyError::Write => Code::ManifestInvalid.about(json!("the manifest is larger than 4 MiB")),
-            _ => Code::SizeInvalid.about(Value::Null),
-        });
-    }
+    let bytes = read_manifest(payload)?;
     let kind = head.header("content-type").and_then(|kind| kind.split(';').next()).map(str::trim);
     let manifest = match Manifest::parse(&bytes, kind.filter(|kind| !kind.is_empty())) {
         Ok(manifest) => manifest,
-        Err(why) => return Ok(Code::ManifestInvalid.about(json!(why))),
+        Err(error) => return Ok(Code::ManifestInvalid.about(json!(error.to_string()))),
     };
+
     let tag = match reference {
         Reference::Digest(digest) if *digest != Digest::of(&bytes) => {
             return Ok(Code::DigestInvalid.about(Value::Null));
@@ -233,6 +236,8 @@ fn put_manifest(
         Reference::Digest(_) => None,
         Reference::Tag(tag) => Some(tag),
     };
+
+    // Everything that the manifest refers to must have been pushed first.
     for digest in &manifest.blobs {
         if registry.store.blob(name, digest)?.is_none() {
             return Ok(Code::ManifestBlobUnknown.about(json!({ "digest": digest.as_str() })));
@@ -241,8 +246,26 @@ fn put_manifest(
     if let Some(missing) = manifest.manifests.iter().find(|digest| !registry.store.has_manifest(name, digest)) {
         return Ok(Code::ManifestBlobUnknown.about(json!({ "digest": missing.as_str() })));
     }
+
     let digest = registry.store.put_manifest(name, tag, &bytes)?;
     Ok(Response::new(201).with("Location", format!("/v2/{name}/manifests/{digest}")).about(&digest))
+}
+
+fn read_manifest(payload: &mut Payload<'_>) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let read = payload.copy(|piece| {
+        if (bytes.len() + piece.len()) as u64 > manifest::MAX_SIZE {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        bytes.extend_from_slice(piece);
+        Ok(())
+    });
+
+    match read {
+        Ok(()) => Ok(bytes),
+        Err(BodyError::Write(_)) => Err(Code::ManifestInvalid.about(json!("the manifest is larger than 4 MiB")).into()),
+        Err(_) => Err(Code::SizeInvalid.about(Value::Null).into()),
+    }
 }
 
 fn blob(registry: &Registry, head: &Head, name: &Name, digest: &Digest) -> Result<Response> {
@@ -252,6 +275,7 @@ fn blob(registry: &Registry, head: &Head, name: &Name, digest: &Digest) -> Resul
         let response = Response::new(status).with("Content-Type", "application/octet-stream").about(digest);
         response.with("Accept-Ranges", "bytes").with("Etag", format!("\"{digest}\""))
     };
+
     match head.header("range").and_then(|range| wanted(range, length)) {
         None => Ok(response(200).file(file, length)),
         Some(Ok((first, last))) => {
@@ -279,13 +303,16 @@ fn wanted(range: &str, length: u64) -> Option<Result<(u64, u64), ()>> {
     Some(if first < length { Ok((first, last)) } else { Err(()) })
 }
 
+/// Starts an upload, unless the blob can be mounted from another repository.
 fn begin(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name) -> Result<Response> {
-    if let (Some(mount), Some(from)) = (parameter(head, "mount"), parameter(head, "from"))
-        && let (Some(digest), Some(from)) = (Digest::new(&mount), Name::new(&from))
+    if let Some(digest) = parameter(head, "mount").as_deref().and_then(Digest::new)
+        && let Some(from) = parameter(head, "from").as_deref().and_then(Name::new)
         && registry.store.mount(name, &digest, &from)?
     {
         return Ok(stored(name, &digest));
     }
+
+    // A request with a digest contains the whole blob.
     let id = registry.uploads.begin(&registry.store, name)?;
     match parameter(head, "digest") {
         Some(_) => {
@@ -313,13 +340,13 @@ fn continue_upload(
             Ok(Response::new(204))
         }
         "PATCH" | "PUT" => {
+            // A chunk must start where the upload currently ends.
             let range = head.header("content-range").map(|range| range.trim_start_matches("bytes "));
             let first = range.and_then(|range| range.split('-').next());
             if first.is_some_and(|first| first.parse() != Ok(upload.length())) {
-                let mut response = state(416, name, id, upload.length());
-                response.status = 416;
-                return Ok(response);
+                return Ok(state(416, name, id, upload.length()));
             }
+
             if head.method == "PUT" {
                 return finish(registry, head, payload, name, upload);
             }
@@ -333,21 +360,14 @@ fn continue_upload(
 /// Appends the request body to the upload. If the connection breaks, the received data is kept so that the client can
 /// resume.
 fn receive(payload: &mut Payload<'_>, upload: &mut Upload<'_>) -> Result<()> {
-    let mut failure = None;
-    let received = payload.copy(|piece| {
-        upload.write(piece).map_err(|error| {
-            failure = Some(error);
-            io::ErrorKind::Other.into()
-        })
-    });
-    match (received, failure) {
-        (Ok(()), _) => Ok(()),
-        (_, Some(error)) => {
+    match payload.copy(|piece| upload.write(piece)) {
+        Ok(()) => Ok(()),
+        Err(BodyError::Write(error)) => {
             // The disk is probably full, so delete the upload to free its space.
             upload.remove();
             Err(error.into())
         }
-        _ => Err(Code::SizeInvalid.about(Value::Null).into()),
+        Err(_) => Err(Code::SizeInvalid.about(Value::Null).into()),
     }
 }
 

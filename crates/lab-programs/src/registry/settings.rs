@@ -32,50 +32,80 @@ pub struct Settings {
     pub ignored: Vec<String>,
 }
 
+#[derive(Debug, thiserror::Error)]
+pub enum SettingsError {
+    #[error("{set} needs {missing}")]
+    IncompletePair { set: &'static str, missing: &'static str },
+    #[error("REGISTRY_AUTH=htpasswd needs REGISTRY_AUTH_HTPASSWD_REALM and REGISTRY_AUTH_HTPASSWD_PATH")]
+    NoHtpasswd,
+    #[error("REGISTRY_AUTH={0} is not supported; use htpasswd")]
+    UnsupportedAuth(String),
+    #[error("REGISTRY_STORAGE_DELETE_ENABLED must be true or false, not {0:?}")]
+    InvalidDeletes(String),
+}
+
 impl Settings {
     /// Parses the settings. Fails if ignoring a setting would leave the registry less protected than the user
     /// requested.
-    pub fn read(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, String> {
-        let all: Vec<(String, String)> =
-            variables.into_iter().filter(|(name, value)| name.starts_with("REGISTRY_") && !value.is_empty()).collect();
-        let of = |name: &str| all.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone());
-        let both = |first: &str, second: &str| match (of(first), of(second)) {
-            (Some(a), Some(b)) => Ok(Some((a, b))),
-            (None, None) => Ok(None),
-            (Some(_), None) => Err(format!("{first} needs {second}")),
-            (None, Some(_)) => Err(format!("{second} needs {first}")),
+    pub fn read(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, SettingsError> {
+        let ours = variables.into_iter().filter(|(name, value)| name.starts_with("REGISTRY_") && !value.is_empty());
+        let variables = Variables(ours.collect());
+
+        let users = variables.users()?;
+        let deletes = match variables.get("REGISTRY_STORAGE_DELETE_ENABLED") {
+            Some("true") => true,
+            Some("false") | None => false,
+            Some(other) => return Err(SettingsError::InvalidDeletes(other.to_owned())),
         };
-        let users = both("REGISTRY_AUTH_HTPASSWD_REALM", "REGISTRY_AUTH_HTPASSWD_PATH")?;
-        let users = match (of("REGISTRY_AUTH").as_deref(), users) {
+        let tls = variables.pair("REGISTRY_HTTP_TLS_CERTIFICATE", "REGISTRY_HTTP_TLS_KEY")?;
+
+        Ok(Self {
+            address: variables.get("REGISTRY_HTTP_ADDR").unwrap_or(":5000").into(),
+            folder: variables.get("REGISTRY_STORAGE_FILESYSTEM_ROOTDIRECTORY").unwrap_or("/var/lib/registry").into(),
+            deletes,
+            users,
+            tls: tls.map(|(certificate, key)| (certificate.into(), key.into())),
+            ignored: variables.unknown_names(),
+        })
+    }
+}
+
+/// The names and values of the non-empty `REGISTRY_*` variables.
+struct Variables(Vec<(String, String)>);
+
+impl Variables {
+    fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns two variables that must be set together.
+    fn pair(&self, first: &'static str, second: &'static str) -> Result<Option<(&str, &str)>, SettingsError> {
+        match (self.get(first), self.get(second)) {
+            (Some(first), Some(second)) => Ok(Some((first, second))),
+            (None, None) => Ok(None),
+            (Some(_), None) => Err(SettingsError::IncompletePair { set: first, missing: second }),
+            (None, Some(_)) => Err(SettingsError::IncompletePair { set: second, missing: first }),
+        }
+    }
+
+    /// Returns the realm and the htpasswd file, if authentication is enabled.
+    fn users(&self) -> Result<Option<(String, PathBuf)>, SettingsError> {
+        let htpasswd = self.pair("REGISTRY_AUTH_HTPASSWD_REALM", "REGISTRY_AUTH_HTPASSWD_PATH")?;
+        match (self.get("REGISTRY_AUTH"), htpasswd) {
+            (None, None) => Ok(None),
             (Some("htpasswd") | None, Some((realm, path))) => {
                 // The realm is sent as a quoted string in an HTTP header, so remove the characters that would break the
                 // quoting.
                 let realm = realm.chars().filter(|c| !c.is_control() && !matches!(c, '"' | '\\')).collect();
-                Some((realm, path.into()))
+                Ok(Some((realm, path.into())))
             }
-            (None, None) => None,
-            (Some("htpasswd"), None) => {
-                return Err(
-                    "REGISTRY_AUTH=htpasswd needs REGISTRY_AUTH_HTPASSWD_REALM and REGISTRY_AUTH_HTPASSWD_PATH"
-                        .to_owned(),
-                );
-            }
-            (Some(other), _) => return Err(format!("REGISTRY_AUTH={other} is not supported; use htpasswd")),
-        };
-        let deletes = match of("REGISTRY_STORAGE_DELETE_ENABLED").as_deref() {
-            Some("true") => true,
-            Some("false") | None => false,
-            Some(other) => return Err(format!("REGISTRY_STORAGE_DELETE_ENABLED must be true or false, not {other:?}")),
-        };
-        let tls = both("REGISTRY_HTTP_TLS_CERTIFICATE", "REGISTRY_HTTP_TLS_KEY")?;
-        Ok(Self {
-            address: of("REGISTRY_HTTP_ADDR").unwrap_or_else(|| ":5000".to_owned()),
-            folder: of("REGISTRY_STORAGE_FILESYSTEM_ROOTDIRECTORY").map_or("/var/lib/registry".into(), Into::into),
-            deletes,
-            users,
-            tls: tls.map(|(certificate, key)| (certificate.into(), key.into())),
-            ignored: all.into_iter().map(|(name, _)| name).filter(|name| !KNOWN.contains(&name.as_str())).collect(),
-        })
+            (Some("htpasswd"), None) => Err(SettingsError::NoHtpasswd),
+            (Some(other), _) => Err(SettingsError::UnsupportedAuth(other.to_owned())),
+        }
+    }
+
+    fn unknown_names(&self) -> Vec<String> {
+        self.0.iter().map(|(name, _)| name).filter(|name| !KNOWN.contains(&name.as_str())).cloned().collect()
     }
 }
 
@@ -84,13 +114,14 @@ impl Settings {
 mod tests {
     use super::*;
 
-    fn read(variables: &[(&str, &str)]) -> Result<Settings, String> {
+    fn read(variables: &[(&str, &str)]) -> Result<Settings, SettingsError> {
         Settings::read(variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())))
     }
 
     #[test]
     fn incomplete_security_settings_are_rejected() {
-        let (realm, path) = (("REGISTRY_AUTH_HTPASSWD_REALM", "a \"lab\""), ("REGISTRY_AUTH_HTPASSWD_PATH", "/auth"));
+        let realm = ("REGISTRY_AUTH_HTPASSWD_REALM", "a \"lab\"");
+        let path = ("REGISTRY_AUTH_HTPASSWD_PATH", "/auth");
         let users = read(&[realm, path]).unwrap().users;
         assert_eq!(users, Some(("a lab".to_owned(), PathBuf::from("/auth"))));
         assert!(read(&[("REGISTRY_AUTH", "token")]).is_err());

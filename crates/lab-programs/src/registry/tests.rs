@@ -65,6 +65,7 @@ impl Lab {
         };
         stream.write_all(format!("{method} {target} HTTP/1.1\r\n{headers}{length}\r\n").as_bytes()).unwrap();
         stream.write_all(body).unwrap();
+
         let mut reader = BufReader::new(stream);
         let head = http::read_head(&mut reader, method).unwrap();
         let mut body = Vec::new();
@@ -76,6 +77,24 @@ impl Lab {
 
     fn get(&self, target: &str) -> Reply {
         self.ask("GET", target, "", b"")
+    }
+
+    /// Follows a listing's `Link` headers, and returns the names on all of its pages, which must have at most two each.
+    fn list_all(&self, first: &str, field: &str) -> Vec<String> {
+        let mut next = first.to_owned();
+        let mut seen = Vec::new();
+        loop {
+            let reply = self.get(&next);
+            let body: Value = serde_json::from_slice(&reply.body).unwrap();
+            let page: Vec<String> = serde_json::from_value(body[field].clone()).unwrap();
+            assert!(page.len() <= 2);
+            seen.extend(page);
+
+            if !reply.head.contains("\nLink: ") {
+                return seen;
+            }
+            next = reply.header("Link").trim_start_matches('<').split('>').next().unwrap().to_owned();
+        }
     }
 
     fn begin(&self, name: &str) -> String {
@@ -93,7 +112,8 @@ impl Lab {
 
     /// Pushes a single-layer image and returns its manifest's digest.
     fn push_image(&self, name: &str, tag: &str, layer: &str) -> Digest {
-        let (config, layer) = (self.push_blob(name, b"{}"), self.push_blob(name, layer.as_bytes()));
+        let config = self.push_blob(name, b"{}");
+        let layer = self.push_blob(name, layer.as_bytes());
         let manifest = manifest(&config, &layer);
         let put = self.ask("PUT", &format!("/v2/{name}/manifests/{tag}"), &kind(), manifest.as_bytes());
         assert_eq!(put.code, 201, "{}", String::from_utf8_lossy(&put.body));
@@ -121,9 +141,11 @@ fn a_pushed_manifest_is_served_until_it_is_deleted() {
             (200, IMAGE, digest.clone())
         );
     }
+
     let head = lab.ask("HEAD", "/v2/team/shop/manifests/1.0", "", b"");
     assert_eq!((head.code, head.body.len()), (200, 0));
     assert_ne!(head.header("Content-Length"), "0");
+
     let gone = lab.ask("DELETE", &format!("/v2/team/shop/manifests/{digest}"), "", b"");
     assert_eq!((gone.code, lab.get("/v2/team/shop/manifests/1.0").error().as_str()), (202, "MANIFEST_UNKNOWN"));
 }
@@ -139,6 +161,7 @@ fn blobs_support_chunked_uploads_and_range_requests() {
     assert_eq!(lab.ask("PATCH", &place, "Content-Range: 5-6\r\n", b"fg").code, 202);
     let digest = Digest::of(b"abcdefg");
     assert_eq!(lab.ask("PUT", &format!("{place}?digest={digest}"), "", b"").code, 201);
+
     let blob = format!("/v2/shop/blobs/{digest}");
     for (range, code, body) in
         [("0-1", 206, "ab"), ("5-", 206, "fg"), ("-3", 206, "efg"), ("2-99", 206, "cdefg"), ("x", 200, "abcdefg")]
@@ -162,6 +185,7 @@ fn an_interrupted_upload_resumes_after_a_restart() {
         stream.read_to_string(&mut reply).unwrap();
         assert!(reply.contains("SIZE_INVALID"), "{reply}");
     }
+
     lab.address = start(lab.folder.path());
     assert_eq!(lab.get(&place).header("Range"), "0-2");
     let digest = Digest::of(b"abcde");
@@ -172,13 +196,16 @@ fn an_interrupted_upload_resumes_after_a_restart() {
 #[test]
 fn invalid_content_is_not_stored() {
     let lab = Lab::new();
-    let (right, wrong) = (Digest::of(b"right"), Digest::of(b"wrong"));
+    let right = Digest::of(b"right");
+    let wrong = Digest::of(b"wrong");
+
     let place = lab.begin("shop");
     assert_eq!(lab.ask("PUT", &format!("{place}?digest={right}"), "", b"wrong").error(), "DIGEST_INVALID");
     assert_eq!(lab.get(&place).error(), "BLOB_UPLOAD_UNKNOWN", "the upload should be discarded");
     for digest in [&right, &wrong] {
         assert_eq!(lab.get(&format!("/v2/shop/blobs/{digest}")).error(), "BLOB_UNKNOWN");
     }
+
     let missing = manifest(&right, &wrong);
     let put = |reference: &str, text: &str| {
         lab.ask("PUT", &format!("/v2/shop/manifests/{reference}"), &kind(), text.as_bytes()).error()
@@ -209,23 +236,9 @@ fn listings_are_paginated() {
             lab.push_image(name, tag, "x");
         }
     }
-    let all = |first: &str, field: &str| {
-        let (mut next, mut seen) = (first.to_owned(), Vec::new());
-        loop {
-            let reply = lab.get(&next);
-            let body: Value = serde_json::from_slice(&reply.body).unwrap();
-            let page: Vec<String> = serde_json::from_value(body[field].clone()).unwrap();
-            assert!(page.len() <= 2);
-            seen.extend(page);
-            if !reply.head.contains("\nLink: ") {
-                return seen;
-            }
-            let link = reply.header("Link");
-            next = link.trim_start_matches('<').split('>').next().unwrap().to_owned();
-        }
-    };
-    assert_eq!(all("/v2/_catalog?n=2", "repositories"), ["a", "a/b", "a-b"]);
-    assert_eq!(all("/v2/a/b/tags/list?n=2", "tags"), ["1", "2", "3"]);
+
+    assert_eq!(lab.list_all("/v2/_catalog?n=2", "repositories"), ["a", "a/b", "a-b"]);
+    assert_eq!(lab.list_all("/v2/a/b/tags/list?n=2", "tags"), ["1", "2", "3"]);
     assert_eq!(lab.get("/v2/_catalog?n=-1").error(), "PAGINATION_NUMBER_INVALID");
 }
 

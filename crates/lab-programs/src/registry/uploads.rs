@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
-use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
 use ring::digest::{Context, SHA256};
@@ -20,7 +20,22 @@ const MAX_CACHED: usize = 1000;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The hash state and length of the data received so far.
-type Progress = (Context, u64);
+#[derive(Clone)]
+struct Progress {
+    hash: Context,
+    length: u64,
+}
+
+impl Progress {
+    fn new() -> Self {
+        Self { hash: Context::new(&SHA256), length: 0 }
+    }
+
+    fn add(&mut self, bytes: &[u8]) {
+        self.hash.update(bytes);
+        self.length += bytes.len() as u64;
+    }
+}
 
 /// The in-memory state of uploads.
 #[derive(Default)]
@@ -61,8 +76,7 @@ fn folder(store: &Store, name: &Name, id: &UploadId) -> PathBuf {
 
 impl Uploads {
     fn known(&self) -> MutexGuard<'_, HashMap<UploadId, Option<Progress>>> {
-        // A poisoned lock can be ignored, because every update is a single step and can't leave the map inconsistent.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        crate::lock(&self.known)
     }
 
     /// Starts a new upload.
@@ -78,79 +92,83 @@ impl Uploads {
     pub fn open(&self, store: &Store, name: &Name, id: &UploadId) -> Result<Upload<'_>, OpenError> {
         let folder = folder(store, name, id);
         let file = OpenOptions::new().read(true).write(true).open(folder.join("data"))?;
-        let known = {
-            let mut known = self.known();
-            if known.len() >= MAX_CACHED {
-                known.retain(|_, progress| progress.is_none());
-            }
-            match known.insert(id.clone(), None) {
-                Some(None) => return Err(OpenError::Busy),
-                Some(progress) => progress,
-                None => None,
-            }
+        let cached = self.claim(id)?;
+
+        // Dropping the upload releases the claim. `ended` stays `true` until the progress is known, so that a failure
+        // to hash the file doesn't cache a wrong state.
+        let mut upload = Upload { uploads: self, id: id.clone(), folder, file, progress: Progress::new(), ended: true };
+        upload.progress = match cached {
+            Some(progress) => progress,
+            None => hashed(&mut upload.file)?,
         };
-        let (ended, progress) = (known.is_none(), known.unwrap_or_else(|| (Context::new(&SHA256), 0)));
-        let mut upload = Upload { uploads: self, id: id.clone(), folder, file, progress, ended };
-        if upload.ended {
-            // `ended` stays `true` until hashing succeeds, so that an incorrect hash state isn't cached after a
-            // failure.
-            upload.progress = hashed(&mut upload.file)?;
-            upload.ended = false;
-        }
+        upload.ended = false;
+
         // Discard any partially written chunk.
-        upload.file.set_len(upload.progress.1)?;
-        upload.file.seek(SeekFrom::Start(upload.progress.1))?;
+        upload.file.set_len(upload.length())?;
+        upload.file.seek(SeekFrom::Start(upload.length()))?;
         Ok(upload)
+    }
+
+    /// Marks an upload as being written to, and returns its progress if that is cached.
+    fn claim(&self, id: &UploadId) -> Result<Option<Progress>, OpenError> {
+        let mut known = self.known();
+        if known.len() >= MAX_CACHED {
+            known.retain(|_, progress| progress.is_none());
+        }
+
+        match known.insert(id.clone(), None) {
+            Some(None) => Err(OpenError::Busy),
+            cached => Ok(cached.flatten()),
+        }
     }
 
     /// Removes abandoned uploads.
     pub fn clean(store: &Store) {
-        let old = |folder: &PathBuf| {
-            // Use the directory's timestamp if the data file is missing. That happens if the registry was killed just
-            // after moving the file into the blob store.
-            let data = fs::metadata(folder.join("data")).or_else(|_| fs::metadata(folder));
-            let touched = data.and_then(|data| data.modified());
-            touched.is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > MAX_IDLE_TIME))
-        };
         store.visit(&mut |_, repository| {
             let uploads = fs::read_dir(repository.join("_uploads")).into_iter().flatten().flatten();
-            for folder in uploads.map(|entry| entry.path()).filter(old) {
+            for folder in uploads.map(|entry| entry.path()).filter(|folder| is_abandoned(folder)) {
                 let _ = fs::remove_dir_all(folder);
             }
         });
     }
 }
 
+fn is_abandoned(folder: &Path) -> bool {
+    // Use the directory's timestamp if the data file is missing. That happens if the registry was killed just after
+    // moving the file into the blob store.
+    let metadata = fs::metadata(folder.join("data")).or_else(|_| fs::metadata(folder));
+    let Ok(modified) = metadata.and_then(|metadata| metadata.modified()) else { return false };
+    SystemTime::now().duration_since(modified).is_ok_and(|age| age > MAX_IDLE_TIME)
+}
+
 fn hashed(file: &mut File) -> io::Result<Progress> {
-    let (mut hash, mut length) = (Context::new(&SHA256), 0);
+    let mut progress = Progress::new();
     let mut piece = vec![0; 64 << 10];
     loop {
         let read = file.read(&mut piece)?;
         if read == 0 {
-            return Ok((hash, length));
+            return Ok(progress);
         }
-        hash.update(&piece[..read]);
-        length += read as u64;
+        progress.add(&piece[..read]);
     }
 }
 
 impl Upload<'_> {
     /// Returns the number of bytes received.
     pub fn length(&self) -> u64 {
-        self.progress.1
+        self.progress.length
     }
 
     /// Appends data to the upload.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)?;
-        self.progress.0.update(bytes);
-        self.progress.1 += bytes.len() as u64;
+        self.progress.add(bytes);
         Ok(())
     }
 
     /// Stores the upload as a blob if it matches `digest`, and discards it otherwise. Returns whether it matched.
     pub fn finish(mut self, store: &Store, name: &Name, digest: &Digest) -> io::Result<bool> {
-        let right = Digest::from_hash(self.progress.0.clone()) == *digest;
+        let right = Digest::from_hash(self.progress.hash.clone()) == *digest;
         if right {
             self.file.sync_data()?;
             store.commit_blob(name, digest, &self.folder.join("data"))?;

@@ -4,13 +4,14 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::{fs, io};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 
 use super::names::Digest;
+use crate::lock;
 
 /// The maximum size of the htpasswd file, and the maximum length of a username or password, in bytes.
 const MAX_FILE_SIZE: usize = 1 << 20;
@@ -53,14 +54,17 @@ impl Users {
         let text = self.read()?;
         let line = text.lines().map(str::trim).filter_map(|line| line.split_once(':')).find(|(user, _)| *user == name);
         let hash = line.map(|(_, hash)| hash);
+
+        // bcrypt is slow, so credentials that have been verified are cached.
         let entry = Digest::of(format!("{name}\n{password}\n{}", hash.unwrap_or_default()).as_bytes());
-        let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if known().contains(&entry) {
+        if lock(&self.known).contains(&entry) {
             return Ok(true);
         }
+
+        // The dummy hash makes an unknown user take as long as a wrong password.
         let right = bcrypt::verify(&password, hash.unwrap_or(DUMMY_HASH)).unwrap_or(false) && hash.is_some();
         if right {
-            let mut known = known();
+            let mut known = lock(&self.known);
             // Clear the cache so that entries for old passwords don't accumulate.
             if known.len() > text.lines().count() {
                 known.clear();
@@ -87,19 +91,10 @@ fn credentials(authorization: &str) -> Option<(String, String)> {
 pub fn htpasswd(args: Vec<String>) -> ExitCode {
     const USAGE: &str =
         "usage: htpasswd -nbB NAME PASSWORD, or htpasswd -niB NAME (the password is read from standard input)";
-    let (flags, positional): (Vec<&String>, Vec<&String>) = args.iter().partition(|arg| arg.starts_with('-'));
-    let flags: String = flags.into_iter().map(|flag| flag.trim_start_matches('-')).collect();
-    let fits = flags.contains('n') && flags.contains('B') && flags.chars().all(|flag| "nbiB".contains(flag));
-    let mut typed = String::new();
-    let (name, password) = match (&positional[..], flags.contains('b'), flags.contains('i')) {
-        ([name, password], true, false) if fits => (name, password.as_str()),
-        ([name], false, true) if fits && io::stdin().read_line(&mut typed).is_ok() => {
-            (name, typed.trim_end_matches('\n'))
-        }
-        _ => {
-            crate::installed::exec_or_explain("htpasswd", &args, USAGE);
-            return ExitCode::from(2);
-        }
+
+    let Some((name, password)) = read_user(&args) else {
+        crate::installed::exec_or_explain("htpasswd", &args, USAGE);
+        return ExitCode::from(2);
     };
     if name.is_empty() || name.contains([':', '\n']) || name.len() > MAX_CREDENTIAL_LENGTH {
         eprintln!(
@@ -107,6 +102,7 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
         );
         return ExitCode::from(6);
     }
+
     match bcrypt::hash_with_result(password, COST) {
         Ok(hash) => {
             println!("{name}:{}\n", hash.format_for_version(bcrypt::Version::TwoY));
@@ -116,6 +112,24 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
             eprintln!("htpasswd: {error}");
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Returns the username and password for `htpasswd`, or `None` if its command line isn't supported.
+fn read_user(args: &[String]) -> Option<(&str, String)> {
+    let (flags, positional): (Vec<&String>, Vec<&String>) = args.iter().partition(|arg| arg.starts_with('-'));
+    let mut flags: Vec<char> = flags.iter().flat_map(|flag| flag.trim_start_matches('-').chars()).collect();
+    flags.sort_unstable();
+    flags.dedup();
+
+    match (&flags[..], &positional[..]) {
+        (['B', 'b', 'n'], &[name, password]) => Some((name, password.clone())),
+        (['B', 'i', 'n'], &[name]) => {
+            let mut typed = String::new();
+            io::stdin().read_line(&mut typed).ok()?;
+            Some((name, typed.trim_end_matches('\n').to_owned()))
+        }
+        _ => None,
     }
 }
 
@@ -133,12 +147,15 @@ mod tests {
         let line = |password| format!("alice:{}\n", bcrypt::hash(password, 4).unwrap());
         fs::write(&path, line("secret")).unwrap();
         let users = Users::new("lab".into(), path.clone()).unwrap();
+
         let admits = |credentials: &str| users.admits(basic(credentials).as_deref()).unwrap();
         assert!(admits("alice:secret") && admits("alice:secret"));
         assert!(!admits("alice:Secret") && !admits("bob:secret") && !admits("alice"));
         assert!(!users.admits(None).unwrap() && !users.admits(Some("Bearer x")).unwrap());
+
         fs::write(&path, line("other")).unwrap();
         assert!(!admits("alice:secret") && admits("alice:other"));
+
         assert!(Users::new("lab".into(), folder.path().join("none")).is_err());
         assert!(
             bcrypt::verify("", DUMMY_HASH).is_ok(),

@@ -9,8 +9,15 @@ use super::url::parse;
 use super::*;
 use crate::http::{Body, BodyError, copy, read_head, request};
 
-fn url(text: &str) -> Result<(String, u16, String), CurlError> {
-    parse(text).map(|url| (url.host, url.port, url.target))
+/// The exit code and message of a failed transfer.
+type Failure = (u8, String);
+
+fn failure(error: CurlError) -> Failure {
+    (error.exit_code(), error.to_string())
+}
+
+fn url(text: &str) -> Result<(String, u16, String), Failure> {
+    parse(text).map(|url| (url.host, url.port, url.target)).map_err(failure)
 }
 
 #[test]
@@ -21,7 +28,7 @@ fn urls_are_parsed() {
     assert_eq!(url("HTTP://web?x"), ok("web", 80, "/?x"));
     assert_eq!(url("[fd00::1]:81/"), ok("[fd00::1]", 81, "/"));
     assert_eq!(url("http://[fd00::1]"), ok("[fd00::1]", 80, "/"));
-    assert_eq!(url("https://web"), Err(CurlError(1, "Protocol \"https\" not supported".into())));
+    assert_eq!(url("https://web"), Err((1, "Protocol \"https\" not supported".into())));
     for bad in ["http://", "web:port", "web:70000", "a b", "http://web/\r\nX: y", "user@web"] {
         assert_eq!(url(bad).unwrap_err().0, 3, "{bad}");
     }
@@ -95,7 +102,7 @@ fn write_out_knows_its_variables() {
 
 #[test]
 fn options_are_parsed_or_rejected() {
-    let read = |line: &str| read(line.split(' ').map(str::to_owned).collect());
+    let read = |line: &str| read(line.split(' ').map(str::to_owned).collect()).map_err(|error| error.to_string());
     let options = read("-fsSm 2 -o /dev/null -w %{http_code} --connect-timeout 0.5 web other").unwrap();
     assert!(options.fail && options.silent && options.show_error && !options.head);
     assert_eq!(
@@ -107,6 +114,7 @@ fn options_are_parsed_or_rejected() {
         (vec!["/dev/null".to_owned()], vec!["web".to_owned(), "other".to_owned()])
     );
     assert_eq!(read("-m 0 web").unwrap().max_time, None);
+
     assert_eq!(read("-L web").unwrap_err(), "option -L: is not supported by the lab's curl");
     assert_eq!(read("-m x web").unwrap_err(), "option -m: expected a proper numerical parameter");
     assert_eq!(read("-s").unwrap_err(), "(2) no URL specified");
@@ -125,21 +133,28 @@ fn server(reply: &'static str) -> String {
     url
 }
 
+fn to_null(options: &Options, url: &str) -> (Transfer, Result<(), Failure>) {
+    let (transfer, result) = run(options, url, Some("/dev/null".into()));
+    (transfer, result.map_err(failure))
+}
+
 #[test]
 fn transfers_end_with_curls_codes() {
-    let to_null = |options: &Options, url: &str| run(options, url, Some("/dev/null".into()));
     let plain = Options::default();
     let (transfer, result) = to_null(&plain, &server("HTTP/1.1 503 x\r\n\r\nsorry"));
     assert_eq!((transfer.code, transfer.size, result), (503, 5, Ok(())));
+
     let fail = Options { fail: true, ..Options::default() };
     let (transfer, result) = to_null(&fail, &server("HTTP/1.1 503 x\r\n\r\nsorry"));
     assert_eq!(transfer.size, 0);
-    assert_eq!(result, Err(CurlError(22, "The requested URL returned error: 503".into())));
+    assert_eq!(result, Err((22, "The requested URL returned error: 503".into())));
+
     assert_eq!(to_null(&plain, &server("")).1.unwrap_err().0, 52);
     assert_eq!(to_null(&plain, &server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n")).1.unwrap_err().0, 18);
+
     let closed_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let message = format!("Failed to connect to 127.0.0.1 port {}: Connection refused", closed_port.port());
-    assert_eq!(to_null(&plain, &closed_port.to_string()).1, Err(CurlError(7, message)));
+    assert_eq!(to_null(&plain, &closed_port.to_string()).1, Err((7, message)));
 }
 
 #[test]
@@ -147,7 +162,7 @@ fn a_transfer_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let options = Options { max_time: Some(Duration::from_millis(50)), ..Options::default() };
     let (_, result) = run(&options, &listener.local_addr().unwrap().to_string(), None);
-    assert_eq!(result, Err(CurlError(28, "Operation timed out".into())));
+    assert_eq!(result.map_err(failure), Err((28, "Operation timed out".into())));
 }
 
 proptest! {
@@ -159,7 +174,7 @@ proptest! {
         let result = copy(&mut bytes.as_slice(), body, |piece| { size += piece.len(); Ok(()) });
         prop_assert!(size <= bytes.len());
         prop_assert!(chunked || (result.is_ok() && size == bytes.len()));
-        prop_assert!(!matches!(result, Err(BodyError::Write | BodyError::Read(_))));
+        prop_assert!(!matches!(result, Err(BodyError::Write(_) | BodyError::Read(_))));
     }
 
     #[test]

@@ -11,6 +11,18 @@ const MAX_DEPTH: usize = 16;
 /// The maximum number of tokens.
 const MAX_TOKENS: usize = 100;
 
+#[derive(Debug, thiserror::Error)]
+pub enum FilterError {
+    #[error("syntax error in filter at {0:?}")]
+    Syntax(String),
+    #[error("unexpected end of filter")]
+    UnexpectedEnd,
+    #[error("the filter is too long")]
+    TooLong,
+    #[error("the filter is nested too deeply")]
+    TooDeep,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Filter {
     All,
@@ -39,7 +51,7 @@ impl Side {
 
 impl Filter {
     /// Parses a filter. The error names the offending token.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn read(text: &str) -> Result<Self, FilterError> {
         let spaced = text.replace('(', " ( ").replace(')', " ) ");
         let mut words = Tokens { rest: spaced.split_whitespace().collect(), depth: 0 };
         words.rest.reverse();
@@ -47,8 +59,9 @@ impl Filter {
             return Ok(Self::All);
         }
         if words.rest.len() > MAX_TOKENS {
-            return Err("the filter is too long".into());
+            return Err(FilterError::TooLong);
         }
+
         let filter = words.filter()?;
         match words.rest.last() {
             None => Ok(filter),
@@ -75,8 +88,8 @@ impl Filter {
     }
 }
 
-fn syntax_error(word: &str) -> String {
-    format!("syntax error in filter at {word:?}")
+fn syntax_error(word: &str) -> FilterError {
+    FilterError::Syntax(word.to_owned())
 }
 
 struct Tokens<'a> {
@@ -86,16 +99,16 @@ struct Tokens<'a> {
 }
 
 impl<'a> Tokens<'a> {
-    fn next(&mut self) -> Result<&'a str, String> {
-        self.rest.pop().ok_or_else(|| "unexpected end of filter".to_owned())
+    fn next(&mut self) -> Result<&'a str, FilterError> {
+        self.rest.pop().ok_or(FilterError::UnexpectedEnd)
     }
 
-    fn value<T: std::str::FromStr>(&mut self) -> Result<T, String> {
+    fn value<T: std::str::FromStr>(&mut self) -> Result<T, FilterError> {
         let word = self.next()?;
         word.parse().map_err(|_| syntax_error(word))
     }
 
-    fn filter(&mut self) -> Result<Filter, String> {
+    fn filter(&mut self) -> Result<Filter, FilterError> {
         let mut filter = self.part()?;
         while let Some(joined) = self.rest.last().copied() {
             let join = match joined {
@@ -109,11 +122,13 @@ impl<'a> Tokens<'a> {
         Ok(filter)
     }
 
-    fn part(&mut self) -> Result<Filter, String> {
+    /// Parses one operand of `and` or `or`.
+    fn part(&mut self) -> Result<Filter, FilterError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err("the filter is nested too deeply".into());
+            return Err(FilterError::TooDeep);
         }
+
         let word = self.next()?;
         let filter = match word {
             "not" | "!" => Filter::Not(Box::new(self.part()?)),
@@ -124,10 +139,12 @@ impl<'a> Tokens<'a> {
                     other => return Err(syntax_error(other)),
                 }
             }
+
             "src" => self.end(Side::Source)?,
             "dst" => self.end(Side::Destination)?,
             "host" => Filter::Host(Side::Either, self.value()?),
             "port" => Filter::Port(Side::Either, self.value()?),
+
             "proto" => self.protocol()?,
             "ip" | "ip6" if self.rest.last() == Some(&"proto") => {
                 self.rest.pop();
@@ -145,12 +162,13 @@ impl<'a> Tokens<'a> {
                 }
             }
         };
+
         self.depth -= 1;
         Ok(filter)
     }
 
     /// Parses what follows `src` or `dst`: `port 80`, `host 10.0.0.1`, or a bare address.
-    fn end(&mut self, side: Side) -> Result<Filter, String> {
+    fn end(&mut self, side: Side) -> Result<Filter, FilterError> {
         match self.rest.last() {
             Some(&"port") => {
                 self.rest.pop();
@@ -164,7 +182,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    fn protocol(&mut self) -> Result<Filter, String> {
+    fn protocol(&mut self) -> Result<Filter, FilterError> {
         let word = self.next()?;
         word.parse().ok().or_else(|| by_name(word)).map(Filter::Protocol).ok_or_else(|| syntax_error(word))
     }
@@ -188,7 +206,8 @@ mod tests {
     use super::*;
 
     fn matches(filter: &str, protocol: u8, ports: [u8; 4]) -> bool {
-        let (from, to) = ([10, 77, 0, 12].into(), [10, 77, 0, 13].into());
+        let from = [10, 77, 0, 12].into();
+        let to = [10, 77, 0, 13].into();
         Filter::read(filter).unwrap().matches(&Packet::Ip(Ip { from, to, protocol, payload: &ports }))
     }
 
@@ -204,6 +223,7 @@ mod tests {
         {
             assert!(!vxlan(filter), "{filter}");
         }
+
         for filter in ["esp", "ip proto \\esp", "not port 4789", "port 4789 or esp", "ip and (udp or proto 50)"] {
             assert!(esp(filter), "{filter}");
         }
@@ -214,7 +234,7 @@ mod tests {
 
     #[test]
     fn invalid_filters_are_rejected_with_a_reason() {
-        let refused = |text: &str| Filter::read(text).unwrap_err();
+        let refused = |text: &str| Filter::read(text).unwrap_err().to_string();
         assert_eq!(refused("port http"), "syntax error in filter at \"http\"");
         assert_eq!(refused("udp 4789"), "syntax error in filter at \"4789\"");
         assert_eq!(refused("(udp"), "unexpected end of filter");

@@ -21,8 +21,8 @@ use nix::libc;
 
 use super::{Argument, Arguments, reason};
 use crate::installed::exec_or_explain;
-use crate::server::exit_on_stop_signal;
-use filter::Filter;
+use crate::server::{SignalError, exit_on_stop_signal};
+use filter::{Filter, FilterError};
 use packet::Packet;
 
 const USAGE: &str = "usage: tcpdump [-n] [-A] [-c COUNT] [-i INTERFACE] [FILTER], with filters such as: port 4789, esp, udp and host 10.77.0.12";
@@ -37,6 +37,27 @@ struct Options {
     filter: Filter,
 }
 
+/// An invalid or unsupported command line.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("option -i needs an interface")]
+    MissingInterface,
+    #[error("option -c needs a number")]
+    InvalidCount,
+    #[error("unknown option {0}")]
+    UnknownOption(String),
+    #[error(transparent)]
+    Filter(#[from] FilterError),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum CaptureError {
+    #[error("{interface}: {}", reason(.source))]
+    Io { interface: String, source: io::Error },
+    #[error(transparent)]
+    Signals(#[from] SignalError),
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
     let options = match read(args.clone()) {
         Ok(options) => options,
@@ -45,43 +66,39 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let captured = Arc::new(AtomicU64::new(0));
-    let so_far = Arc::clone(&captured);
-    let print_summary = move |_| {
-        eprint!("{}", summary(&so_far));
-        0
-    };
-    if let Err(error) = exit_on_stop_signal(print_summary) {
-        eprintln!("tcpdump: {error}");
-        return ExitCode::FAILURE;
-    }
-    let socket = match listen(&options.interface) {
-        Ok(socket) => socket,
-        Err(error) => {
-            eprintln!("tcpdump: {}: {}", options.interface, reason(&error));
-            return ExitCode::FAILURE;
-        }
-    };
-    eprintln!("tcpdump: verbose output suppressed, use -v[v]... for full protocol decode");
-    let interface = &options.interface;
-    eprintln!("listening on {interface}, link-type EN10MB (Ethernet), snapshot length {SNAPSHOT} bytes");
-    match print(&socket, &options, &captured) {
-        Ok(()) => {
-            eprint!("{}", summary(&captured));
-            ExitCode::SUCCESS
-        }
-        // The reader closed the pipe, which is not an error.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("tcpdump: {}: {}", options.interface, reason(&error));
-            ExitCode::FAILURE
-        }
-    }
+    crate::exit_code("tcpdump", capture(&options))
 }
 
-fn read(args: Vec<String>) -> Result<Options, String> {
-    let (mut interface, mut count, mut text) = ("eth0".to_owned(), None, false);
+/// Prints packets until the count is reached or a stop signal arrives, and then prints a summary.
+fn capture(options: &Options) -> Result<(), CaptureError> {
+    let captured = Arc::new(AtomicU64::new(0));
+    let so_far = Arc::clone(&captured);
+    exit_on_stop_signal(move |_| {
+        eprint!("{}", summary(&so_far));
+        0
+    })?;
+
+    let interface = &options.interface;
+    let failed = |source| CaptureError::Io { interface: interface.clone(), source };
+    let socket = listen(interface).map_err(failed)?;
+    eprintln!("tcpdump: verbose output suppressed, use -v[v]... for full protocol decode");
+    eprintln!("listening on {interface}, link-type EN10MB (Ethernet), snapshot length {SNAPSHOT} bytes");
+
+    match print(&socket, options, &captured) {
+        Ok(()) => eprint!("{}", summary(&captured)),
+        // The reader closed the pipe, which is not an error.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
+        Err(error) => return Err(failed(error)),
+    }
+    Ok(())
+}
+
+fn read(args: Vec<String>) -> Result<Options, UsageError> {
+    let mut interface = "eth0".to_owned();
+    let mut count = None;
+    let mut text = false;
     let mut words = Vec::new();
+
     let mut args = Arguments::new(args);
     while let Some(arg) = args.next() {
         let name = match arg {
@@ -92,17 +109,15 @@ fn read(args: Vec<String>) -> Result<Options, String> {
             }
         };
         match name.as_str() {
-            "-i" => interface = args.value().ok_or("option -i needs an interface")?,
-            "-c" => {
-                let number = args.value().and_then(|text| text.parse().ok()).filter(|count| *count > 0);
-                count = Some(number.ok_or("option -c needs a number")?);
-            }
+            "-i" => interface = args.value().ok_or(UsageError::MissingInterface)?,
+            "-c" => count = Some(args.count().ok_or(UsageError::InvalidCount)?),
             "-A" => text = true,
             // Accept and ignore these options, because the output is always numeric and unbuffered.
             "-n" | "-S" | "-l" | "-U" => {}
-            other => return Err(format!("unknown option {other}")),
+            _ => return Err(UsageError::UnknownOption(name)),
         }
     }
+
     Ok(Options { interface, count, text, filter: Filter::read(&words.join(" "))? })
 }
 
@@ -114,12 +129,14 @@ fn listen(interface: &str) -> io::Result<OwnedFd> {
     if index == 0 {
         return Err(Errno::ENODEV.into());
     }
+
     let all = (libc::ETH_P_ALL as u16).to_be();
     // SAFETY: `socket` takes no pointers, and the new descriptor has no other owner.
     let socket = unsafe {
         let file = libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, i32::from(all));
         OwnedFd::from_raw_fd(Errno::result(file)?)
     };
+
     // SAFETY: `sockaddr_ll` is valid when zeroed. `address` outlives the call and is passed with its size.
     unsafe {
         let mut address: libc::sockaddr_ll = std::mem::zeroed();
@@ -134,29 +151,21 @@ fn listen(interface: &str) -> io::Result<OwnedFd> {
 fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Result<()> {
     let mut buffer = vec![0; SNAPSHOT];
     while options.count.is_none_or(|count| captured.load(Ordering::Relaxed) < count) {
-        // SAFETY: `buffer` and `from` outlive the call and are passed with their sizes.
-        let (size, kind) = unsafe {
-            let mut from: libc::sockaddr_ll = std::mem::zeroed();
-            let mut length = size_of_val(&from) as libc::socklen_t;
-            let (to, room) = (buffer.as_mut_ptr().cast(), buffer.len());
-            let size = libc::recvfrom(socket.as_raw_fd(), to, room, 0, (&raw mut from).cast(), &raw mut length);
-            (size, u16::from_be(from.sll_protocol))
-        };
-        let size = match Errno::result(size) {
-            Ok(size) => size.cast_unsigned().min(buffer.len()),
+        let (ether_type, bytes) = match receive(socket, &mut buffer) {
             Err(Errno::EINTR) => continue,
-            Err(errno) => return Err(errno.into()),
+            received => received?,
         };
-        let bytes = &buffer[..size];
-        let packet = Packet::read(kind, bytes);
+        let packet = Packet::read(ether_type, bytes);
         if !options.filter.matches(&packet) {
             continue;
         }
+
         let mut line = format!("{} {}\n", clock(), show::describe(&packet));
         if options.text {
             line.push_str(&show::text(bytes));
             line.push('\n');
         }
+
         // Count the packet before printing it. If a signal interrupts `tcpdump` in between, the summary must not count
         // fewer packets than were printed.
         captured.fetch_add(1, Ordering::Relaxed);
@@ -165,6 +174,19 @@ fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Resul
         out.flush()?;
     }
     Ok(())
+}
+
+/// Waits for a packet, and returns its EtherType and its bytes.
+fn receive<'b>(socket: &OwnedFd, buffer: &'b mut [u8]) -> Result<(u16, &'b [u8]), Errno> {
+    // SAFETY: `sockaddr_ll` is valid when zeroed.
+    let mut from: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
+    let mut length = size_of_val(&from) as libc::socklen_t;
+    let room = buffer.len();
+
+    // SAFETY: `buffer` and `from` outlive the call and are passed with their sizes.
+    let size = unsafe { libc::recvfrom(socket.as_raw_fd(), buffer.as_mut_ptr().cast(), room, 0, (&raw mut from).cast(), &raw mut length) };
+    let size = Errno::result(size)?.cast_unsigned().min(room);
+    Ok((u16::from_be(from.sll_protocol), &buffer[..size]))
 }
 
 /// Returns the current time of day in the local time zone.
@@ -197,7 +219,7 @@ mod tests {
         let options = read("-nAc3 -i lo port 4789").unwrap();
         assert_eq!((options.interface.as_str(), options.count, options.text), ("lo", Some(3), true));
         assert_eq!(read("-l").unwrap().interface, "eth0");
-        let refused = |line| read(line).err().unwrap();
+        let refused = |line| read(line).err().unwrap().to_string();
         assert_eq!(refused("-c 0"), "option -c needs a number");
         assert_eq!(refused("-w file"), "unknown option -w");
         assert_eq!(refused("portt 4789"), "syntax error in filter at \"portt\"");

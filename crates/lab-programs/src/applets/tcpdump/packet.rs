@@ -73,8 +73,10 @@ impl<'a> Ip<'a> {
 
     /// Returns the source and destination ports of a TCP or UDP packet.
     pub fn ports(&self) -> Option<(u16, u16)> {
-        let has = matches!(self.protocol, TCP | UDP);
-        has.then(|| Some((read_u16(self.payload, 0)?, read_u16(self.payload, 2)?)))?
+        if !matches!(self.protocol, TCP | UDP) {
+            return None;
+        }
+        Some((read_u16(self.payload, 0)?, read_u16(self.payload, 2)?))
     }
 }
 

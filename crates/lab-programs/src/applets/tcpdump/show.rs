@@ -11,6 +11,13 @@ const HTTP: [u16; 2] = [80, 8080];
 /// The maximum depth of encapsulation to decode.
 const MAX_DEPTH: usize = 4;
 
+/// The flags of a TCP segment, and tcpdump's letters for them.
+const FIN: u8 = 1;
+const SYN: u8 = 2;
+const RST: u8 = 4;
+const ACK: u8 = 16;
+const FLAG_LETTERS: [(u8, char); 8] = [(FIN, 'F'), (SYN, 'S'), (RST, 'R'), (8, 'P'), (ACK, '.'), (32, 'U'), (64, 'E'), (128, 'W')];
+
 /// Formats a packet, with one more line for each encapsulated packet.
 pub fn describe(packet: &Packet<'_>) -> String {
     wrapped(packet, 0)
@@ -20,7 +27,9 @@ fn wrapped(packet: &Packet<'_>, depth: usize) -> String {
     match packet {
         Packet::Ip(ip) => {
             let family = if ip.from.is_ipv4() { "IP" } else { "IP6" };
-            let (from, to, what) = (ip.from, ip.to, describe_payload(ip, depth).unwrap_or_else(|| "[|ip]".into()));
+            let from = ip.from;
+            let to = ip.to;
+            let what = describe_payload(ip, depth).unwrap_or_else(|| "[|ip]".into());
             match ip.ports() {
                 Some((source, destination)) => format!("{family} {from}.{source} > {to}.{destination}: {what}"),
                 None => format!("{family} {from} > {to}: {what}"),
@@ -31,21 +40,22 @@ fn wrapped(packet: &Packet<'_>, depth: usize) -> String {
     }
 }
 
+/// Formats an IP packet's payload. Returns `None` if it is truncated.
 fn describe_payload(ip: &Ip<'_>, depth: usize) -> Option<String> {
     let length = ip.payload.len();
     Some(match ip.protocol {
         UDP => {
             let data = ip.payload.get(8..)?;
-            match vxlan(data, depth).filter(|_| ip.ports().is_some_and(|(_, to)| to == VXLAN)) {
-                Some(inner) => inner,
-                None => format!("UDP, length {}", data.len()),
-            }
+            let (_, destination) = ip.ports()?;
+            let tunneled = if destination == VXLAN { vxlan(data, depth) } else { None };
+            tunneled.unwrap_or_else(|| format!("UDP, length {}", data.len()))
         }
         TCP => tcp(ip)?,
         ICMP => match ip.payload.first()? {
             kind @ (0 | 8) => {
                 let what = if *kind == 8 { "request" } else { "reply" };
-                let (id, sequence) = (read_u16(ip.payload, 4)?, read_u16(ip.payload, 6)?);
+                let id = read_u16(ip.payload, 4)?;
+                let sequence = read_u16(ip.payload, 6)?;
                 format!("ICMP echo {what}, id {id}, seq {sequence}, length {length}")
             }
             kind => format!("ICMP type-#{kind}, length {length}"),
@@ -61,7 +71,8 @@ fn describe_payload(ip: &Ip<'_>, depth: usize) -> Option<String> {
 fn vxlan(data: &[u8], depth: usize) -> Option<String> {
     let (head, frame) = data.split_first_chunk::<8>()?;
     let sign = if head[0] & 8 == 0 { "." } else { "I" };
-    let (flags, vni) = (head[0], read_u32(head, 4)? >> 8);
+    let flags = head[0];
+    let vni = read_u32(head, 4)? >> 8;
     let inner = match Packet::of_frame(frame) {
         Some(packet) if depth < MAX_DEPTH => wrapped(&packet, depth + 1),
         _ => "[|ether]".to_owned(),
@@ -69,69 +80,89 @@ fn vxlan(data: &[u8], depth: usize) -> Option<String> {
     Some(format!("VXLAN, flags [{sign}] (0x{flags:02x}), vni {vni}\n{inner}"))
 }
 
+/// Formats a TCP segment. Returns `None` if it is truncated.
 fn tcp(ip: &Ip<'_>) -> Option<String> {
     let segment = ip.payload;
-    let head = usize::from(segment.get(12)? >> 4) * 4;
-    let (flags, data) = (segment.get(13)?, segment.get(head..)?);
-    let named = [(1, 'F'), (2, 'S'), (4, 'R'), (8, 'P'), (16, '.'), (32, 'U'), (64, 'E'), (128, 'W')];
-    let letters: String = named.iter().filter(|(bit, _)| flags & bit != 0).map(|(_, letter)| letter).collect();
-    let letters = if letters.is_empty() { "none" } else { &letters };
-    let (first, length) = (read_u32(segment, 4)?, data.len());
-    let mut line = format!("Flags [{letters}]");
-    if length > 0 {
-        line.push_str(&format!(", seq {first}:{}", first.wrapping_add(length as u32)));
-    } else if flags & 7 != 0 {
-        line.push_str(&format!(", seq {first}"));
+    let sequence = read_u32(segment, 4)?;
+    let acknowledged = read_u32(segment, 8)?;
+    let header_length = usize::from(segment.get(12)? >> 4) * 4;
+    let flags = *segment.get(13)?;
+    let window = read_u16(segment, 14)?;
+    let options = options(segment.get(20..header_length)?);
+    let data = segment.get(header_length..)?;
+
+    let mut fields = vec![format!("Flags [{}]", flag_letters(flags))];
+    if !data.is_empty() {
+        fields.push(format!("seq {sequence}:{}", sequence.wrapping_add(data.len() as u32)));
+    } else if flags & (FIN | SYN | RST) != 0 {
+        fields.push(format!("seq {sequence}"));
     }
-    if flags & 16 != 0 {
-        line.push_str(&format!(", ack {}", read_u32(segment, 8)?));
+    if flags & ACK != 0 {
+        fields.push(format!("ack {acknowledged}"));
     }
-    line.push_str(&format!(", win {}", read_u16(segment, 14)?));
-    let options = options(segment.get(20..head)?);
+    fields.push(format!("win {window}"));
     if !options.is_empty() {
-        line.push_str(&format!(", options [{}]", options.join(",")));
+        fields.push(format!("options [{}]", options.join(",")));
     }
-    line.push_str(&format!(", length {length}"));
+    fields.push(format!("length {}", data.len()));
+    let line = fields.join(", ");
+
     let (from, to) = ip.ports()?;
-    if length > 0 && (HTTP.contains(&from) || HTTP.contains(&to)) {
-        line.push_str(": HTTP");
-        let line_text = data.split(|byte| *byte == b'\r' || *byte == b'\n').next().map(String::from_utf8_lossy);
-        let begins = |line_text: &String| {
-            ["GET ", "POST ", "HEAD ", "PUT ", "HTTP/"].iter().any(|one| line_text.starts_with(one))
-        };
-        if let Some(line_text) = line_text.map(|line_text| line_text.into_owned()).filter(begins) {
-            line.push_str(&format!(": {}", line_text.escape_default()));
-        }
-    }
-    Some(line)
+    let is_http = !data.is_empty() && (HTTP.contains(&from) || HTTP.contains(&to));
+    Some(if is_http { format!("{line}: {}", http(data)) } else { line })
 }
 
+fn flag_letters(flags: u8) -> String {
+    if flags == 0 {
+        return "none".to_owned();
+    }
+    FLAG_LETTERS.iter().filter(|(bit, _)| flags & bit != 0).map(|(_, letter)| letter).collect()
+}
+
+/// Formats HTTP data, with its first line if that starts a request or a response.
+fn http(data: &[u8]) -> String {
+    let first_line = data.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
+    let first_line = String::from_utf8_lossy(first_line);
+    if ["GET ", "POST ", "HEAD ", "PUT ", "HTTP/"].iter().any(|start| first_line.starts_with(start)) {
+        format!("HTTP: {}", first_line.escape_default())
+    } else {
+        "HTTP".to_owned()
+    }
+}
+
+/// Formats TCP options, up to the first malformed one.
 fn options(mut rest: &[u8]) -> Vec<String> {
     let mut found = Vec::new();
-    while let Some((&kind, tail)) = rest.split_first() {
-        if kind < 2 {
-            found.push(if kind == 0 { "eol" } else { "nop" }.to_owned());
-            if kind == 0 {
+    loop {
+        match rest {
+            [0, ..] => {
+                found.push("eol".to_owned());
                 break;
             }
-            rest = tail;
-            continue;
+            [1, next @ ..] => {
+                found.push("nop".to_owned());
+                rest = next;
+            }
+            // All other options have a length, which includes their first two bytes.
+            [kind, length @ 2.., tail @ ..] => {
+                let Some((value, next)) = tail.split_at_checked(usize::from(length - 2)) else { break };
+                found.push(option(*kind, value));
+                rest = next;
+            }
+            _ => break,
         }
-        let Some((value, next)) =
-            tail.split_first().and_then(|(length, tail)| tail.split_at_checked(usize::from(*length).checked_sub(2)?))
-        else {
-            break;
-        };
-        found.push(match (kind, value.len()) {
-            (2, 2) => format!("mss {}", read_u16(value, 0).unwrap_or(0)),
-            (3, 1) => format!("wscale {}", value[0]),
-            (4, 0) => "sackOK".to_owned(),
-            (8, 8) => format!("TS val {} ecr {}", read_u32(value, 0).unwrap_or(0), read_u32(value, 4).unwrap_or(0)),
-            _ => format!("unknown-{kind}"),
-        });
-        rest = next;
     }
     found
+}
+
+fn option(kind: u8, value: &[u8]) -> String {
+    match (kind, value.len()) {
+        (2, 2) => format!("mss {}", read_u16(value, 0).unwrap_or(0)),
+        (3, 1) => format!("wscale {}", value[0]),
+        (4, 0) => "sackOK".to_owned(),
+        (8, 8) => format!("TS val {} ecr {}", read_u32(value, 0).unwrap_or(0), read_u32(value, 4).unwrap_or(0)),
+        _ => format!("unknown-{kind}"),
+    }
 }
 
 fn arp(message: &[u8]) -> Option<String> {
@@ -180,6 +211,7 @@ mod tests {
     fn packets_are_formatted_like_tcpdump() {
         let udp = ip(UDP, &[&[0x9c, 0x40, 0x1f, 0x40, 0, 17, 0, 0][..], b"card 4711"].concat());
         assert_eq!(line_text(&udp), "IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9");
+
         let frame = [&[0; 12][..], &[8, 0], &udp].concat();
         let vxlan = [&[0xe1, 0xf5, 0x12, 0xb5, 0, 0, 0, 0][..], &[8, 0, 0, 0, 0, 0x10, 1, 0], &frame].concat();
         assert_eq!(
@@ -187,10 +219,13 @@ mod tests {
             "IP 10.0.1.3.57845 > 10.0.1.4.4789: VXLAN, flags [I] (0x08), vni 4097\n\
              IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9"
         );
+
         let esp = ip(ESP, &[&[0x8a, 0x1b, 0x2c, 0x3d, 0, 0, 0, 1][..], &[7; 80]].concat());
         assert_eq!(line_text(&esp), "IP 10.0.1.3 > 10.0.1.4: ESP(spi=0x8a1b2c3d,seq=0x1), length 88");
+
         let echo = ip(ICMP, &[&[8, 0, 0, 0, 0, 7, 0, 1][..], &[0; 56]].concat());
         assert_eq!(line_text(&echo), "IP 10.0.1.3 > 10.0.1.4: ICMP echo request, id 7, seq 1, length 64");
+
         let options = [1, 1, 8, 10, 0, 0, 0, 1, 0, 0, 0, 2];
         let head = [0xa9, 0x30, 0, 80, 0, 0, 3, 0xe9, 0, 0, 7, 0xd1, 0x80, 0x18, 1, 0xf6, 0, 0, 0, 0];
         let tcp = ip(TCP, &[&head[..], &options, b"GET /?card=4711 HTTP/1.1\r\nHost: bank\r\n\r\n"].concat());
@@ -199,6 +234,7 @@ mod tests {
             "IP 10.0.1.3.43312 > 10.0.1.4.80: Flags [P.], seq 1001:1041, ack 2001, win 502, \
              options [nop,nop,TS val 1 ecr 2], length 40: HTTP: GET /?card=4711 HTTP/1.1"
         );
+
         assert_eq!(text(b"\x45\0GET /\r\nHost: bank\tx\xff"), "E.GET /\nHost: bank\tx.");
     }
 
@@ -208,6 +244,7 @@ mod tests {
         for end in 0..whole.len() {
             line_text(&whole[..end]);
         }
+
         // Build a deeply nested VXLAN packet.
         let mut packet = ip(UDP, &[0; 8]);
         for _ in 0..20 {

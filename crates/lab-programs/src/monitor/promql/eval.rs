@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Binary, Expr, Selector};
-use crate::monitor::labels::Labels;
+use crate::monitor::labels::{Grouping, Labels};
 use crate::monitor::samples::{Sample, Store};
 
 /// How long a series' last sample stays valid, in milliseconds. This is Prometheus's default lookback delta.
@@ -22,40 +22,74 @@ pub enum Value {
 
 type Vector = Vec<(Labels, f64)>;
 
-pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, String> {
+impl Value {
+    /// Returns the value of each series. A number counts as a series without labels.
+    pub fn into_vector(self) -> Vector {
+        match self {
+            Self::Number(number) => vec![(Labels::default(), number)],
+            Self::Vector(vector) => vector,
+        }
+    }
+}
+
+/// The reason a query has no result. Prometheus checks types while parsing, so it calls those errors parse errors.
+#[derive(Debug, thiserror::Error)]
+pub enum EvalError {
+    #[error("a range such as [5m] can only be used in a function such as rate()")]
+    UnexpectedRange,
+    #[error("parse error: expected type instant vector, got scalar")]
+    ExpectedVector,
+    #[error("parse error: expected type scalar, got instant vector")]
+    ExpectedScalar,
+    #[error("parse error: expected type range vector in call to function {0:?}, got instant vector")]
+    ExpectedRange(&'static str),
+    #[error("parse error: comparisons between scalars must use BOOL modifier")]
+    ScalarComparison,
+    #[error("{0} needs an argument")]
+    MissingArgument(&'static str),
+    #[error("found duplicate series for the match group {0} on the left side")]
+    DuplicateOnLeft(Labels),
+    #[error("found duplicate series for the match group {0} on the right side")]
+    DuplicateOnRight(Labels),
+    #[error("the result has more than {MAX_RESULT_SERIES} series")]
+    TooManySeries,
+}
+
+/// Evaluates an expression at time `at`.
+pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, EvalError> {
     let vector = match expr {
         Expr::Number(number) => return Ok(Value::Number(*number)),
-        Expr::Selector(Selector { range: Some(_), .. }) => {
-            return Err("a range such as [5m] can only be used in a function such as rate()".to_owned());
-        }
+        Expr::Selector(Selector { range: Some(_), .. }) => return Err(EvalError::UnexpectedRange),
         Expr::Selector(selector) => select(selector, store, at),
         Expr::Call("time", _) => return Ok(Value::Number(at as f64 / 1000.0)),
         Expr::Call(function, arguments) => call(function, arguments, store, at)?,
-        Expr::Aggregate { operator, parameter, operand, by, labels } => {
-            let parameter = parameter.as_ref().map(|parameter| number(parameter, store, at)).transpose()?;
-            aggregate(operator, parameter.unwrap_or_default(), self::vector(operand, store, at)?, |one| {
-                one.grouped(*by, labels)
-            })
+        Expr::Aggregate { operator, parameter, operand, grouping } => {
+            let parameter = match parameter {
+                Some(parameter) => number(parameter, store, at)?,
+                None => 0.0,
+            };
+            aggregate(operator, parameter, vector(operand, store, at)?, grouping)
         }
         Expr::Binary(binary) => return operate(binary, store, at),
     };
+
     if vector.len() > MAX_RESULT_SERIES {
-        return Err(format!("the result has more than {MAX_RESULT_SERIES} series"));
+        return Err(EvalError::TooManySeries);
     }
     Ok(Value::Vector(vector))
 }
 
-fn vector(expr: &Expr, store: &Store, at: i64) -> Result<Vector, String> {
+fn vector(expr: &Expr, store: &Store, at: i64) -> Result<Vector, EvalError> {
     match value(expr, store, at)? {
         Value::Vector(vector) => Ok(vector),
-        Value::Number(_) => Err("parse error: expected type instant vector, got scalar".to_owned()),
+        Value::Number(_) => Err(EvalError::ExpectedVector),
     }
 }
 
-fn number(expr: &Expr, store: &Store, at: i64) -> Result<f64, String> {
+fn number(expr: &Expr, store: &Store, at: i64) -> Result<f64, EvalError> {
     match value(expr, store, at)? {
         Value::Number(number) => Ok(number),
-        Value::Vector(_) => Err("parse error: expected type scalar, got instant vector".to_owned()),
+        Value::Vector(_) => Err(EvalError::ExpectedScalar),
     }
 }
 
@@ -64,57 +98,70 @@ fn matching<'s>(selector: &Selector, store: &'s Store) -> impl Iterator<Item = (
 }
 
 fn select(selector: &Selector, store: &Store, at: i64) -> Vector {
-    let last = |samples: &VecDeque<Sample>| {
-        let newest = samples.iter().rev().find(|sample| sample.at <= at)?;
-        newest.value.filter(|_| newest.at > at - LOOK_BACK)
-    };
-    matching(selector, store).filter_map(|(labels, samples)| Some((labels.clone(), last(samples)?))).collect()
+    matching(selector, store).filter_map(|(labels, samples)| Some((labels.clone(), value_at(samples, at)?))).collect()
 }
 
-fn call(function: &str, arguments: &[Expr], store: &Store, at: i64) -> Result<Vector, String> {
-    let [.., of] = arguments else { return Err(format!("{function} needs an argument")) };
-    let each = |change: fn(f64) -> f64| {
-        let all = vector(of, store, at)?;
-        Ok(all.into_iter().map(|(labels, value)| (labels.unnamed(), change(value))).collect())
-    };
-    match function {
-        "abs" => return each(f64::abs),
-        "ceil" => return each(f64::ceil),
-        "floor" => return each(f64::floor),
-        "round" => return each(|value| (value + 0.5).floor()),
-        "vector" => return Ok(vec![(Labels::default(), number(of, store, at)?)]),
-        "absent" => return Ok(if vector(of, store, at)?.is_empty() { vec![(Labels::default(), 1.0)] } else { vec![] }),
-        "histogram_quantile" => {
-            return Ok(quantiles(number(&arguments[0], store, at)?, vector(of, store, at)?));
-        }
-        _ => {}
-    }
-    let Expr::Selector(selector @ Selector { range: Some(range), .. }) = of else {
-        return Err(format!(
-            "parse error: expected type range vector in call to function {function:?}, got instant vector"
-        ));
+/// Returns a series' value at time `at`, unless the series is stale by then.
+fn value_at(samples: &VecDeque<Sample>, at: i64) -> Option<f64> {
+    let newest = samples.iter().rev().find(|sample| sample.at <= at)?;
+    if newest.at > at - LOOK_BACK { newest.value } else { None }
+}
+
+fn call(function: &'static str, arguments: &[Expr], store: &Store, at: i64) -> Result<Vector, EvalError> {
+    let operand = arguments.last().ok_or(EvalError::MissingArgument(function))?;
+    Ok(match function {
+        "abs" => map_values(vector(operand, store, at)?, f64::abs),
+        "ceil" => map_values(vector(operand, store, at)?, f64::ceil),
+        "floor" => map_values(vector(operand, store, at)?, f64::floor),
+        "round" => map_values(vector(operand, store, at)?, |value| (value + 0.5).floor()),
+        "vector" => vec![(Labels::default(), number(operand, store, at)?)],
+        "absent" if vector(operand, store, at)?.is_empty() => vec![(Labels::default(), 1.0)],
+        "absent" => Vec::new(),
+        "histogram_quantile" => quantiles(number(&arguments[0], store, at)?, vector(operand, store, at)?),
+        _ => call_over_range(function, operand, store, at)?,
+    })
+}
+
+fn map_values(vector: Vector, change: fn(f64) -> f64) -> Vector {
+    vector.into_iter().map(|(labels, value)| (labels.unnamed(), change(value))).collect()
+}
+
+/// Evaluates a function of a range, such as `rate(requests[5m])`.
+fn call_over_range(function: &'static str, operand: &Expr, store: &Store, at: i64) -> Result<Vector, EvalError> {
+    let Expr::Selector(selector @ Selector { range: Some(range), .. }) = operand else {
+        return Err(EvalError::ExpectedRange(function));
     };
     let length = i64::try_from(range.as_millis()).unwrap_or(i64::MAX);
+
     let mut all = Vec::new();
     for (labels, samples) in matching(selector, store) {
         let within = samples.iter().filter(|sample| sample.at > at.saturating_sub(length) && sample.at <= at);
         let within: Vec<(i64, f64)> = within.filter_map(|sample| Some((sample.at, sample.value?))).collect();
-        let values = || within.iter().map(|(_, value)| *value);
-        let count = within.len() as f64;
-        let result = match function {
-            _ if within.is_empty() => None,
-            "rate" => extrapolated(&within, at, length, true).map(|rise| rise / (length as f64 / 1000.0)),
-            "increase" => extrapolated(&within, at, length, true),
-            "delta" => extrapolated(&within, at, length, false),
-            "avg_over_time" => Some(values().sum::<f64>() / count),
-            "max_over_time" => values().reduce(f64::max),
-            "min_over_time" => values().reduce(f64::min),
-            "sum_over_time" => Some(values().sum()),
-            _ => Some(count),
-        };
-        all.extend(result.map(|value| (labels.clone().unnamed(), value)));
+        if let Some(value) = reduce_range(function, &within, at, length) {
+            all.push((labels.clone().unnamed(), value));
+        }
     }
     Ok(all)
+}
+
+/// Applies a range function to one series' samples from the `length` milliseconds before `at`.
+fn reduce_range(function: &str, samples: &[(i64, f64)], at: i64, length: i64) -> Option<f64> {
+    if samples.is_empty() {
+        return None;
+    }
+
+    let values = samples.iter().map(|(_, value)| *value);
+    let count = samples.len() as f64;
+    match function {
+        "rate" => extrapolated(samples, at, length, true).map(|rise| rise / (length as f64 / 1000.0)),
+        "increase" => extrapolated(samples, at, length, true),
+        "delta" => extrapolated(samples, at, length, false),
+        "avg_over_time" => Some(values.sum::<f64>() / count),
+        "max_over_time" => values.reduce(f64::max),
+        "min_over_time" => values.reduce(f64::min),
+        "sum_over_time" => Some(values.sum()),
+        _count_over_time => Some(count),
+    }
 }
 
 /// Returns the increase of a series over the `length` milliseconds before `at`.
@@ -129,6 +176,7 @@ fn extrapolated(samples: &[(i64, f64)], at: i64, length: i64, counter: bool) -> 
         let resets = samples.windows(2).filter(|pair| pair[1].1 < pair[0].1);
         rise += resets.map(|pair| pair[0].1).sum::<f64>();
     }
+
     let sampled = (last_at - first_at) as f64;
     let step = sampled / (samples.len() - 1) as f64;
     let extrapolate = |gap: f64| if gap >= step * 1.1 { step / 2.0 } else { gap };
@@ -143,130 +191,171 @@ fn extrapolated(samples: &[(i64, f64)], at: i64, length: i64, counter: bool) -> 
 /// Returns the quantile of each histogram in `vector`. The `le` label holds a bucket's upper bound, and values are
 /// interpolated linearly within a bucket.
 fn quantiles(quantile: f64, vector: Vector) -> Vector {
-    let mut histograms: BTreeMap<Labels, Vec<(f64, f64)>> = BTreeMap::new();
+    let without_bound = Grouping::Without(vec!["le".to_owned()]);
+    let mut histograms: BTreeMap<Labels, Vec<Bucket>> = BTreeMap::new();
     for (labels, count) in vector {
-        let Ok(end) = labels.get("le").parse::<f64>() else { continue };
-        histograms.entry(labels.grouped(false, &["le".to_owned()])).or_default().push((end, count));
+        let Ok(bound) = labels.get("le").parse::<f64>() else { continue };
+        histograms.entry(labels.grouped(&without_bound)).or_default().push(Bucket { bound, count });
     }
-    let of = |mut buckets: Vec<(f64, f64)>| {
-        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let (end, all) = *buckets.last()?;
-        if end != f64::INFINITY || buckets.len() < 2 || all == 0.0 || quantile.is_nan() {
-            return Some(f64::NAN);
-        }
-        if !(0.0..=1.0).contains(&quantile) {
-            return Some(if quantile < 0.0 { f64::NEG_INFINITY } else { f64::INFINITY });
-        }
-        let rank = quantile * all;
-        let at = buckets.iter().position(|(_, count)| *count >= rank)?;
-        if at == buckets.len() - 1 {
-            // The quantile is in the `+Inf` bucket, so return the highest finite bound.
-            return Some(buckets[at - 1].0);
-        }
-        let (end, count) = buckets[at];
-        let (begin, before) = if at == 0 { (0.0, 0.0) } else { buckets[at - 1] };
-        if at == 0 && end <= 0.0 {
-            return Some(end);
-        }
-        Some(begin + (end - begin) * ((rank - before) / (count - before)))
-    };
-    histograms.into_iter().filter_map(|(labels, buckets)| Some((labels, of(buckets)?))).collect()
+    histograms.into_iter().filter_map(|(labels, buckets)| Some((labels, bucket_quantile(quantile, buckets)?))).collect()
 }
 
-fn aggregate(operator: &str, parameter: f64, vector: Vector, group: impl Fn(&Labels) -> Labels) -> Vector {
+/// A histogram bucket: `count` observations were at most `bound`.
+#[derive(Clone, Copy)]
+struct Bucket {
+    bound: f64,
+    count: f64,
+}
+
+/// Estimates a quantile from the cumulative buckets of one histogram.
+fn bucket_quantile(quantile: f64, mut buckets: Vec<Bucket>) -> Option<f64> {
+    buckets.sort_by(|a, b| a.bound.total_cmp(&b.bound));
+    let total = buckets.last()?;
+    if total.bound != f64::INFINITY || buckets.len() < 2 || total.count == 0.0 || quantile.is_nan() {
+        return Some(f64::NAN);
+    }
+    if !(0.0..=1.0).contains(&quantile) {
+        return Some(if quantile < 0.0 { f64::NEG_INFINITY } else { f64::INFINITY });
+    }
+
+    // Find the bucket that holds the quantile. The first bucket is taken to start at zero.
+    let rank = quantile * total.count;
+    let index = buckets.iter().position(|bucket| bucket.count >= rank)?;
+    let bucket = buckets[index];
+    let previous = if index == 0 { Bucket { bound: 0.0, count: 0.0 } } else { buckets[index - 1] };
+
+    // An open-ended bucket allows no interpolation, so return its finite end.
+    if index == buckets.len() - 1 {
+        return Some(previous.bound);
+    }
+    if index == 0 && bucket.bound <= 0.0 {
+        return Some(bucket.bound);
+    }
+
+    let fraction = (rank - previous.count) / (bucket.count - previous.count);
+    Some(previous.bound + (bucket.bound - previous.bound) * fraction)
+}
+
+fn aggregate(operator: &str, parameter: f64, vector: Vector, grouping: &Grouping) -> Vector {
     let mut groups: BTreeMap<Labels, Vector> = BTreeMap::new();
     for (labels, value) in vector {
-        groups.entry(group(&labels)).or_default().push((labels, value));
+        groups.entry(labels.grouped(grouping)).or_default().push((labels, value));
     }
-    if matches!(operator, "topk" | "bottomk") {
-        let limit = if parameter >= 1.0 { parameter as usize } else { 0 };
-        let sorted = groups.into_values().flat_map(|mut all| {
-            all.sort_by(|a, b| if operator == "topk" { b.1.total_cmp(&a.1) } else { a.1.total_cmp(&b.1) });
-            all.truncate(limit);
-            all
-        });
-        return sorted.collect();
-    }
-    let reduce = |all: Vector| {
-        let count = all.len() as f64;
-        let mut values: Vec<f64> = all.into_iter().map(|(_, value)| value).collect();
-        match operator {
-            "sum" => values.iter().sum(),
-            "avg" => values.iter().sum::<f64>() / count,
-            "min" => values.into_iter().reduce(f64::min).unwrap_or(f64::NAN),
-            "max" => values.into_iter().reduce(f64::max).unwrap_or(f64::NAN),
-            "count" => count,
-            _ => {
-                values.sort_by(f64::total_cmp);
-                let rank = parameter.clamp(0.0, 1.0) * (count - 1.0);
-                let (low, high) = (values[rank.floor() as usize], values[rank.ceil() as usize]);
-                low + (high - low) * rank.fract()
-            }
+
+    let mut result = Vec::new();
+    for (labels, mut members) in groups {
+        if matches!(operator, "topk" | "bottomk") {
+            members.sort_by(|(_, a), (_, b)| if operator == "topk" { b.total_cmp(a) } else { a.total_cmp(b) });
+            result.extend(members.into_iter().take(parameter as usize));
+        } else {
+            result.push((labels, reduce_group(operator, parameter, members)));
         }
-    };
-    groups.into_iter().map(|(labels, all)| (labels, reduce(all))).collect()
+    }
+    result
 }
 
-fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
-    let Binary { operator, as_number, on, labels, .. } = binary;
-    let (left, right) = (value(&binary.left, store, at)?, value(&binary.right, store, at)?);
-    let compares = matches!(*operator, "==" | "!=" | "<" | ">" | "<=" | ">=");
-    let group = |one: &Labels| one.grouped(*on, labels);
-    // Computes the result for one sample. An arithmetic operator gives the computed value, and a comparison with the
-    // `bool` modifier gives 0 or 1. A comparison without `bool` acts as a filter: the sample is kept only if the
-    // comparison is true.
-    let result = |a: f64, b: f64, sample_value: f64| match (compares, compute(operator, a, b)) {
-        (false, value) => Some(value),
-        (true, holds) if *as_number => Some(holds),
-        (true, holds) => (holds == 1.0).then_some(sample_value),
-    };
-    let keeps_name = compares && !as_number;
-    let named = |labels: Labels| if keeps_name { labels } else { labels.unnamed() };
+/// Aggregates a group, which must not be empty, into one value.
+fn reduce_group(operator: &str, parameter: f64, members: Vector) -> f64 {
+    let count = members.len() as f64;
+    let values = members.into_iter().map(|(_, value)| value);
+    match operator {
+        "sum" => values.sum(),
+        "avg" => values.sum::<f64>() / count,
+        "min" => values.reduce(f64::min).unwrap_or(f64::NAN),
+        "max" => values.reduce(f64::max).unwrap_or(f64::NAN),
+        "count" => count,
+        _quantile => {
+            let mut values: Vec<f64> = values.collect();
+            values.sort_by(f64::total_cmp);
+
+            let rank = parameter.clamp(0.0, 1.0) * (count - 1.0);
+            let low = values[rank.floor() as usize];
+            let high = values[rank.ceil() as usize];
+            low + (high - low) * rank.fract()
+        }
+    }
+}
+
+/// Evaluates a binary operation on any combination of numbers and vectors.
+fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, EvalError> {
+    let left = value(&binary.left, store, at)?;
+    let right = value(&binary.right, store, at)?;
+
     let vector = match (left, right) {
-        (Value::Vector(left), Value::Vector(right)) if matches!(*operator, "and" | "or" | "unless") => {
-            let has = |side: &Vector, one: &Labels| side.iter().any(|(other, _)| group(other) == group(one));
-            match *operator {
-                "and" => left.into_iter().filter(|(one, _)| has(&right, one)).collect(),
-                "unless" => left.into_iter().filter(|(one, _)| !has(&right, one)).collect(),
-                _ => {
-                    let more: Vector = right.into_iter().filter(|(one, _)| !has(&left, one)).collect();
-                    left.into_iter().chain(more).collect()
-                }
-            }
-        }
-        (Value::Vector(left), Value::Vector(right)) => {
-            let mut others: BTreeMap<Labels, f64> = BTreeMap::new();
-            for (one, value) in &right {
-                if others.insert(group(one), *value).is_some() {
-                    return Err(format!("found duplicate series for the match group {} on the right side", group(one)));
-                }
-            }
-            let mut all: BTreeMap<Labels, (Labels, f64)> = BTreeMap::new();
-            for (one, value) in left {
-                let key = group(&one);
-                let Some(value) = others.get(&key).and_then(|other| result(value, *other, value)) else { continue };
-                let mut shown = if *on { key.clone() } else { named(one) };
-                labels.iter().filter(|_| !on).for_each(|label| shown.set(label, ""));
-                if all.insert(key.clone(), (shown, value)).is_some() {
-                    return Err(format!("found duplicate series for the match group {key} on the left side"));
-                }
-            }
-            all.into_values().collect()
-        }
-        (Value::Number(a), Value::Number(b)) => {
-            return match (compares, as_number) {
-                (true, false) => Err("parse error: comparisons between scalars must use BOOL modifier".to_owned()),
-                _ => Ok(Value::Number(compute(operator, a, b))),
-            };
-        }
-        (Value::Vector(left), Value::Number(b)) => {
-            left.into_iter().filter_map(|(one, a)| Some((named(one), result(a, b, a)?))).collect()
-        }
-        (Value::Number(a), Value::Vector(right)) => {
-            right.into_iter().filter_map(|(one, b)| Some((named(one), result(a, b, b)?))).collect()
-        }
+        (Value::Number(_), Value::Number(_)) if binary.is_filter() => return Err(EvalError::ScalarComparison),
+        (Value::Number(a), Value::Number(b)) => return Ok(Value::Number(compute(binary.operator, a, b))),
+
+        (Value::Vector(left), Value::Number(b)) => binary.map_series(left, |a| compute(binary.operator, a, b)),
+        (Value::Number(a), Value::Vector(right)) => binary.map_series(right, |b| compute(binary.operator, a, b)),
+
+        (Value::Vector(left), Value::Vector(right)) => match binary.operator {
+            "and" | "or" | "unless" => binary.combine_sets(left, right),
+            _ => binary.match_one_to_one(left, right)?,
+        },
     };
     Ok(Value::Vector(vector))
+}
+
+impl Binary {
+    /// Returns whether this is a comparison without the `bool` modifier, which selects series instead of changing them.
+    fn is_filter(&self) -> bool {
+        matches!(self.operator, "==" | "!=" | "<" | ">" | "<=" | ">=") && !self.as_number
+    }
+
+    /// Returns what becomes of a series for which the operator gave `computed`, or `None` if it is filtered out.
+    fn output(&self, labels: Labels, value: f64, computed: f64) -> Option<(Labels, f64)> {
+        if self.is_filter() { (computed == 1.0).then_some((labels, value)) } else { Some((labels.unnamed(), computed)) }
+    }
+
+    fn map_series(&self, vector: Vector, compute: impl Fn(f64) -> f64) -> Vector {
+        vector.into_iter().filter_map(|(labels, value)| self.output(labels, value, compute(value))).collect()
+    }
+
+    /// Evaluates `and`, `unless` or `or`.
+    fn combine_sets(&self, mut left: Vector, mut right: Vector) -> Vector {
+        match self.operator {
+            "and" => left.retain(|(labels, _)| self.has_match(labels, &right)),
+            "unless" => left.retain(|(labels, _)| !self.has_match(labels, &right)),
+            _or => {
+                right.retain(|(labels, _)| !self.has_match(labels, &left));
+                left.extend(right);
+            }
+        }
+        left
+    }
+
+    fn has_match(&self, labels: &Labels, others: &Vector) -> bool {
+        let group = labels.grouped(&self.matching);
+        others.iter().any(|(other, _)| other.grouped(&self.matching) == group)
+    }
+
+    /// Applies the operator to each pair of series that are in the same match group.
+    fn match_one_to_one(&self, left: Vector, right: Vector) -> Result<Vector, EvalError> {
+        let mut right_values = BTreeMap::new();
+        for (labels, value) in right {
+            if right_values.insert(labels.grouped(&self.matching), value).is_some() {
+                return Err(EvalError::DuplicateOnRight(labels.grouped(&self.matching)));
+            }
+        }
+
+        let mut results = BTreeMap::new();
+        for (labels, value) in left {
+            let group = labels.grouped(&self.matching);
+            let Some(right_value) = right_values.get(&group) else { continue };
+            let computed = compute(self.operator, value, *right_value);
+            let Some((mut labels, value)) = self.output(labels, value, computed) else { continue };
+
+            // `on` and `ignoring` also limit the result's labels.
+            match &self.matching {
+                Grouping::By(_) => labels = group.clone(),
+                Grouping::Without(ignored) => labels.0.retain(|name, _| !ignored.contains(name)),
+            }
+            if results.insert(group.clone(), (labels, value)).is_some() {
+                return Err(EvalError::DuplicateOnLeft(group));
+            }
+        }
+        Ok(results.into_values().collect())
+    }
 }
 
 /// Applies a binary operator. Comparisons return 1 if true and 0 if false.

@@ -9,10 +9,11 @@ mod tests;
 use std::time::Duration;
 
 use super::config::AnchoredRegex;
-use super::labels::Labels;
+use super::labels::{Grouping, Labels};
 use super::samples::Store;
 
-pub use eval::Value;
+pub use eval::{EvalError, Value};
+pub use parse::ParseError;
 
 /// A parsed query, which can be evaluated repeatedly.
 #[derive(Debug, Clone)]
@@ -30,9 +31,7 @@ enum Expr {
         /// The scalar parameter of `topk`, `bottomk` or `quantile`.
         parameter: Option<Box<Expr>>,
         operand: Box<Expr>,
-        /// `true` for `by (labels)`, and `false` for `without (labels)`.
-        by: bool,
-        labels: Vec<String>,
+        grouping: Grouping,
     },
     Binary(Box<Binary>),
 }
@@ -76,19 +75,18 @@ struct Binary {
     right: Expr,
     /// The `bool` modifier, which makes comparisons return 0 or 1 instead of filtering.
     as_number: bool,
-    /// `true` for `on (labels)`, and `false` for `ignoring (labels)`.
-    on: bool,
-    labels: Vec<String>,
+    /// The labels by which the series of the two sides are paired.
+    matching: Grouping,
 }
 
 impl Query {
     /// Parses a query.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         parse::query(text).map(Self)
     }
 
     /// Evaluates the query at time `at`, in milliseconds since the Unix epoch.
-    pub fn at(&self, store: &Store, at: i64) -> Result<Value, String> {
+    pub fn at(&self, store: &Store, at: i64) -> Result<Value, EvalError> {
         eval::value(&self.0, store, at)
     }
 }

@@ -1,8 +1,11 @@
 //! Parses PromQL into an [`Expr`].
 
+use std::fmt;
+use std::time::Duration;
+
 use super::{Binary, Expr, Matcher, Selector, Want};
 use crate::monitor::config::{AnchoredRegex, span};
-use crate::monitor::labels::NAME;
+use crate::monitor::labels::{Grouping, NAME};
 
 /// The maximum length of a query in bytes, and its maximum nesting depth.
 const MAX_QUERY_LENGTH: usize = 4096;
@@ -34,15 +37,55 @@ const AGGREGATIONS: [&str; 8] = ["sum", "avg", "min", "max", "count", "topk", "b
 const OPERATORS: [&[&str]; 6] =
     [&["or"], &["and", "unless"], &["==", "!=", "<=", ">=", "<", ">"], &["+", "-"], &["*", "/", "%"], &["^"]];
 
-pub fn query(text: &str) -> Result<Expr, String> {
-    if text.len() > MAX_QUERY_LENGTH {
-        return Err(format!("parse error: the query is longer than {MAX_QUERY_LENGTH} bytes"));
+/// The reason a query can't be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum ParseError {
+    #[error("parse error: no expression found in input")]
+    Empty,
+    #[error("parse error: the query is longer than {MAX_QUERY_LENGTH} bytes")]
+    TooLong,
+    #[error("parse error: the query is nested too deeply")]
+    TooDeep,
+    #[error("{at}: parse error: expected {expected}, found {found}")]
+    Unexpected { at: Position, expected: String, found: String },
+    #[error("{at}: parse error: {feature} is not supported by the lab's monitor")]
+    Unsupported { at: Position, feature: String },
+    #[error("{at}: parse error: unterminated quoted string")]
+    UnterminatedString { at: Position },
+    #[error("parse error: expected {expected} argument(s) in call to {function:?}, got {found}")]
+    FunctionArguments { function: &'static str, expected: usize, found: usize },
+    #[error("parse error: wrong number of arguments for {operator}")]
+    AggregationArguments { operator: &'static str },
+    #[error("parse error: vector selector must contain at least one non-empty matcher")]
+    EmptySelector,
+    #[error("parse error: {0}")]
+    Regex(#[from] regex::Error),
+}
+
+/// A position in a query, shown as `line:column` as in Prometheus's errors.
+#[derive(Debug)]
+pub struct Position {
+    line: usize,
+    column: usize,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.line, self.column)
     }
+}
+
+pub fn query(text: &str) -> Result<Expr, ParseError> {
+    if text.len() > MAX_QUERY_LENGTH {
+        return Err(ParseError::TooLong);
+    }
+
     let mut parser = Parser { text, at: 0, depth: 0 };
     parser.space();
     if parser.rest().is_empty() {
-        return Err("parse error: no expression found in input".to_owned());
+        return Err(ParseError::Empty);
     }
+
     let expr = parser.binary(0)?;
     match parser.rest() {
         "" => Ok(expr),
@@ -77,25 +120,32 @@ impl<'t> Parser<'t> {
         true
     }
 
-    fn expect(&mut self, token: &str) -> Result<(), String> {
+    fn expect(&mut self, token: &str) -> Result<(), ParseError> {
         if self.take(token) { Ok(()) } else { Err(self.unexpected(&format!("{token:?}"))) }
     }
 
-    fn unexpected(&self, expected: &str) -> String {
+    fn unexpected(&self, expected: &str) -> ParseError {
         let found: String = self.rest().chars().take(12).collect();
         let found = if found.is_empty() { "the end".to_owned() } else { format!("{found:?}") };
-        format!("{}: parse error: expected {expected}, found {found}", self.position())
+        ParseError::Unexpected { at: self.position(), expected: expected.to_owned(), found }
     }
 
-    /// Returns the current position as `line:column`, as in Prometheus's errors.
-    fn position(&self) -> String {
+    fn position(&self) -> Position {
         let before = &self.text[..self.at];
         let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        format!("{}:{column}", before.matches('\n').count() + 1)
+        Position { line: before.matches('\n').count() + 1, column }
     }
 
-    fn unknown(&self, what: &str) -> String {
-        format!("{}: parse error: {what} is not supported by the lab's monitor", self.position())
+    fn unsupported(&self, feature: &str) -> ParseError {
+        ParseError::Unsupported { at: self.position(), feature: feature.to_owned() }
+    }
+
+    /// Fails if one of these unsupported keywords comes next.
+    fn reject(&mut self, keywords: &[&str]) -> Result<(), ParseError> {
+        match keywords.iter().find(|keyword| self.take(keyword)) {
+            Some(keyword) => Err(self.unsupported(keyword)),
+            None => Ok(()),
+        }
     }
 
     fn name(&mut self) -> Option<&'t str> {
@@ -109,36 +159,34 @@ impl<'t> Parser<'t> {
         Some(&rest[..end])
     }
 
-    fn binary(&mut self, level: usize) -> Result<Expr, String> {
+    /// Parses an expression whose operators have at least the precedence `level`, an index into [`OPERATORS`].
+    fn binary(&mut self, level: usize) -> Result<Expr, ParseError> {
         let Some(operators) = OPERATORS.get(level) else { return self.unary() };
         let mut left = self.binary(level + 1)?;
         while let Some(operator) = operators.iter().find(|operator| self.take(operator)) {
             let as_number = self.take("bool");
-            let on = self.take("on");
-            let matched = on || self.take("ignoring");
-            let labels = if matched { self.names()? } else { Vec::new() };
-            for word in ["group_left", "group_right"] {
-                if self.take(word) {
-                    return Err(self.unknown(word));
-                }
-            }
+            let matching = self.grouping("on", "ignoring")?.unwrap_or(Grouping::Without(Vec::new()));
+            self.reject(&["group_left", "group_right"])?;
+
             // `^` is right-associative: `2 ^ 3 ^ 2` is `2 ^ 9`.
             let right = self.binary(if *operator == "^" { level } else { level + 1 })?;
-            left = Expr::Binary(Box::new(Binary { operator, left, right, as_number, on, labels }));
+            left = Expr::Binary(Box::new(Binary { operator, left, right, as_number, matching }));
         }
         Ok(left)
     }
 
-    fn unary(&mut self) -> Result<Expr, String> {
+    fn unary(&mut self) -> Result<Expr, ParseError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err("parse error: the query is nested too deeply".to_owned());
+            return Err(ParseError::TooDeep);
         }
+
         let expr = if self.take("-") {
             // Unary minus has lower precedence than `^`.
             let right = self.binary(OPERATORS.len() - 1)?;
-            let (left, labels) = (Expr::Number(-1.0), Vec::new());
-            Expr::Binary(Box::new(Binary { operator: "*", left, right, as_number: false, on: false, labels }))
+            let left = Expr::Number(-1.0);
+            let matching = Grouping::Without(Vec::new());
+            Expr::Binary(Box::new(Binary { operator: "*", left, right, as_number: false, matching }))
         } else if self.take("+") {
             self.binary(OPERATORS.len() - 1)?
         } else if self.take("(") {
@@ -148,17 +196,19 @@ impl<'t> Parser<'t> {
         } else {
             self.operand()?
         };
+
         self.depth -= 1;
         Ok(expr)
     }
 
-    fn operand(&mut self) -> Result<Expr, String> {
+    fn operand(&mut self) -> Result<Expr, ParseError> {
         if self.rest().starts_with(|c: char| c.is_ascii_digit() || c == '.') {
             return self.number();
         }
         if self.rest().starts_with('{') {
             return self.selector(None);
         }
+
         let Some(name) = self.name() else { return Err(self.unexpected("a metric, a number or a function")) };
         if let Some(operator) = AGGREGATIONS.iter().find(|operator| **operator == name)
             && (self.rest().starts_with('(') || self.rest().starts_with("by") || self.rest().starts_with("without"))
@@ -166,17 +216,9 @@ impl<'t> Parser<'t> {
             return self.aggregate(operator);
         }
         if self.rest().starts_with('(') {
-            let known = FUNCTIONS.iter().find(|(function, _)| *function == name);
-            let Some((function, count)) = known else { return Err(self.unknown(&format!("the function {name:?}"))) };
-            let arguments = self.arguments()?;
-            if arguments.len() != *count {
-                return Err(format!(
-                    "parse error: expected {count} argument(s) in call to {name:?}, got {}",
-                    arguments.len()
-                ));
-            }
-            return Ok(Expr::Call(function, arguments));
+            return self.call(name);
         }
+
         match name.to_ascii_lowercase().as_str() {
             "inf" => Ok(Expr::Number(f64::INFINITY)),
             "nan" => Ok(Expr::Number(f64::NAN)),
@@ -184,7 +226,20 @@ impl<'t> Parser<'t> {
         }
     }
 
-    fn number(&mut self) -> Result<Expr, String> {
+    /// Parses the arguments of the function `name`.
+    fn call(&mut self, name: &str) -> Result<Expr, ParseError> {
+        let Some((function, expected)) = FUNCTIONS.into_iter().find(|(function, _)| *function == name) else {
+            return Err(self.unsupported(&format!("the function {name:?}")));
+        };
+
+        let arguments = self.arguments()?;
+        if arguments.len() != expected {
+            return Err(ParseError::FunctionArguments { function, expected, found: arguments.len() });
+        }
+        Ok(Expr::Call(function, arguments))
+    }
+
+    fn number(&mut self) -> Result<Expr, ParseError> {
         let rest = self.rest();
         let mut end = 0;
         for (at, c) in rest.char_indices() {
@@ -194,6 +249,7 @@ impl<'t> Parser<'t> {
             }
             end = at + 1;
         }
+
         let number = rest[..end].parse().map_err(|_| self.unexpected("a number"))?;
         self.at += end;
         self.space();
@@ -201,7 +257,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Parses a comma-separated list in parentheses.
-    fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, String>) -> Result<Vec<T>, String> {
+    fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, ParseError>) -> Result<Vec<T>, ParseError> {
         self.expect("(")?;
         let mut all = Vec::new();
         while !self.take(")") {
@@ -213,44 +269,50 @@ impl<'t> Parser<'t> {
         Ok(all)
     }
 
-    fn arguments(&mut self) -> Result<Vec<Expr>, String> {
+    fn arguments(&mut self) -> Result<Vec<Expr>, ParseError> {
         self.list(|parser| parser.binary(0))
     }
 
-    fn names(&mut self) -> Result<Vec<String>, String> {
+    fn names(&mut self) -> Result<Vec<String>, ParseError> {
         self.list(|parser| parser.name().map(str::to_owned).ok_or_else(|| parser.unexpected("a label")))
     }
 
     /// Parses `sum by (a) (b)` or `sum (b) by (a)`.
-    fn aggregate(&mut self, operator: &'static str) -> Result<Expr, String> {
-        let mut grouping = self.grouping()?;
+    fn aggregate(&mut self, operator: &'static str) -> Result<Expr, ParseError> {
+        let mut grouping = self.grouping("by", "without")?;
         let mut arguments = self.arguments()?;
         if grouping.is_none() {
-            grouping = self.grouping()?;
+            grouping = self.grouping("by", "without")?;
         }
-        let (by, labels) = grouping.unwrap_or((true, Vec::new()));
-        let with_number = matches!(operator, "topk" | "bottomk" | "quantile");
-        let operand = arguments.pop().filter(|_| arguments.len() == usize::from(with_number));
-        let Some(operand) = operand else {
-            return Err(format!("parse error: wrong number of arguments for {operator}"));
-        };
-        Ok(Expr::Aggregate {
-            operator,
-            parameter: arguments.pop().map(Box::new),
-            operand: Box::new(operand),
-            by,
-            labels,
-        })
+        let grouping = grouping.unwrap_or(Grouping::By(Vec::new()));
+
+        // The operand is the last argument. Some operators take a parameter before it.
+        let operand = arguments.pop().map(Box::new).ok_or(ParseError::AggregationArguments { operator })?;
+        let parameters = if matches!(operator, "topk" | "bottomk" | "quantile") { 1 } else { 0 };
+        if arguments.len() != parameters {
+            return Err(ParseError::AggregationArguments { operator });
+        }
+        Ok(Expr::Aggregate { operator, parameter: arguments.pop().map(Box::new), operand, grouping })
     }
 
-    fn grouping(&mut self) -> Result<Option<(bool, Vec<String>)>, String> {
-        let by = self.take("by");
-        if by || self.take("without") { Ok(Some((by, self.names()?))) } else { Ok(None) }
+    /// Parses a list of labels, if the keyword `by` or `without` comes next.
+    fn grouping(&mut self, by: &str, without: &str) -> Result<Option<Grouping>, ParseError> {
+        if self.take(by) {
+            Ok(Some(Grouping::By(self.names()?)))
+        } else if self.take(without) {
+            Ok(Some(Grouping::Without(self.names()?)))
+        } else {
+            Ok(None)
+        }
     }
 
-    fn selector(&mut self, name: Option<&str>) -> Result<Expr, String> {
-        let named = |name: &str| Matcher { label: NAME.to_owned(), want: Want::Text(name.to_owned()), not: false };
-        let mut matchers: Vec<Matcher> = name.map(named).into_iter().collect();
+    /// Parses the `{matchers}[range]` that may follow a metric's name.
+    fn selector(&mut self, name: Option<&str>) -> Result<Expr, ParseError> {
+        let mut matchers = Vec::new();
+        if let Some(name) = name {
+            matchers.push(Matcher { label: NAME.to_owned(), want: Want::Text(name.to_owned()), not: false });
+        }
+
         if self.take("{") {
             while !self.take("}") {
                 matchers.push(self.matcher()?);
@@ -260,46 +322,48 @@ impl<'t> Parser<'t> {
             }
         }
         if matchers.is_empty() {
-            return Err("parse error: vector selector must contain at least one non-empty matcher".to_owned());
+            return Err(ParseError::EmptySelector);
         }
-        let mut range = None;
-        if self.take("[") {
-            let end = self.rest().find(']').ok_or_else(|| self.unexpected("\"]\""))?;
-            let text = self.rest()[..end].trim();
-            if text.contains(':') {
-                return Err(self.unknown("a subquery"));
-            }
-            let read = span(text).filter(|range| !range.is_zero());
-            range = Some(read.ok_or_else(|| self.unexpected("a duration such as 30s or 5m"))?);
-            self.at += end;
-            self.expect("]")?;
-        }
-        for word in ["offset", "@"] {
-            if self.take(word) {
-                return Err(self.unknown(word));
-            }
-        }
+
+        let range = if self.take("[") { Some(self.range()?) } else { None };
+        self.reject(&["offset", "@"])?;
         Ok(Expr::Selector(Selector { matchers, range }))
     }
 
-    fn matcher(&mut self) -> Result<Matcher, String> {
-        let label = self.name().ok_or_else(|| self.unexpected("a label"))?.to_owned();
-        let operators = [("=~", true, false), ("!~", true, true), ("!=", false, true), ("=", false, false)];
-        let found = operators.into_iter().find(|(operator, ..)| self.take(operator));
-        let (_, pattern, not) = found.ok_or_else(|| self.unexpected("one of = != =~ !~"))?;
-        let text = self.text()?;
-        let want = match pattern {
-            true => Want::Pattern(AnchoredRegex::try_from(text).map_err(|error| format!("parse error: {error}"))?),
-            false => Want::Text(text),
+    /// Parses the duration and the closing bracket of a range.
+    fn range(&mut self) -> Result<Duration, ParseError> {
+        let end = self.rest().find(']').ok_or_else(|| self.unexpected("\"]\""))?;
+        let text = self.rest()[..end].trim();
+        if text.contains(':') {
+            return Err(self.unsupported("a subquery"));
+        }
+        let Some(range) = span(text).filter(|range| !range.is_zero()) else {
+            return Err(self.unexpected("a duration such as 30s or 5m"));
         };
-        Ok(Matcher { label, want, not })
+
+        self.at += end;
+        self.expect("]")?;
+        Ok(range)
+    }
+
+    fn matcher(&mut self) -> Result<Matcher, ParseError> {
+        let label = self.name().ok_or_else(|| self.unexpected("a label"))?.to_owned();
+        let Some(operator) = ["=~", "!~", "!=", "="].into_iter().find(|operator| self.take(operator)) else {
+            return Err(self.unexpected("one of = != =~ !~"));
+        };
+        let text = self.text()?;
+
+        let want = if operator.ends_with('~') { Want::Pattern(AnchoredRegex::try_from(text)?) } else { Want::Text(text) };
+        Ok(Matcher { label, want, not: operator.starts_with('!') })
     }
 
     /// Parses a string in double or single quotes, which supports escapes, or a raw string in backticks.
-    fn text(&mut self) -> Result<String, String> {
+    fn text(&mut self) -> Result<String, ParseError> {
         let mut chars = self.rest().char_indices();
-        let quote = chars.next().map(|(_, c)| c).filter(|c| matches!(c, '"' | '\'' | '`'));
-        let quote = quote.ok_or_else(|| self.unexpected("a quoted string"))?;
+        let Some((_, quote @ ('"' | '\'' | '`'))) = chars.next() else {
+            return Err(self.unexpected("a quoted string"));
+        };
+
         let mut text = String::new();
         while let Some((at, c)) = chars.next() {
             match c {
@@ -317,7 +381,7 @@ impl<'t> Parser<'t> {
                 other => text.push(other),
             }
         }
-        Err(format!("{}: parse error: unterminated quoted string", self.position()))
+        Err(ParseError::UnterminatedString { at: self.position() })
     }
 }
 

@@ -11,17 +11,13 @@ use crate::monitor::labels::NAME;
 /// node `b` it rises by 20 per sample and is reset once.
 fn store() -> Store {
     let mut store = Store::new(Duration::from_secs(3600));
-    let mut add = |labels: &[(&str, &str)], at: i64, value: f64| {
-        store.add(&Labels::of(labels), at * 1000, value);
-    };
+    let mut add = |labels: &[(&str, &str)], at: i64, value: f64| store.add(&Labels::of(labels), at * 1000, value);
+
     for step in 0..=6 {
         let time = step * 10;
         add(&[(NAME, "requests"), ("node", "a"), ("code", "200")], time, step as f64 * 10.0 + 100.0);
-        add(
-            &[(NAME, "requests"), ("node", "b"), ("code", "200")],
-            time,
-            if step < 3 { step * 20 } else { (step - 3) * 20 } as f64,
-        );
+        let since_reset = if step < 3 { step } else { step - 3 };
+        add(&[(NAME, "requests"), ("node", "b"), ("code", "200")], time, since_reset as f64 * 20.0);
         add(&[(NAME, "up"), ("node", "a")], time, 1.0);
         add(&[(NAME, "up"), ("node", "b")], time, 0.0);
         for (end, count) in [("0.1", 5), ("0.5", 9), ("+Inf", 10)] {
@@ -32,7 +28,11 @@ fn store() -> Store {
 }
 
 fn ask(query: &str) -> String {
-    let answer = Query::parse(query).and_then(|query| query.at(&store(), 60_000));
+    let answer = match Query::parse(query) {
+        Ok(query) => query.at(&store(), 60_000),
+        Err(why) => return format!("error: {why}"),
+    };
+
     let round = |value: f64| (value * 1000.0).round() / 1000.0;
     match answer {
         Ok(Value::Number(number)) => round(number).to_string(),
