@@ -127,8 +127,7 @@ impl Docker {
 
     /// Sends any request and parses the JSON response. An empty body is returned as `null`.
     pub(crate) fn send(&self, client_request: ClientRequest<'_>, limit: Duration) -> Result<Value, ApiError> {
-        let (status, body) =
-            fetch::send(self.server(), client_request, limit).map_err(ApiError::Connection)?;
+        let (status, body) = fetch::send(self.server(), client_request, limit).map_err(ApiError::Connection)?;
         match status {
             200..300 if body.is_empty() => Ok(Value::Null),
             200..300 => serde_json::from_slice(&body).map_err(|_| status_error(status, &body)),

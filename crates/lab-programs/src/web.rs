@@ -115,7 +115,8 @@ struct Options {
 
 impl Options {
     fn read(args: Vec<String>) -> Result<Self, UsageError> {
-        let mut options = Self { version: "1.0".to_owned(), port: 80, unhealthy: false, delay: 0.0, crash_after: None, exit_code: 1 };
+        let mut options =
+            Self { version: "1.0".to_owned(), port: 80, unhealthy: false, delay: 0.0, crash_after: None, exit_code: 1 };
 
         let mut args = args.into_iter();
         while let Some(name) = args.next() {

@@ -229,13 +229,13 @@ fn vxlan_link(network: &OverlayNetwork, surroundings: RemoteState<'_>) -> LinkPl
 
 fn required_sysctls() -> Vec<(String, String)> {
     settings(&[
-            ("net/ipv4/ip_forward", "1"),
-            ("net/ipv4/conf/all/send_redirects", "0"),
-            ("net/ipv4/conf/default/send_redirects", "0"),
-            ("net/ipv4/conf/all/rp_filter", "0"),
-            ("net/ipv4/conf/default/rp_filter", "0"),
-            // Removing a primary address must not remove the other addresses in its subnet.
-            ("net/ipv4/conf/all/promote_secondaries", "1"),
+        ("net/ipv4/ip_forward", "1"),
+        ("net/ipv4/conf/all/send_redirects", "0"),
+        ("net/ipv4/conf/default/send_redirects", "0"),
+        ("net/ipv4/conf/all/rp_filter", "0"),
+        ("net/ipv4/conf/default/rp_filter", "0"),
+        // Removing a primary address must not remove the other addresses in its subnet.
+        ("net/ipv4/conf/all/promote_secondaries", "1"),
     ])
 }
 
@@ -246,14 +246,14 @@ fn optional_sysctls(network: &OverlayNetwork) -> Vec<(String, String)> {
     let forwarding = if network.has_ipv6() { "1" } else { "0" };
 
     settings(&[
-            ("net/ipv4/conf/br0/send_redirects", "0"),
-            ("net/ipv4/conf/br0/rp_filter", "0"),
-            // Nearly all packets here are forwarded, so looking up a local socket before routing is wasted work (see
-            // the kernel's ip-sysctl docs).
-            ("net/ipv4/ip_early_demux", "0"),
-            // Bridged traffic between containers bypasses netfilter.
-            ("net/bridge/bridge-nf-call-iptables", "0"),
-            ("net/bridge/bridge-nf-call-ip6tables", "0"),
+        ("net/ipv4/conf/br0/send_redirects", "0"),
+        ("net/ipv4/conf/br0/rp_filter", "0"),
+        // Nearly all packets here are forwarded, so looking up a local socket before routing is wasted work (see
+        // the kernel's ip-sysctl docs).
+        ("net/ipv4/ip_early_demux", "0"),
+        // Bridged traffic between containers bypasses netfilter.
+        ("net/bridge/bridge-nf-call-iptables", "0"),
+        ("net/bridge/bridge-nf-call-ip6tables", "0"),
         ("net/ipv6/conf/default/accept_dad", "0"),
         ("net/ipv6/conf/default/accept_ra", "0"),
         ("net/ipv6/conf/default/disable_ipv6", disable_ipv6),

@@ -218,36 +218,37 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
 #[test]
 fn a_network_with_ipv6_gives_addresses_of_both_families() {
     in_namespaces("a_network_with_ipv6_gives_addresses_of_both_families", async || {
-        let has_ipv6 = std::fs::read_to_string("/proc/sys/net/ipv6/conf/lo/disable_ipv6").is_ok_and(|off| off.trim() == "0");
+        let has_ipv6 =
+            std::fs::read_to_string("/proc/sys/net/ipv6/conf/lo/disable_ipv6").is_ok_and(|off| off.trim() == "0");
         if !has_ipv6 {
             test_skip::skip("ipv6");
             return;
         }
 
-            let dir = tempfile::tempdir().unwrap();
-            let mut driver = BridgeDriver::open(dir.path()).await.unwrap();
-            let mut both = network("six", "172.18.0.0/16");
-            both.pools.push(AddressPool::of("fd00:5::/64".parse().unwrap(), None));
-            driver.ensure(&both).await.unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mut driver = BridgeDriver::open(dir.path()).await.unwrap();
+        let mut both = network("six", "172.18.0.0/16");
+        both.pools.push(AddressPool::of("fd00:5::/64".parse().unwrap(), None));
+        driver.ensure(&both).await.unwrap();
 
-            let one = Container::start();
-            let two = Container::start();
-            let first = driver.attach("six", "one", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
-            let texts: Vec<String> = first.addresses.iter().map(ToString::to_string).collect();
-            assert_eq!(texts, ["172.18.0.2/16", "fd00:5::2/64"]);
-            assert_eq!(first.gateway6().unwrap().to_string(), "fd00:5::1");
+        let one = Container::start();
+        let two = Container::start();
+        let first = driver.attach("six", "one", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
+        let texts: Vec<String> = first.addresses.iter().map(ToString::to_string).collect();
+        assert_eq!(texts, ["172.18.0.2/16", "fd00:5::2/64"]);
+        assert_eq!(first.gateway6().unwrap().to_string(), "fd00:5::1");
 
-            let request = EndpointRequest { ipv6: Some("fd00:5::99".parse().unwrap()), ..AUTOMATIC };
-            let second = driver.attach("six", "two", &request, two.pid(), "eth0").await.unwrap();
-            assert_eq!(second.ipv6(), Some(("fd00:5::99".parse().unwrap(), 64)));
-            BridgeDriver::route(two.pid(), "eth0", &second).await.unwrap();
+        let request = EndpointRequest { ipv6: Some("fd00:5::99".parse().unwrap()), ..AUTOMATIC };
+        let second = driver.attach("six", "two", &request, two.pid(), "eth0").await.unwrap();
+        assert_eq!(second.ipv6(), Some(("fd00:5::99".parse().unwrap(), 64)));
+        BridgeDriver::route(two.pid(), "eth0", &second).await.unwrap();
 
-            let to = first.ipv6().unwrap().0;
-            let _listener = inside(one.pid(), move || TcpListener::bind((to, 80)).unwrap());
-            let reached = inside(two.pid(), move || {
-                TcpStream::connect_timeout(&SocketAddr::new(to.into(), 80), Duration::from_secs(2)).map(|_| ())
-            });
-            reached.unwrap();
+        let to = first.ipv6().unwrap().0;
+        let _listener = inside(one.pid(), move || TcpListener::bind((to, 80)).unwrap());
+        let reached = inside(two.pid(), move || {
+            TcpStream::connect_timeout(&SocketAddr::new(to.into(), 80), Duration::from_secs(2)).map(|_| ())
+        });
+        reached.unwrap();
     });
 }
 

@@ -199,37 +199,37 @@ fn a_balancers_address_may_change() {
 
 /// Connects a node to the ingress network through `docker_gwbridge`, and publishes port 80 of `backend` as 8080.
 async fn publish_on(node: &mut Node, number: u8, backend: IpAddr) {
-        let port = ServicePort { protocol: Protocol::Tcp, published: 8080, target: 80 };
-        let link = IngressLink {
-            bridge: "docker_gwbridge".into(),
-            address: "172.18.0.2/16".parse().unwrap(),
-            gateway: Ipv4Addr::new(172, 18, 0, 1).into(),
-        };
+    let port = ServicePort { protocol: Protocol::Tcp, published: 8080, target: 80 };
+    let link = IngressLink {
+        bridge: "docker_gwbridge".into(),
+        address: "172.18.0.2/16".parse().unwrap(),
+        gateway: Ipv4Addr::new(172, 18, 0, 1).into(),
+    };
 
-            let inside = NetNamespace::at(&node.namespace).unwrap();
-            let mut bridge = LinkPlan::new("docker_gwbridge", LinkKind::Bridge);
-            bridge.addresses = vec!["172.18.0.1/16".parse().unwrap()];
-            let sysctls = vec![("net/ipv4/ip_forward".into(), "1".into())];
-            inside.apply(&NetPlan { links: vec![bridge], sysctls, ..NetPlan::default() }).await.unwrap();
+    let inside = NetNamespace::at(&node.namespace).unwrap();
+    let mut bridge = LinkPlan::new("docker_gwbridge", LinkKind::Bridge);
+    bridge.addresses = vec!["172.18.0.1/16".parse().unwrap()];
+    let sysctls = vec![("net/ipv4/ip_forward".into(), "1".into())];
+    inside.apply(&NetPlan { links: vec![bridge], sysctls, ..NetPlan::default() }).await.unwrap();
 
-            let mut ingress = network(NETWORK, 4096, number);
-            ingress.ingress = true;
-            node.driver.ensure(&ingress).await.unwrap();
-            node.driver.connect_ingress(NETWORK, &link).await.unwrap();
-            node.driver.connect_ingress(NETWORK, &link).await.unwrap();
-            node.driver.set_services(NETWORK, &[service(&[backend], vec![port])]).await.unwrap();
+    let mut ingress = network(NETWORK, 4096, number);
+    ingress.ingress = true;
+    node.driver.ensure(&ingress).await.unwrap();
+    node.driver.connect_ingress(NETWORK, &link).await.unwrap();
+    node.driver.connect_ingress(NETWORK, &link).await.unwrap();
+    node.driver.set_services(NETWORK, &[service(&[backend], vec![port])]).await.unwrap();
 
-            let gwbridge = BridgeRules {
-                name: "docker_gwbridge".into(),
-                subnets: vec!["172.18.0.0/16".parse().unwrap()],
-                masquerade: true,
-                internal: false,
-            };
-            let to = vec![link.address.address];
-            let ports = BTreeSet::from([(Protocol::Tcp, 8080)]);
-            let ingress = Some(IngressRules { bridge: "docker_gwbridge".into(), to, ports });
-            let rules = NodeRules { bridges: vec![gwbridge], published: vec![], ingress };
-            inside.apply_node_rules(&rules).await.unwrap();
+    let gwbridge = BridgeRules {
+        name: "docker_gwbridge".into(),
+        subnets: vec!["172.18.0.0/16".parse().unwrap()],
+        masquerade: true,
+        internal: false,
+    };
+    let to = vec![link.address.address];
+    let ports = BTreeSet::from([(Protocol::Tcp, 8080)]);
+    let ingress = Some(IngressRules { bridge: "docker_gwbridge".into(), to, ports });
+    let rules = NodeRules { bridges: vec![gwbridge], published: vec![], ingress };
+    inside.apply_node_rules(&rules).await.unwrap();
 }
 
 #[test]

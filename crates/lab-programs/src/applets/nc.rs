@@ -131,7 +131,9 @@ fn read(args: Vec<String>) -> Result<Options, UsageError> {
             "-v" => options.verbose = true,
             "-4" => options.only = Some(Kind::A),
             "-6" => options.only = Some(Kind::Aaaa),
-            "-w" => options.timeout = args.seconds().filter(|time| !time.is_zero()).ok_or(UsageError::InvalidTimeout)?,
+            "-w" => {
+                options.timeout = args.seconds().filter(|time| !time.is_zero()).ok_or(UsageError::InvalidTimeout)?
+            }
             "-W" => options.replies = Some(args.count().ok_or(UsageError::InvalidLimit)?),
             _ => return Err(UsageError::UnknownOption(name)),
         }

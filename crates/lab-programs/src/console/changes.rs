@@ -80,8 +80,7 @@ impl Change {
                 Request { method: "POST", target: "/services/create".to_owned(), body }
             }
             Self::Scale { service, version, replicas } => {
-                let replicated =
-                    spec.pointer_mut("/Mode/Replicated").ok_or(Inapplicable::NotReplicated)?;
+                let replicated = spec.pointer_mut("/Mode/Replicated").ok_or(Inapplicable::NotReplicated)?;
                 *replicated = json!({ "Replicas": replicas });
                 update(&service, version, "", spec)
             }

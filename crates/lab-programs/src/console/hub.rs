@@ -141,7 +141,8 @@ impl Hub {
 
     /// Polls the engine forever.
     pub fn poll_forever(&self) {
-        let mut polling = Polling { next_full_refresh: Instant::now(), refreshed_version: 0, last_tasks: Vec::new(), idle: false };
+        let mut polling =
+            Polling { next_full_refresh: Instant::now(), refreshed_version: 0, last_tasks: Vec::new(), idle: false };
         loop {
             let stale = self.take_stale(&mut polling);
             let polled = self.poll(&stale, &mut polling);

@@ -113,7 +113,8 @@ impl Rules {
             if rule.alert.is_some() == rule.record.is_some() {
                 return Err(RuleError::AmbiguousKind { expr: rule.expr });
             }
-            let query = Query::parse(&rule.expr).map_err(|source| RuleError::InvalidQuery { expr: rule.expr.clone(), source })?;
+            let query = Query::parse(&rule.expr)
+                .map_err(|source| RuleError::InvalidQuery { expr: rule.expr.clone(), source })?;
             self.all.push((rule, query));
         }
         Ok(())

@@ -72,7 +72,8 @@ fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
 
     // Even a failed scrape yields two samples about the scrape itself.
     let up = if scraped.is_ok() { 1.0 } else { 0.0 };
-    let mut samples = vec![(Labels::of(&[(NAME, "up")]), up), (Labels::of(&[(NAME, "scrape_duration_seconds")]), target.took)];
+    let mut samples =
+        vec![(Labels::of(&[(NAME, "up")]), up), (Labels::of(&[(NAME, "scrape_duration_seconds")]), target.took)];
     samples.extend(scraped.unwrap_or_default());
     store_samples(monitor, target, samples, at);
 }

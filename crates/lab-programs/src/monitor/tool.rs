@@ -59,7 +59,10 @@ fn instant(server: &str, query: &str) -> Result<String, ToolError> {
     let (_, body) = fetch::get(Server::Host(host), &target, TIMEOUT)?;
     let answer: Value = serde_json::from_slice(&body)?;
     if answer["status"] != "success" {
-        return Err(ToolError::Rejected { kind: text(&answer["errorType"]).into(), message: text(&answer["error"]).into() });
+        return Err(ToolError::Rejected {
+            kind: text(&answer["errorType"]).into(),
+            message: text(&answer["error"]).into(),
+        });
     }
 
     let result = &answer["data"]["result"];
@@ -85,7 +88,8 @@ fn text(value: &Value) -> &str {
 }
 
 fn check(file: &Path) -> Result<String, ToolError> {
-    let (_, rules) = load(file).map_err(|error| ToolError::InvalidConfig { file: file.into(), source: error.into() })?;
+    let (_, rules) =
+        load(file).map_err(|error| ToolError::InvalidConfig { file: file.into(), source: error.into() })?;
     let rules = match rules.count() {
         0 => String::new(),
         count => format!(", {count} rules found"),

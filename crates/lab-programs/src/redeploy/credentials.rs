@@ -45,7 +45,9 @@ impl Credentials {
         match read {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
             Err(source) => Err(CredentialsError::Read { path: path.into(), source }),
-            Ok(_) => serde_json::from_str(&text).map(Self).map_err(|_| CredentialsError::InvalidJson { path: path.into() }),
+            Ok(_) => {
+                serde_json::from_str(&text).map(Self).map_err(|_| CredentialsError::InvalidJson { path: path.into() })
+            }
         }
     }
 

@@ -78,13 +78,8 @@ impl Options {
             Some(text) => seconds("REDEPLOY_INTERVAL", Some(text))?,
             None => Duration::from_secs(60),
         };
-        let mut options = Self {
-            interval,
-            once: false,
-            timeout: Duration::from_secs(600),
-            back: false,
-            services: Vec::new(),
-        };
+        let mut options =
+            Self { interval, once: false, timeout: Duration::from_secs(600), back: false, services: Vec::new() };
 
         let mut args = args.into_iter();
         while let Some(arg) = args.next() {
@@ -272,7 +267,12 @@ impl Redeploy {
     }
 
     /// Resolves a tag, unless its registry is in `unavailable`. Adds the registry to that set if it is down.
-    fn resolve_if_available(&self, image: &str, credentials: &Credentials, unavailable: &mut BTreeSet<String>) -> Result<String, PollError> {
+    fn resolve_if_available(
+        &self,
+        image: &str,
+        credentials: &Credentials,
+        unavailable: &mut BTreeSet<String>,
+    ) -> Result<String, PollError> {
         let registry = credentials::registry(image).to_owned();
         if unavailable.contains(&registry) {
             return Err(PollError::RegistryUnavailable(registry));
@@ -294,9 +294,7 @@ impl Redeploy {
         let answer = self.docker.send(client_request, TIMEOUT)?;
         let digest = answer.pointer("/Descriptor/digest").and_then(Value::as_str);
         let digest = digest.filter(|digest| digest.len() < 256 && !digest.chars().any(char::is_control));
-        digest
-            .map(str::to_owned)
-            .ok_or(ApiError::InvalidDigest)
+        digest.map(str::to_owned).ok_or(ApiError::InvalidDigest)
     }
 
     fn tasks(&self, service: &Followed) -> Result<Tasks, ApiError> {
@@ -335,7 +333,6 @@ impl Redeploy {
         self.last_digests.insert(service.name.clone(), LastDigest { digest: now.to_owned(), moved });
         self.log(&service.name, message);
         outcome
-
     }
 
     fn update(&self, service: &Followed, digest: &str, credentials: &Credentials) -> Result<(), ApiError> {
@@ -378,8 +375,12 @@ fn describe(step: Step, service: &Followed, digest: &str) -> String {
         Step::Nothing => format!("runs {image} and is up to date ({short})"),
         Step::Wait => "an update is in progress".to_owned(),
         Step::Stuck => format!("the update to {short} is paused; run `docker service ps {name}` for details"),
-        Step::RolledBack => format!("was rolled back from {short}, which {image} still points to; waiting for a new image"),
-        Step::Older => format!("{image} points to {short}, which the service ran before; not updating (pass --back to allow this)"),
+        Step::RolledBack => {
+            format!("was rolled back from {short}, which {image} still points to; waiting for a new image")
+        }
+        Step::Older => {
+            format!("{image} points to {short}, which the service ran before; not updating (pass --back to allow this)")
+        }
         Step::Update => format!("{image} has moved: updating to {short}"),
     }
 }

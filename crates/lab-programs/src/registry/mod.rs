@@ -58,7 +58,9 @@ struct Registry {
 /// The reason the registry can't start.
 #[derive(Debug, thiserror::Error)]
 enum StartError {
-    #[error("unknown argument {0:?}; configure the registry with environment variables such as REGISTRY_HTTP_ADDR=:5000")]
+    #[error(
+        "unknown argument {0:?}; configure the registry with environment variables such as REGISTRY_HTTP_ADDR=:5000"
+    )]
     UnknownArgument(String),
     #[error(transparent)]
     Settings(#[from] SettingsError),
@@ -92,7 +94,9 @@ fn begin(args: &[String]) -> Result<(), StartError> {
     }
 
     let users = match settings.users {
-        Some((realm, path)) => Some(Users::new(realm, path.clone()).map_err(|source| StartError::Users { path, source })?),
+        Some((realm, path)) => {
+            Some(Users::new(realm, path.clone()).map_err(|source| StartError::Users { path, source })?)
+        }
         None => None,
     };
     let tls = settings.tls.map(|(certificate, key)| tls_config(&certificate, &key)).transpose()?;
@@ -101,7 +105,8 @@ fn begin(args: &[String]) -> Result<(), StartError> {
 
     // It is safe to exit at any time, because uploads can be resumed after a restart.
     server::exit_on_stop_signal(|_| 0)?;
-    let listener = listen(&settings.address).map_err(|source| StartError::Listen { address: settings.address.clone(), source })?;
+    let listener =
+        listen(&settings.address).map_err(|source| StartError::Listen { address: settings.address.clone(), source })?;
     println!("registry listening on {}, images in {}", settings.address, settings.folder.display());
 
     let registry = Arc::new(Registry { store, uploads: Uploads::default(), users, deletes: settings.deletes });
@@ -120,7 +125,8 @@ fn purge_uploads_forever(store: &Store) {
 
 fn tls_config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, StartError> {
     let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
-    let chain: Vec<CertificateDer<'_>> = chain.map_err(|source| StartError::Pem { path: certificate.into(), source })?;
+    let chain: Vec<CertificateDer<'_>> =
+        chain.map_err(|source| StartError::Pem { path: certificate.into(), source })?;
     let secret = PrivateKeyDer::from_pem_file(key).map_err(|source| StartError::Pem { path: key.into(), source })?;
 
     let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());

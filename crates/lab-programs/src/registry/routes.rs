@@ -87,7 +87,9 @@ pub fn handle(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Re
         ("GET" | "HEAD", [""]) => Ok(Response::json(&json!({}))),
         ("GET", ["_catalog"]) => catalogue(registry, head),
         ("GET", [name @ .., "tags", "list"]) => tags(registry, head, &repository(name)?),
-        (_, [name @ .., "manifests", reference]) => handle_manifest(registry, head, payload, &repository(name)?, reference),
+        (_, [name @ .., "manifests", reference]) => {
+            handle_manifest(registry, head, payload, &repository(name)?, reference)
+        }
         ("POST", [name @ .., "blobs", "uploads", ""] | [name @ .., "blobs", "uploads"]) => {
             begin(registry, head, payload, &repository(name)?)
         }
@@ -107,7 +109,13 @@ fn repository(parts: &[&str]) -> Result<Name> {
     Name::new(&name).ok_or_else(|| Code::NameInvalid.about(json!({ "name": name })).into())
 }
 
-fn handle_manifest(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name, reference: &str) -> Result<Response> {
+fn handle_manifest(
+    registry: &Registry,
+    head: &Head,
+    payload: &mut Payload<'_>,
+    name: &Name,
+    reference: &str,
+) -> Result<Response> {
     let Some(reference) = Reference::new(reference) else {
         let code = if reference.contains(':') { Code::DigestInvalid } else { Code::TagInvalid };
         return Ok(code.about(json!({ "reference": reference })));
@@ -124,7 +132,13 @@ fn handle_manifest(registry: &Registry, head: &Head, payload: &mut Payload<'_>, 
     }
 }
 
-fn handle_upload(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name, id: &str) -> Result<Response> {
+fn handle_upload(
+    registry: &Registry,
+    head: &Head,
+    payload: &mut Payload<'_>,
+    name: &Name,
+    id: &str,
+) -> Result<Response> {
     let unknown = || Code::UploadUnknown.about(json!({ "upload": id }));
     let id = UploadId::new(id).ok_or_else(unknown)?;
 

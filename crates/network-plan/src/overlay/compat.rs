@@ -1,6 +1,9 @@
 //! The former names of this module's items.
 
-use super::{IngressLink, OverlayNetwork, OverlayPort, RemotePort, RemoteState, conflicts_with, ingress_veth, ingress_veth_name, veth, veth_name};
+use super::{
+    IngressLink, OverlayNetwork, OverlayPort, RemotePort, RemoteState, conflicts_with, ingress_veth, ingress_veth_name,
+    veth, veth_name,
+};
 use crate::NetPlan;
 
 /// The former name of `RemoteState`.

@@ -122,10 +122,8 @@ fn fill_routes(plan: &mut NetPlan, routes: BTreeMap<u8, usize>) {
 
 fn fill_sysctls(plan: &mut NetPlan, ipv6: bool, forward: bool) {
     let on = |on: bool| u8::from(on).to_string();
-    plan.sysctls = vec![
-        ("net/ipv4/ip_forward".into(), on(forward)),
-        ("net/ipv4/conf/all/promote_secondaries".into(), "1".into()),
-    ];
+    plan.sysctls =
+        vec![("net/ipv4/ip_forward".into(), on(forward)), ("net/ipv4/conf/all/promote_secondaries".into(), "1".into())];
 
     let interfaces = ["default"].into_iter().chain(BRIDGES).chain(VXLANS).chain(VETHS);
     plan.sysctls_if_present =

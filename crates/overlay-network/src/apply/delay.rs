@@ -74,7 +74,11 @@ mod tests {
 
     #[test]
     fn only_a_denied_device_file_calls_for_chmod() {
-        let cases = [(Errno::EACCES, TAP_DENIED_REMEDY), (Errno::EPERM, TAP_MISSING_REMEDY), (Errno::ENOENT, TAP_MISSING_REMEDY)];
+        let cases = [
+            (Errno::EACCES, TAP_DENIED_REMEDY),
+            (Errno::EPERM, TAP_MISSING_REMEDY),
+            (Errno::ENOENT, TAP_MISSING_REMEDY),
+        ];
         for (errno, remedy) in cases {
             let error = io("open /dev/net/tun")(errno.into());
             assert_eq!(error.tap_remedy(), remedy);

@@ -67,7 +67,8 @@ fn encode_query(name: &str, wanted: Wanted) -> Result<Vec<u8>, LookupError> {
         Wanted::A => (absolute(name)?, RecordType::A),
         Wanted::Aaaa => (absolute(name)?, RecordType::AAAA),
         Wanted::Ptr => {
-            let address: IpAddr = name.parse().map_err(|source| LookupError::InvalidAddress { name: name.into(), source })?;
+            let address: IpAddr =
+                name.parse().map_err(|source| LookupError::InvalidAddress { name: name.into(), source })?;
             (Name::from(address), RecordType::PTR)
         }
     };

@@ -106,7 +106,8 @@ impl Names {
 
         // The name may end in a network's name. For `a.b.c`, try the name `a.b` on network `c`, then the name `a` on
         // network `b.c`.
-        name.rmatch_indices('.').find_map(|(dot, _)| self.resolve_on(view, Some(&name[dot + 1..]), &name[..dot], family))
+        name.rmatch_indices('.')
+            .find_map(|(dot, _)| self.resolve_on(view, Some(&name[dot + 1..]), &name[..dot], family))
     }
 
     /// Resolves `host` on the named network or, without one, on all of the container's networks.

@@ -272,7 +272,9 @@ impl Coalescer {
         };
         // Only TCP segments with a payload can be merged.
         let head = match sum {
-            Some((at, TCP_CHECKSUM)) if self.enabled => Headers::read(datagram, at).filter(|head| head.end < datagram.len()),
+            Some((at, TCP_CHECKSUM)) if self.enabled => {
+                Headers::read(datagram, at).filter(|head| head.end < datagram.len())
+            }
             _ => None,
         };
 

@@ -89,7 +89,10 @@ impl EspTunnel {
         let wake = Arc::new(wake.map_err(|errno| io("create an eventfd")(errno.into()))?);
         let (sender, rotations) = channel();
         let worker = Worker::new(local, tun, socket, secrets, rotations, Arc::clone(&wake));
-        let thread = std::thread::Builder::new().name("esp".into()).spawn(|| run_worker(worker)).map_err(io("start a thread"))?;
+        let thread = std::thread::Builder::new()
+            .name("esp".into())
+            .spawn(|| run_worker(worker))
+            .map_err(io("start a thread"))?;
 
         let tunnel = Self { namespace, pin: pin.to_owned(), local, secrets: Some(sender), wake, thread: Some(thread) };
         tunnel.settle().await?;

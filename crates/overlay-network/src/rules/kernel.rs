@@ -173,7 +173,13 @@ impl NetNamespace {
     }
 
     /// Replaces or deletes the kernel's table. Returns its previous comment, or `None` if it was already up to date.
-    fn commit(&self, name: &str, table: Option<&Table>, comment: &str, balancer: Balancer) -> Result<Option<String>, NetError> {
+    fn commit(
+        &self,
+        name: &str,
+        table: Option<&Table>,
+        comment: &str,
+        balancer: Balancer,
+    ) -> Result<Option<String>, NetError> {
         let socket = self.filter()?;
         let mut attempt = 1;
         loop {
@@ -193,7 +199,9 @@ impl NetNamespace {
             match batches.iter().try_for_each(|requests| socket.change_filter(requests)) {
                 Ok(()) => return Ok(Some(previous_comment.unwrap_or_default())),
                 // Another process created or deleted a table in the meantime, so list the tables again.
-                Err(error) if attempt < MAX_ATTEMPTS && (error.is_not_found() || error.is_already_exists()) => attempt += 1,
+                Err(error) if attempt < MAX_ATTEMPTS && (error.is_not_found() || error.is_already_exists()) => {
+                    attempt += 1
+                }
                 Err(error) => return Err(netlink(format!("change nftables table {name}"))(error)),
             }
         }

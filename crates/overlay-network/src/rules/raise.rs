@@ -120,7 +120,9 @@ fn field_match(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match,
             Some((Match::Transport(protocols.collect::<Option<BTreeSet<_>>>()?), 2))
         }
         // tcp dport 80
-        (Some(Field::Protocol), [Compare { operator: EQUAL, value, .. }, next @ ..]) => Some(port(protocol(value)?, next)),
+        (Some(Field::Protocol), [Compare { operator: EQUAL, value, .. }, next @ ..]) => {
+            Some(port(protocol(value)?, next))
+        }
         // iifname "eth0"
         (Some(Field::Interface(side)), [Compare { operator: operator @ (EQUAL | UNEQUAL), value, .. }, ..]) => {
             Some((Match::Interface(side, attributes::text(value), *operator == EQUAL), 2))

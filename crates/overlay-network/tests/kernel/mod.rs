@@ -204,8 +204,7 @@ pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), EchoErro
     });
 
     let result = within(client, || {
-        let mut stream =
-            TcpStream::connect_timeout(&address, TIMEOUT).map_err(EchoError::Connect)?;
+        let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).map_err(EchoError::Connect)?;
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(b"hello").map_err(EchoError::Send)?;
         stream.read_exact(&mut [0; 5]).map_err(EchoError::Receive)

@@ -22,7 +22,6 @@ fn service(name: &str, virtual_ips: &[&str], backends: &[&str], ports: &[(Protoc
 }
 
 fn overlay() -> OverlayRules {
-
     OverlayRules {
         subnets: vec!["10.0.0.0/24".parse().unwrap()],
         load_balancer: vec![address("10.0.0.4"), address("fd00::4")],

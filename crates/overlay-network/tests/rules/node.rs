@@ -95,26 +95,26 @@ fn namespace() -> Net {
 
 /// Adds a bridge with two containers to the node.
 fn add_bridge(net: &Net, bridge: &str, subnet: u16) -> [Net; 2] {
-            let mut commands = format!("link add {bridge} type bridge forward_delay 0\nlink set {bridge} up\n");
-            commands += &format!("address add {}/16 dev {bridge}\n", of(true, subnet, 1));
-            commands += &format!("address add {}/64 dev {bridge}\n", of(false, subnet, 1));
-            net.ip(&commands);
+    let mut commands = format!("link add {bridge} type bridge forward_delay 0\nlink set {bridge} up\n");
+    commands += &format!("address add {}/16 dev {bridge}\n", of(true, subnet, 1));
+    commands += &format!("address add {}/64 dev {bridge}\n", of(false, subnet, 1));
+    net.ip(&commands);
     [0, 1].map(|n| add_container(net, bridge, subnet, n))
 }
 
 fn add_container(net: &Net, bridge: &str, subnet: u16, n: u16) -> Net {
     let container = namespace();
-                net.veth(&format!("veth{subnet}-{n}"), &container, "eth0");
-                net.ip(&format!("link set veth{subnet}-{n} master {bridge}"));
+    net.veth(&format!("veth{subnet}-{n}"), &container, "eth0");
+    net.ip(&format!("link set veth{subnet}-{n} master {bridge}"));
 
-                let mut commands = format!("address add {}/16 dev eth0\n", of(true, subnet, 2 + n));
-                commands += &format!("address add {}/64 dev eth0\n", of(false, subnet, 2 + n));
-                commands += &format!("route add 0.0.0.0/0 via {}\n", of(true, subnet, 1));
-                commands += &format!("route add ::/0 via {}\n", of(false, subnet, 1));
-                container.ip(&commands);
+    let mut commands = format!("address add {}/16 dev eth0\n", of(true, subnet, 2 + n));
+    commands += &format!("address add {}/64 dev eth0\n", of(false, subnet, 2 + n));
+    commands += &format!("route add 0.0.0.0/0 via {}\n", of(true, subnet, 1));
+    commands += &format!("route add ::/0 via {}\n", of(false, subnet, 1));
+    container.ip(&commands);
 
-                container.serve(&format!("{bridge}-{n}"), PORT);
-                container
+    container.serve(&format!("{bridge}-{n}"), PORT);
+    container
 }
 
 /// Returns the rules for the three bridges and the given published ports.

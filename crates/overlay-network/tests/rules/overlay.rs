@@ -80,15 +80,15 @@ impl Overlay {
 }
 
 fn add_container(net: &Net, number: usize) -> Net {
-                let container = Net::new();
-                container.setting("net/ipv6/conf/default/accept_dad", "0");
-                net.veth(&format!("veth{number}"), &container, "eth0");
-                net.ip(&format!("link set veth{number} master br0"));
+    let container = Net::new();
+    container.setting("net/ipv6/conf/default/accept_dad", "0");
+    net.veth(&format!("veth{number}"), &container, "eth0");
+    net.ip(&format!("link set veth{number} master br0"));
 
-                container.ip(&format!("address add {}/24 dev eth0", address(true, number)));
-                container.ip(&format!("address add {}/64 dev eth0", address(false, number)));
-                container.serve(&number.to_string(), PORT);
-                container
+    container.ip(&format!("address add {}/24 dev eth0", address(true, number)));
+    container.ip(&format!("address add {}/64 dev eth0", address(false, number)));
+    container.serve(&number.to_string(), PORT);
+    container
 }
 
 /// Returns a dual-stack service with these containers as backends.

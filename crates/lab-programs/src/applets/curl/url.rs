@@ -24,7 +24,9 @@ pub(super) fn parse(text: &str) -> Result<Url, CurlError> {
     let (host, port) = host_and_port(authority);
     let port = match port {
         None | Some("") => 80,
-        Some(port) => port.parse().map_err(|_| MalformedUrl("Port number was not a decimal number between 0 and 65535"))?,
+        Some(port) => {
+            port.parse().map_err(|_| MalformedUrl("Port number was not a decimal number between 0 and 65535"))?
+        }
     };
     if host.is_empty() {
         return Err(MalformedUrl("No host part in the URL"));

@@ -184,7 +184,9 @@ fn receive<'b>(socket: &OwnedFd, buffer: &'b mut [u8]) -> Result<(u16, &'b [u8])
     let room = buffer.len();
 
     // SAFETY: `buffer` and `from` outlive the call and are passed with their sizes.
-    let size = unsafe { libc::recvfrom(socket.as_raw_fd(), buffer.as_mut_ptr().cast(), room, 0, (&raw mut from).cast(), &raw mut length) };
+    let size = unsafe {
+        libc::recvfrom(socket.as_raw_fd(), buffer.as_mut_ptr().cast(), room, 0, (&raw mut from).cast(), &raw mut length)
+    };
     let size = Errno::result(size)?.cast_unsigned().min(room);
     Ok((u16::from_be(from.sll_protocol), &buffer[..size]))
 }

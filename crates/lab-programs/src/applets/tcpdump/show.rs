@@ -16,7 +16,8 @@ const FIN: u8 = 1;
 const SYN: u8 = 2;
 const RST: u8 = 4;
 const ACK: u8 = 16;
-const FLAG_LETTERS: [(u8, char); 8] = [(FIN, 'F'), (SYN, 'S'), (RST, 'R'), (8, 'P'), (ACK, '.'), (32, 'U'), (64, 'E'), (128, 'W')];
+const FLAG_LETTERS: [(u8, char); 8] =
+    [(FIN, 'F'), (SYN, 'S'), (RST, 'R'), (8, 'P'), (ACK, '.'), (32, 'U'), (64, 'E'), (128, 'W')];
 
 /// Formats a packet, with one more line for each encapsulated packet.
 pub fn describe(packet: &Packet<'_>) -> String {
@@ -144,7 +145,7 @@ fn options(mut rest: &[u8]) -> Vec<String> {
                 rest = next;
             }
             // All other options have a length, which includes their first two bytes.
-            [kind, length @ 2.., tail @ ..] => {
+            [kind, length @ 2..=u8::MAX, tail @ ..] => {
                 let Some((value, next)) = tail.split_at_checked(usize::from(length - 2)) else { break };
                 found.push(option(*kind, value));
                 rest = next;

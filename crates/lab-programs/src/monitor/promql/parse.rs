@@ -353,7 +353,8 @@ impl<'t> Parser<'t> {
         };
         let text = self.text()?;
 
-        let want = if operator.ends_with('~') { Want::Pattern(AnchoredRegex::try_from(text)?) } else { Want::Text(text) };
+        let want =
+            if operator.ends_with('~') { Want::Pattern(AnchoredRegex::try_from(text)?) } else { Want::Text(text) };
         Ok(Matcher { label, want, not: operator.starts_with('!') })
     }
 
