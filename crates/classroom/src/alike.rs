@@ -6,6 +6,7 @@
 //! assignment itself has no weight. Two sheets are reported when the total weight of their shared text is too high to
 //! be chance, given the number of pairs in the class. Integer arithmetic keeps the result the same on every machine.
 
+use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -35,9 +36,29 @@ const MIN_EXTRA_BITS: u32 = 18;
 /// Two sheets are only reported if at least this percentage of the shorter sheet also appears in the other.
 const MIN_PERCENT: u32 = 33;
 
-/// A line or word of a submission. The fields are: `true` for a line or `false` for a word, the id of the exercise
-/// (`""` in attached files), and the text.
-type Feature<'a> = (bool, &'a str, String);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Word,
+    Line,
+}
+
+/// A line or word of a submission.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Feature<'a> {
+    kind: Kind,
+    /// The id of the exercise, or `""` in attached files.
+    exercise: &'a str,
+    text: String,
+}
+
+/// A feature, and how rare it is in the class.
+struct Weighted<'a> {
+    feature: &'a Feature<'a>,
+    /// Its rarity, in units of 1/4 bit.
+    weight: u32,
+    /// The number of sheets that contain it.
+    sheets: u64,
+}
 
 /// The lines and words (features) of one student's submission.
 struct StudentFeatures<'a> {
@@ -58,85 +79,125 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
     if last.len() < MIN_SHEETS {
         return Vec::new();
     }
+
     let known = known(edition);
-    let features = last.into_iter().map(|(id, submission)| {
-        let distinctive = features(assignment, submission).into_iter().filter(|feature| !known.contains(&feature.2));
-        (id, distinctive.collect::<BTreeSet<_>>())
-    });
-    let features: Vec<(&str, BTreeSet<Feature<'_>>)> = features.collect();
-    let all = weighted_features(&features);
-    let per_student: Vec<StudentFeatures<'_>> = features
-        .iter()
-        .map(|(student, features)| {
-            let known = |feature: &Feature<'_>| all.binary_search_by(|(other, _, _)| (*other).cmp(feature)).ok();
-            let indexes: Vec<usize> = features.iter().filter_map(known).collect();
-            let get = |at: &usize| all.get(*at).copied();
-            let weight =
-                indexes.iter().filter_map(get).filter(|(feature, _, _)| feature.0).map(|(_, weight, _)| weight).sum();
-            let shared = indexes
-                .into_iter()
-                .filter(|at| get(at).is_some_and(|(_, weight, sheet_count)| weight > 0 && sheet_count > 1));
-            StudentFeatures { student, shared: shared.collect(), weight }
-        })
-        .collect();
-    let pairs = (per_student.len() * (per_student.len() - 1) / 2) as u64;
+    let mut sheets = Vec::new();
+    for (id, submission) in last {
+        let mut distinctive = features(assignment, submission);
+        distinctive.retain(|feature| !known.contains(&feature.text));
+        sheets.push((id, BTreeSet::from_iter(distinctive)));
+    }
+
+    let all = weighted_features(&sheets);
+    let students: Vec<_> = sheets.iter().map(|(id, features)| StudentFeatures::new(id, features, &all)).collect();
+
+    let mut found = similar_pairs(&students, &all);
+    found.sort_by(|a, b| b.weight.cmp(&a.weight).then_with(|| a.alike.students.cmp(&b.alike.students)));
+    found.into_iter().take(limits::ALIKE).map(|overlap| overlap.alike).collect()
+}
+
+impl<'a> StudentFeatures<'a> {
+    fn new(student: &'a str, features: &BTreeSet<Feature<'_>>, all: &[Weighted<'_>]) -> Self {
+        let mut shared = Vec::new();
+        let mut weight = 0;
+        for feature in features {
+            let Ok(at) = all.binary_search_by(|other| other.feature.cmp(feature)) else { continue };
+            if feature.kind == Kind::Line {
+                weight += all[at].weight;
+            }
+            if all[at].weight > 0 && all[at].sheets > 1 {
+                shared.push(at);
+            }
+        }
+        Self { student, shared, weight }
+    }
+}
+
+/// Two similar sheets, with the total weight of their shared text.
+struct Overlap {
+    weight: u32,
+    alike: Alike,
+}
+
+/// Finds the pairs whose overlap is too large to be chance.
+///
+/// Comparing all pairs would take quadratic time. A pair that reaches the threshold must share one of each sheet's
+/// rarest features, because the others don't add up to it.
+fn similar_pairs(students: &[StudentFeatures<'_>], all: &[Weighted<'_>]) -> Vec<Overlap> {
+    let pairs = (students.len() * (students.len() - 1) / 2) as u64;
     let threshold = MIN_EXTRA_BITS * 4 + quarter_bits(pairs, 1);
+
     let mut found = Vec::new();
-    // Comparing all pairs would take quadratic time. A pair that reaches the threshold must share one of each sheet's rarest
-    // features, because the others don't add up to it.
     let mut earlier_with: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    for (at, second) in per_student.iter().enumerate() {
+    for (at, second) in students.iter().enumerate() {
         let mut commonest_first = second.shared.clone();
-        commonest_first.sort_by_key(|feature| core::cmp::Reverse((all[*feature].2, *feature)));
-        let (mut sum, mut candidates) = (0, BTreeSet::new());
+        commonest_first.sort_by_key(|feature| Reverse((all[*feature].sheets, *feature)));
+
+        // The candidates are the earlier students who share one of this student's rarest features.
+        let mut candidates = BTreeSet::<usize>::new();
+        let mut sum = 0;
         for feature in commonest_first {
-            sum += all[feature].1;
+            sum += all[feature].weight;
             if sum >= threshold {
                 let earlier = earlier_with.entry(feature).or_default();
                 candidates.extend(earlier.iter().copied());
                 earlier.push(at);
             }
         }
-        for first in candidates.into_iter().filter_map(|at| per_student.get(at)) {
-            let shared = common(&first.shared, &second.shared).filter_map(|at| all.get(at));
-            let shared: Vec<&(&Feature<'_>, u32, u64)> = shared.collect();
-            if shared.iter().map(|(_, weight, _)| weight).sum::<u32>() < threshold {
-                continue;
-            }
-            let (mut lines, words): (Vec<_>, Vec<_>) = shared.into_iter().partition(|(feature, _, _)| feature.0);
-            // Don't count a word again if it's part of a shared line.
-            let in_shared_lines: BTreeSet<&str> = lines.iter().flat_map(|(line, _, _)| line.2.split(' ')).collect();
-            let words = words.into_iter().filter(|(word, _, _)| !in_shared_lines.contains(word.2.as_str()));
-            let sum = lines.iter().copied().chain(words).map(|(_, weight, _)| weight).sum::<u32>();
-            let percent = (sum * 100 / first.weight.min(second.weight).max(1)).min(100);
-            if sum >= threshold && percent >= MIN_PERCENT {
-                lines.sort_by_key(|(_, weight, _)| core::cmp::Reverse(*weight));
-                let lines = lines.into_iter().take(5).map(|(line, _, _)| cut(&line.2, 200)).collect();
-                let students = [first.student.to_owned(), second.student.to_owned()];
-                found.push((sum, Alike { students, percent, lines }));
-            }
-        }
+
+        found.extend(candidates.into_iter().filter_map(|first| overlap(&students[first], second, all, threshold)));
     }
-    found.sort_by(|a, b| (b.0, &a.1.students).cmp(&(a.0, &b.1.students)));
-    found.into_iter().take(limits::ALIKE).map(|(_, alike)| alike).collect()
+    found
 }
 
-/// Returns all features (lines and words) in sorted order, each with its weight in units of 1/4 bit and the number of
-/// sheets that contain it.
-fn weighted_features<'t, 'a>(sheets: &'t [(&str, BTreeSet<Feature<'a>>)]) -> Vec<(&'t Feature<'a>, u32, u64)> {
+/// Compares two sheets. Returns `None` if they share too little to be reported.
+fn overlap(first: &StudentFeatures<'_>, second: &StudentFeatures<'_>, all: &[Weighted<'_>], threshold: u32) -> Option<Overlap> {
+    let shared: Vec<_> = common(&first.shared, &second.shared).map(|at| &all[at]).collect();
+    if shared.iter().map(|one| one.weight).sum::<u32>() < threshold {
+        return None;
+    }
+
+    // Don't count a word again if it's part of a shared line.
+    let (mut lines, mut words): (Vec<_>, Vec<_>) = shared.into_iter().partition(|one| one.feature.kind == Kind::Line);
+    let in_shared_lines: BTreeSet<&str> = lines.iter().flat_map(|line| line.feature.text.split(' ')).collect();
+    words.retain(|word| !in_shared_lines.contains(word.feature.text.as_str()));
+
+    let weight: u32 = lines.iter().chain(&words).map(|one| one.weight).sum();
+    let shorter_sheet = first.weight.min(second.weight).max(1);
+    let percent = (weight * 100 / shorter_sheet).min(100);
+    if weight < threshold || percent < MIN_PERCENT {
+        return None;
+    }
+
+    lines.sort_by_key(|line| Reverse(line.weight));
+    let lines = lines.into_iter().take(5).map(|line| cut(&line.feature.text, 200)).collect();
+    let students = [first.student.to_owned(), second.student.to_owned()];
+    Some(Overlap { weight, alike: Alike { students, percent, lines } })
+}
+
+/// Returns the features of all sheets in sorted order, each with its weight.
+fn weighted_features<'a>(sheets: &'a [(&str, BTreeSet<Feature<'a>>)]) -> Vec<Weighted<'a>> {
+    // Count the sheets that contain each feature, and those that answer each exercise.
     let mut sheet_counts: BTreeMap<&Feature<'_>, u64> = BTreeMap::new();
     let mut answering: BTreeMap<&str, u64> = BTreeMap::new();
     for (_, features) in sheets {
-        features.iter().for_each(|feature| *sheet_counts.entry(feature).or_default() += 1);
-        let parts: BTreeSet<&str> = features.iter().map(|(_, part, _)| *part).collect();
-        parts.into_iter().for_each(|part| *answering.entry(part).or_default() += 1);
+        for feature in features {
+            *sheet_counts.entry(feature).or_default() += 1;
+        }
+        let exercises: BTreeSet<&str> = features.iter().map(|feature| feature.exercise).collect();
+        for exercise in exercises {
+            *answering.entry(exercise).or_default() += 1;
+        }
     }
-    let weighted = sheet_counts.into_iter().map(|(feature, count)| {
-        let total = answering.get(feature.1).copied().unwrap_or(1);
+
+    let mut weighted = Vec::with_capacity(sheet_counts.len());
+    for (feature, count) in sheet_counts {
+        let total = answering.get(feature.exercise).copied().unwrap_or(1);
         // Give no weight to a line or word that more than a quarter of the class wrote: it's just a common approach.
-        (feature, if count > 2.max(total / 4) { 0 } else { quarter_bits(total, count) }, count)
-    });
-    weighted.collect()
+        let weight = if count > 2.max(total / 4) { 0 } else { quarter_bits(total, count) };
+        weighted.push(Weighted { feature, weight, sheets: count });
+    }
+    weighted
 }
 
 /// Returns the intersection of two sorted lists.
@@ -152,7 +213,8 @@ fn common<'a>(first: &'a [usize], second: &'a [usize]) -> impl Iterator<Item = u
 
 /// Returns `log2(total / count)` in units of 1/4 bit, rounded down.
 fn quarter_bits(total: u64, count: u64) -> u32 {
-    let (total, count) = (u128::from(total.min(1 << 31)), u128::from(count.max(1)));
+    let total = u128::from(total.min(1 << 31));
+    let count = u128::from(count.max(1));
     (total.pow(4) / count.pow(4)).checked_ilog2().unwrap_or(0)
 }
 
@@ -163,18 +225,24 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
     // Don't turn short values such as `3` back into placeholders, because such text also occurs by coincidence.
     let names: Vec<(String, &String)> =
         values.iter().filter(|(_, value)| value.len() > 2).map(|(name, value)| (format!("@{name}@"), value)).collect();
-    let plain =
-        |text: &str| names.iter().fold(text.to_owned(), |text, (name, value)| text.replace(value.as_str(), name));
-    let answers = submission.sheet.iter().flat_map(|sheet| &sheet.answers);
-    let answers =
-        answers.flat_map(|(id, commands)| commands.iter().map(move |command| (id.as_str(), command.line.as_str())));
-    let files = submission.files.iter().filter_map(|(_, content)| Some(("", core::str::from_utf8(content).ok()?)));
+
+    let mut texts = Vec::new();
+    for (exercise, commands) in submission.sheet.iter().flat_map(|sheet| &sheet.answers) {
+        texts.extend(commands.iter().map(|command| (exercise.as_str(), command.line.as_str())));
+    }
+    for (_, content) in submission.files.iter() {
+        if let Ok(text) = core::str::from_utf8(content) {
+            texts.push(("", text));
+        }
+    }
+
     let mut features = Vec::new();
-    for (part, text) in answers.chain(files) {
-        for line in plain(text).lines() {
+    for (exercise, text) in texts {
+        let generic = names.iter().fold(text.to_owned(), |text, (name, value)| text.replace(value.as_str(), name));
+        for line in generic.lines() {
             let words = words(line);
-            features.push((true, part, words.join(" ")));
-            features.extend(words.into_iter().map(|word| (false, part, word.to_owned())));
+            features.push(Feature { kind: Kind::Line, exercise, text: words.join(" ") });
+            features.extend(words.into_iter().map(|word| Feature { kind: Kind::Word, exercise, text: word.into() }));
         }
     }
     features
@@ -186,9 +254,8 @@ fn known(edition: &Edition) -> BTreeSet<String> {
     for exercise in &edition.exercises {
         for step in &exercise.lab.steps {
             let commands = step.commands.iter().chain(&step.solution).map(|command| command.line.as_str());
-            for line in
-                commands.chain(step.hints.iter().map(String::as_str)).chain([step.task.as_str()]).flat_map(str::lines)
-            {
+            let prose = step.hints.iter().chain([&step.task]).map(String::as_str);
+            for line in commands.chain(prose).flat_map(str::lines) {
                 let words = words(line);
                 known.insert(words.join(" "));
                 known.extend(words.into_iter().map(str::to_owned));

@@ -4,6 +4,10 @@
 use csv::{QuoteStyle, ReaderBuilder, Terminator, WriterBuilder};
 use lab::Diagnostic;
 
+/// The CSV parser silently accepts an unclosed quote. To detect such a quote, this extra line is appended to the input.
+/// If the line doesn't come back as a row of its own, it became part of an unclosed quoted cell.
+const END: &str = "\nend";
+
 /// One row of a CSV file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
@@ -20,23 +24,12 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
 
 /// Like [`read`], but with the separator to use unless the file declares one.
 pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>, Vec<Diagnostic>) {
-    // The CSV parser silently accepts an unclosed quote. To detect such a quote, this extra line is appended to the
-    // input. If the line doesn't come back as a row of its own, it became part of an unclosed quoted cell.
-    const END: &str = "\nend";
     let declared = declared_separator(text);
     let separator = declared.unwrap_or(separator);
     let input = unpad_quotes(text, separator) + END;
-    let mut parser = ReaderBuilder::new();
-    parser.has_headers(false).flexible(true).delimiter(separator).terminator(Terminator::Any(b'\n'));
-    let mut rows = Vec::new();
-    // Parsing can't fail: the input is valid UTF-8 in memory, and rows may have any length.
-    for record in parser.from_reader(input.as_bytes()).into_records().flatten() {
-        // The parser's position for a record is where the previous record ended. Skip any empty lines after that point
-        // to get the line on which this record really starts.
-        let (byte, line) = record.position().map_or((0, 1), |at| (at.byte() as usize, at.line() as usize));
-        let skipped = input.as_bytes().iter().skip(byte).take_while(|byte| **byte == b'\n').count();
-        rows.push(Row { line: line + skipped, cells: record.iter().map(str::to_owned).collect() });
-    }
+    let mut rows = parse(&input, separator);
+
+    // Remove the extra line. If it ended up in a cell, that cell's quote is never closed.
     let mut found = Vec::new();
     if let Some(mut last) = rows.pop()
         && let Some((cell, before)) = last.cells.split_last_mut()
@@ -47,11 +40,28 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
         *cell = swallowed.to_owned();
         rows.push(last);
     }
+
     for cell in rows.iter_mut().flat_map(|row| &mut row.cells) {
         *cell = cell.trim().to_owned();
     }
     let rows = rows.into_iter().skip(usize::from(declared.is_some()));
     (rows.filter(|row| row.cells.iter().any(|cell| !cell.is_empty())).collect(), found)
+}
+
+fn parse(input: &str, separator: u8) -> Vec<Row> {
+    let mut parser = ReaderBuilder::new();
+    parser.has_headers(false).flexible(true).delimiter(separator).terminator(Terminator::Any(b'\n'));
+
+    let mut rows = Vec::new();
+    // Parsing can't fail: the input is valid UTF-8 in memory, and rows may have any length.
+    for record in parser.from_reader(input.as_bytes()).into_records().flatten() {
+        // The parser's position for a record is where the previous record ended. Skip any empty lines after that point
+        // to get the line on which this record really starts.
+        let (byte, line) = record.position().map_or((0, 1), |at| (at.byte() as usize, at.line() as usize));
+        let skipped = input.as_bytes().iter().skip(byte).take_while(|byte| **byte == b'\n').count();
+        rows.push(Row { line: line + skipped, cells: record.iter().map(str::to_owned).collect() });
+    }
+    rows
 }
 
 /// Returns the separator that Excel has declared in a `sep=` line.
@@ -63,19 +73,22 @@ pub(crate) fn declared_separator(text: &str) -> Option<u8> {
 /// parser would treat the quote as an ordinary character.
 fn unpad_quotes(text: &str, separator: u8) -> String {
     let separator = char::from(separator);
-    let (mut output, mut rest) = (String::new(), text);
+    let mut output = String::new();
+    let mut rest = text;
     while !rest.is_empty() {
         // `rest` starts with a cell. Only a quote at its start is special; the one in `5" disk` isn't.
         let unpadded = rest.trim_start_matches(|c: char| c.is_whitespace() && c != '\n' && c != separator);
         if unpadded.starts_with('"') {
             rest = unpadded;
         }
+
         // An escaped quote reads like the end of one quoted part and the start of the next.
         while let Some(inside) = rest.strip_prefix('"') {
             let (quoted, after) = rest.split_at(inside.find('"').map_or(rest.len(), |at| at + 2));
             output.push_str(quoted);
             rest = after;
         }
+
         let end = rest.split_inclusive([separator, '\n']).next().unwrap_or_default();
         output.push_str(end);
         rest = &rest[end.len()..];

@@ -31,6 +31,7 @@ impl Files {
     pub fn add(&mut self, within: &str, path: &str, content: Vec<u8>) -> Result<(), Diagnostic> {
         let reject = |found: String, expected: &str| Err(Diagnostic::new(within, 1, found, expected));
         let shown = shown(path);
+
         let Some(parts) = parts(path) else {
             return reject(
                 format!("the path `{shown}` is empty or points outside the folder"),
@@ -46,6 +47,7 @@ impl Files {
                 "letters, digits, `-`, `_` and `.`",
             );
         }
+
         let path = parts.join("/");
         if path.len() > limits::PATH_BYTES || parts.len() > limits::DEPTH {
             return reject(
@@ -53,12 +55,15 @@ impl Files {
                 "a shorter path with fewer nested folders",
             );
         }
+
         if content.len() > limits::FILE_BYTES {
             return reject(
                 format!("`{shown}` is larger than {} MiB", limits::FILE_BYTES >> 20),
                 "only the files that you wrote for the exercises, without images or binaries",
             );
         }
+
+        // A file with the same path is replaced, so its size no longer counts.
         let before = self.all.get(&path).map_or(0, Vec::len);
         if self.all.len() == limits::FILES || self.bytes - before + content.len() > limits::FILES_BYTES {
             let limit = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
@@ -67,6 +72,7 @@ impl Files {
                 &limit,
             );
         }
+
         self.bytes = self.bytes - before + content.len();
         self.all.insert(path, content);
         Ok(())

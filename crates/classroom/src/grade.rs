@@ -16,9 +16,10 @@ use lab::report::CheckReport;
 use lab::{Diagnostic, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::assignment::{Assignment, Edition, Exercise, Variants};
+use crate::assignment::{Assignment, Edition, Exercise, Variants, Weighed};
 use crate::due::Lateness;
 use crate::points::Unrounded;
+use crate::sheet::Sheet;
 use crate::submission::Submission;
 use crate::text::cut;
 use crate::{Points, Student, limits};
@@ -156,30 +157,22 @@ impl Assignment {
     /// Grades a submission from `replays`, the results of running its answers on fresh clusters. `replays` may omit
     /// unanswered exercises. `variants` holds the placeholder values of every student in the class.
     pub fn grade(&self, edition: &Edition, variants: &Variants, submission: &Submission, replays: &[Replay]) -> Grade {
-        let mut notes = submission.notes.clone();
         let Some(sheet) = &submission.sheet else {
             return self.refused(edition, submission);
         };
-        let exercises: Vec<ExerciseGrade> = edition
-            .exercises
-            .iter()
-            .map(|exercise| {
-                let answered = sheet.answers.get(&exercise.id).is_some_and(|commands| !commands.is_empty());
-                let hints = sheet.hints.get(&exercise.id).copied().unwrap_or(0);
-                let replay = replays.iter().find(|replay| replay.exercise == exercise.id);
-                let cost = hints.saturating_mul(self.hint_costs);
-                if answered { grade_exercise(exercise, replay, hints, cost) } else { unanswered(exercise, hints) }
-            })
-            .collect();
-        let commands = exercises.iter().flat_map(|exercise| &exercise.commands);
-        notes.extend(commands.filter_map(|ran| advice_for(&submission.sheet_path, ran)));
-        for unsolved in exercises.iter().filter(|exercise| exercise.status == Status::Fail) {
-            let written = sheet.answers.get(&unsolved.id).into_iter().flatten();
-            let replayed = replays.iter().filter(|replay| replay.exercise == unsolved.id).flat_map(|one| &one.commands);
-            notes.extend(
-                written.zip(replayed).filter_map(|(one, ran)| unprinted_output(&submission.sheet_path, one, ran)),
-            );
+
+        let mut exercises = Vec::new();
+        for exercise in &edition.exercises {
+            let answered = sheet.answers.get(&exercise.id).is_some_and(|commands| !commands.is_empty());
+            let hints = sheet.hints.get(&exercise.id).copied().unwrap_or(0);
+            let replay = replays.iter().find(|replay| replay.exercise == exercise.id);
+            let cost = hints.saturating_mul(self.hint_costs);
+            let grade = if answered { grade_exercise(exercise, replay, hints, cost) } else { unanswered(exercise, hints) };
+            exercises.push(grade);
         }
+
+        let mut notes = submission.notes.clone();
+        notes.extend(replay_notes(&submission.sheet_path, sheet, &exercises, replays));
 
         let late = self.lateness_of(&submission.student.id, submission.submitted);
         let earned = self.earned(&exercises);
@@ -188,6 +181,7 @@ impl Assignment {
         let has_infra_error = exercises.iter().any(|exercise| exercise.points.is_none());
         let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent)).round();
         let fits = self.fits(edition, &sheet.written(), variants);
+
         Grade {
             standing: if has_infra_error { Standing::Trouble } else { Standing::Graded },
             points: (!has_infra_error).then_some(points),
@@ -235,6 +229,19 @@ impl Assignment {
     }
 }
 
+/// Returns notes about commands that had to be stopped, and about lines in unsolved exercises that weren't run.
+fn replay_notes(path: &str, sheet: &Sheet, exercises: &[ExerciseGrade], replays: &[Replay]) -> Vec<Diagnostic> {
+    let commands = exercises.iter().flat_map(|exercise| &exercise.commands);
+    let mut notes: Vec<_> = commands.filter_map(|ran| advice_for(path, ran)).collect();
+
+    for unsolved in exercises.iter().filter(|exercise| exercise.status == Status::Fail) {
+        let written = sheet.answers.get(&unsolved.id).into_iter().flatten();
+        let replayed = replays.iter().filter(|replay| replay.exercise == unsolved.id).flat_map(|one| &one.commands);
+        notes.extend(written.zip(replayed).filter_map(|(one, ran)| unprinted_output(path, one, ran)));
+    }
+    notes
+}
+
 fn unrounded(exercise: &ExerciseGrade, hint_costs: u32) -> Unrounded {
     let weight = |status: Status| -> u64 {
         exercise.checks.iter().filter(|check| check.report.status == status).map(|check| u64::from(check.weight)).sum()
@@ -273,30 +280,23 @@ fn unanswered(exercise: &Exercise, hints: u32) -> ExerciseGrade {
     }
 }
 
+/// Grades an answer from its replay. `cost` is the penalty for its hints, in percent.
 fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -> ExerciseGrade {
     let mut grade = ExerciseGrade { answered: true, ..unanswered(exercise, hints) };
-    let mut trouble = match replay {
-        None => Some(NOT_RUN.to_owned()),
-        Some(replay) => replay.trouble.clone(),
-    };
-    let (mut passed, mut all, mut has_real_pass, mut skipped) = (0u64, 0u64, false, None);
+    let mut tally = Tally::default();
+    match replay {
+        Some(replay) => tally.trouble.clone_from(&replay.trouble),
+        None => tally.trouble = Some(NOT_RUN.to_owned()),
+    }
+
     for weighted in &exercise.checks {
         let report = replay.and_then(|replay| replay.checks.iter().find(|report| report.id == weighted.check.id));
         let Some(report) = report else {
-            trouble.get_or_insert_with(|| format!("the check `{}` was not run", weighted.check.id));
+            tally.trouble.get_or_insert_with(|| format!("the check `{}` was not run", weighted.check.id));
             continue;
         };
-        let weight = u64::from(weighted.weight);
-        match report.status {
-            Status::Pass => {
-                passed += weight;
-                all += weight;
-                has_real_pass |= weighted.check.always.is_none() && weight > 0;
-            }
-            Status::Fail => all += weight,
-            Status::Error => drop(trouble.get_or_insert_with(|| report.seen.clone())),
-            Status::Skip => skipped = Some(report.seen.clone()),
-        }
+        tally.add(weighted, report);
+
         let report =
             CheckReport { seen: steady(&report.seen), hint: report.hint.as_deref().map(steady_hint), ..report.clone() };
         grade.checks.push(CheckGrade {
@@ -306,23 +306,63 @@ fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost
             report,
         });
     }
+
     let ran = replay.into_iter().flat_map(|replay| &replay.commands);
     grade.commands =
         ran.map(|ran| Ran { output: cut(&steady(&ran.output), limits::SHOWN_CHARS), ..ran.clone() }).collect();
-    grade.status = match (&trouble, all) {
-        (Some(_), _) => Status::Error,
-        (None, 0) => Status::Skip,
-        (None, _) if has_real_pass && passed == all => Status::Pass,
-        (None, _) => Status::Fail,
-    };
-    grade.points = match grade.status {
-        Status::Error | Status::Skip => None,
-        _ if has_real_pass => Some(Unrounded::from(exercise.points).share(passed, all).less_percent(cost).round()),
-        _ => Some(Points::NONE),
-    };
-    grade.trouble = trouble.or(skipped.filter(|_| grade.status == Status::Skip));
-    grade
-}
+
+        grade.status = tally.status();
+        grade.points = match grade.status {
+            Status::Error | Status::Skip => None,
+            _ if !tally.has_real_pass => Some(Points::NONE),
+            _ => Some(Unrounded::from(exercise.points).share(tally.passed, tally.all).less_percent(cost).round()),
+        };
+        grade.trouble = if grade.status == Status::Skip { tally.skipped } else { tally.trouble };
+        grade
+    }
+
+    /// The sum of an exercise's checks.
+    #[derive(Default)]
+    struct Tally {
+        /// The weight of the checks that passed.
+        passed: u64,
+        /// The weight of the checks that passed or failed.
+        all: u64,
+        /// Whether a check passed that doesn't also pass before the exercise.
+        has_real_pass: bool,
+        /// The first infrastructure error.
+        trouble: Option<String>,
+        /// Why the last skipped check was skipped.
+        skipped: Option<String>,
+    }
+
+    impl Tally {
+        fn add(&mut self, weighted: &Weighed, report: &CheckReport) {
+            let weight = u64::from(weighted.weight);
+            match report.status {
+                Status::Pass => {
+                    self.passed += weight;
+                    self.all += weight;
+                    self.has_real_pass |= weighted.check.always.is_none() && weight > 0;
+                }
+                Status::Fail => self.all += weight,
+                Status::Error => drop(self.trouble.get_or_insert_with(|| report.seen.clone())),
+                Status::Skip => self.skipped = Some(report.seen.clone()),
+            }
+        }
+
+        fn status(&self) -> Status {
+            if self.trouble.is_some() {
+                Status::Error
+            } else if self.all == 0 {
+                Status::Skip
+            } else if self.has_real_pass && self.passed == self.all {
+                Status::Pass
+            } else {
+                Status::Fail
+            }
+        }
+    }
 
 /// Reports lines that were read as a command's output, but that the replay didn't print. They may be commands without a prompt.
 fn unprinted_output(name: &str, command: &lab::Command, ran: &Ran) -> Option<Diagnostic> {
@@ -343,23 +383,11 @@ fn unprinted_output(name: &str, command: &lab::Command, ran: &Ran) -> Option<Dia
 /// Returns advice for a command that had to be stopped.
 fn advice_for(name: &str, ran: &Ran) -> Option<Diagnostic> {
     let command = cut(ran.command.lines().next().unwrap_or_default(), 80);
-    let has = |words: &[&str]| ran.command.split_whitespace().any(|word| words.contains(&word));
     let (found, expected) = match &ran.end {
         End::Exit(_) => return None,
         End::TimedOut(seconds) => (
             format!("`{command}` did not finish within {seconds} s"),
-            match () {
-                () if has(&["-it", "-ti", "-i", "--interactive", "edit", "vi", "vim", "nano", "read"]) => {
-                    "a non-interactive command, because grading provides no input"
-                }
-                () if has(&["-f", "--follow", "watch", "top", "events"]) => {
-                    "a command that prints once and exits, without `--follow`, `watch` or `top`"
-                }
-                () if has(&["service"]) && !has(&["--detach", "-d"]) => {
-                    "the `--detach` flag, so that the command exits without waiting for the service's tasks"
-                }
-                () => "a command that exits on its own",
-            },
+            advice_after_timeout(&ran.command),
         ),
         End::Flooded(bytes) => {
             (format!("`{command}` printed more than {} KiB", bytes >> 10), "a command with less output")
@@ -367,4 +395,18 @@ fn advice_for(name: &str, ran: &Ran) -> Option<Diagnostic> {
         End::Stopped(why) => (format!("`{command}` was stopped: {why}"), "a command that uses fewer resources"),
     };
     Some(Diagnostic::new(name, ran.line, found, expected))
+}
+
+/// Guesses from a command's words why it didn't exit, and says what to use instead.
+fn advice_after_timeout(command: &str) -> &'static str {
+    let has = |words: &[&str]| command.split_whitespace().any(|word| words.contains(&word));
+    if has(&["-it", "-ti", "-i", "--interactive", "edit", "vi", "vim", "nano", "read"]) {
+        "a non-interactive command, because grading provides no input"
+    } else if has(&["-f", "--follow", "watch", "top", "events"]) {
+        "a command that prints once and exits, without `--follow`, `watch` or `top`"
+    } else if has(&["service"]) && !has(&["--detach", "-d"]) {
+        "the `--detach` flag, so that the command exits without waiting for the service's tasks"
+    } else {
+        "a command that exits on its own"
+    }
 }

@@ -59,6 +59,7 @@
 pub mod alike;
 pub mod archive;
 pub mod assignment;
+mod compat;
 pub mod course;
 pub mod csv;
 mod digest;

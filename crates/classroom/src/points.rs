@@ -31,7 +31,9 @@ impl Points {
 
     /// Multiplies by `part / whole`, rounding half up to the nearest hundredth.
     pub fn share(self, part: u64, whole: u64) -> Self {
-        let (points, part, whole) = (u128::from(self.0), u128::from(part.min(whole)), u128::from(whole.max(1)));
+        let points = u128::from(self.0);
+        let part = u128::from(part.min(whole));
+        let whole = u128::from(whole.max(1));
         Self(u32::try_from((points * part * 2 + whole) / (whole * 2)).unwrap_or(u32::MAX))
     }
 

@@ -137,27 +137,36 @@ impl Script {
             }
             self.in_here_document = !self.delimiters.is_empty();
         } else {
-            self.escaped = false;
-            let mut rest = line;
-            while !rest.is_empty() {
-                let (offset, syntax) = (base + line.len() - rest.len(), self.in_syntax());
-                let comment = rest.starts_with('#') && self.word.is_none() && self.contexts.is_empty();
-                if comment {
-                    break;
-                }
-                let length = self.token(rest, offset);
-                self.syntax.resize(offset + length, syntax);
-                rest = rest.get(length..).unwrap_or_default();
-            }
-            if !self.escaped {
-                self.in_here_document = self.in_syntax() && !self.delimiters.is_empty();
-                match self.contexts.is_empty() {
-                    true => self.end_call(),
-                    false => self.word.get_or_insert_default().push('\n'),
-                }
-            }
+            self.feed_code(line, base);
         }
         self.syntax.resize(base + line.len() + 1, false);
+    }
+
+    /// Reads a line outside of here-documents. `base` is its offset in the whole text.
+    fn feed_code(&mut self, line: &str, base: usize) {
+        self.escaped = false;
+        let mut rest = line;
+        while !rest.is_empty() {
+            let comment = rest.starts_with('#') && self.word.is_none() && self.contexts.is_empty();
+            if comment {
+                break;
+            }
+
+            let offset = base + line.len() - rest.len();
+            let syntax = self.in_syntax();
+            let length = self.token(rest, offset);
+            self.syntax.resize(offset + length, syntax);
+            rest = rest.get(length..).unwrap_or_default();
+        }
+
+        // Unless it is escaped, the line break ends the call or is part of a quoted word.
+        if !self.escaped {
+            self.in_here_document = self.in_syntax() && !self.delimiters.is_empty();
+            match self.contexts.is_empty() {
+                true => self.end_call(),
+                false => self.word.get_or_insert_default().push('\n'),
+            }
+        }
     }
 
     fn in_syntax(&self) -> bool {
@@ -166,33 +175,51 @@ impl Script {
 
     /// Reads the token that `rest` starts with, and returns its length in bytes.
     fn token(&mut self, rest: &str, offset: usize) -> usize {
-        use Context::*;
-        let mut chars = rest.chars();
-        let (Some(first), second) = (chars.next(), chars.next()) else { return 1 };
-        let context = self.contexts.last().copied();
-        if context.is_none()
-            && let Some(length) = self.operator(rest, first, offset)
-        {
-            return length;
-        }
-        let mut length = first.len_utf8();
-        let mut text = rest.get(..length).unwrap_or_default();
-        let outermost = self.contexts.len();
+        let Some(first) = rest.chars().next() else { return 1 };
+        if self.contexts.is_empty()
+        && let Some(length) = self.operator(rest, first, offset)
+    {
+        return length;
+    }
+
+    // A backslash at the end of a line continues the line.
+    if rest == "\\" && self.contexts.last() != Some(&Context::SingleQuotes) {
+        self.escaped = true;
+        return 1;
+    }
+
+    let (length, text) = self.word_part(rest, first);
+    self.extend_call(offset..offset + length);
+    self.word.get_or_insert_default().push_str(text);
+    length
+}
+
+/// Reads the next part of a word, which starts with `first`, and opens or closes quotes and substitutions. Returns
+/// the number of bytes read and the text that they add to the word. The outermost quotes add nothing.
+fn word_part<'t>(&mut self, rest: &'t str, first: char) -> (usize, &'t str) {
+    use Context::*;
+    let context = self.contexts.last().copied();
+    let depth = self.contexts.len();
+    let second = rest.chars().nth(1);
+    let mut length = first.len_utf8();
+    let mut text = rest.get(..length).unwrap_or_default();
+
+    // The order matters: each kind of quotes turns off all the syntax below its empty arm.
         match (context, first, second) {
             (Some(SingleQuotes | EscapeQuotes), '\'', _) | (Some(DoubleQuotes), '"', _) => {
                 self.contexts.pop();
-                text = if outermost == 1 { "" } else { text };
+                text = if depth == 1 { "" } else { text };
             }
             (Some(SingleQuotes), ..) => {}
-            (_, '\\', None) => {
-                self.escaped = true;
-                return length;
-            }
+
+            // Escapes.
             (_, '\\', Some(next)) => {
                 length += next.len_utf8();
                 text = rest.get(1..length).unwrap_or_default();
             }
             (Some(EscapeQuotes), ..) => {}
+
+            // Substitutions.
             (Some(Backticks), '`', _) | (Some(Substitution | Arithmetic), ')', _) | (Some(Parameter), '}', _) => {
                 self.contexts.pop();
             }
@@ -200,25 +227,25 @@ impl Script {
             (_, '$', Some(open @ ('(' | '{'))) => {
                 let inner = if rest.starts_with("$((") { Arithmetic } else { Substitution };
                 self.contexts.push(if open == '{' { Parameter } else { inner });
-                (length, text) = (2, rest.get(..2).unwrap_or_default());
+                return (2, &rest[..2]);
             }
             (Some(DoubleQuotes), ..) => {}
+
+            // Parentheses, opening quotes and here-documents.
             (Some(same @ (Substitution | Arithmetic)), '(', _) => self.contexts.push(same),
             (None, '(', _) => self.contexts.push(Arithmetic),
             (_, '$', Some('\'')) => {
                 self.contexts.push(EscapeQuotes);
-                (length, text) = (2, "");
+                return (2, "");
             }
             (_, '\'' | '"', _) => {
                 self.contexts.push(if first == '"' { DoubleQuotes } else { SingleQuotes });
-                text = if outermost == 0 { "" } else { text };
+                text = if depth == 0 { "" } else { text };
             }
             (Some(Substitution | Backticks), '<', Some('<')) => length = self.here_operator(rest),
             _ => {}
         }
-        self.extend_call(offset..offset + length);
-        self.word.get_or_insert_default().push_str(text);
-        length
+        (length, text)
     }
 
     /// Reads unquoted whitespace, a separator or a redirection. Returns `None` if `rest` starts with part of a word.
@@ -229,18 +256,15 @@ impl Script {
             return Some(first.len_utf8());
         }
         if let Some(length) = match_len(&["&>>", "&>", ">>", ">&", ">|", ">", "<<", "<&", "<"]) {
-            let descriptor = self.word.take_if(|word| word.len() == 1 && word.bytes().all(|b| b.is_ascii_digit()));
-            self.end_word();
-            let output = first != '<' && !rest.starts_with(">&") && descriptor.is_none_or(|number| number == "1");
-            self.call.has_input |= first == '<';
-            self.target = Some(if output { Target::Output } else { Target::Other });
-            let length = if rest.starts_with("<<") { self.here_operator(rest) } else { length };
-            self.extend_call(offset..offset + length);
-            return Some(length);
+            return Some(self.redirection(rest, length, offset));
         }
+
+        // `((` starts arithmetic, which is read as a word.
         if rest.starts_with("((") {
             return None;
         }
+
+        // A separator ends the call. After `|`, `|&`, `&&` or `||`, another call must follow.
         let length = match_len(&["&&", "||", "|&", "|", ";", "&", "(", ")"])?;
         let pipe = first == '|' && !rest.starts_with("||");
         self.end_word();
@@ -248,6 +272,7 @@ impl Script {
         self.end_call();
         self.call.has_input = pipe;
         self.dangling = first == '|' || length == 2;
+
         match first {
             '(' => self.subshells += 1,
             // Saturate at zero, because a `case` pattern ends with a `)` that has no matching `(`.
@@ -255,6 +280,21 @@ impl Script {
             _ => {}
         }
         Some(length)
+    }
+
+    /// Reads a redirection whose operator has `length` bytes, and returns the number of bytes read.
+    fn redirection(&mut self, rest: &str, length: usize, offset: usize) -> usize {
+        let descriptor = self.word.take_if(|word| word.len() == 1 && word.bytes().all(|b| b.is_ascii_digit()));
+        self.end_word();
+
+        let input = rest.starts_with('<');
+        let output = !input && !rest.starts_with(">&") && descriptor.is_none_or(|number| number == "1");
+        self.call.has_input |= input;
+        self.target = Some(if output { Target::Output } else { Target::Other });
+
+        let length = if rest.starts_with("<<") { self.here_operator(rest) } else { length };
+        self.extend_call(offset..offset + length);
+        length
     }
 
     /// Reads `<<`, `<<-` or `<<<`. For `<<` and `<<-`, also records the here-document's delimiter.

@@ -28,6 +28,7 @@ pub(crate) fn decode_with(
         let found = format!("the file is too large ({} bytes)", bytes.len());
         return Err(Diagnostic::new(file, 1, found, format!("at most {limit} bytes")));
     }
+
     let text = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest).into_owned(),
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
@@ -40,9 +41,8 @@ pub(crate) fn decode_with(
             Err(_) => legacy().decode_without_bom_handling(bytes).0.into_owned(),
         },
     };
-    if let Some(at) =
-        text.find(|c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{c}' | '\u{1b}' | '\u{80}'..))
-    {
+
+    if let Some(at) = text.find(is_binary) {
         let line = text.get(..at).map_or(1, |before| before.matches('\n').count() + 1);
         return Err(Diagnostic::new(
             file,
@@ -54,9 +54,16 @@ pub(crate) fn decode_with(
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
+/// Returns whether `c` is a control character that doesn't occur in text or in a terminal's output.
+fn is_binary(c: char) -> bool {
+    c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{c}' | '\u{1b}' | '\u{80}'..)
+}
+
 /// Returns whether the text is Hangul in code page 949. Statistical detection is unreliable for a few names.
 pub(crate) fn is_korean(bytes: &[u8]) -> bool {
-    let (mut rest, mut common, mut other) = (bytes.iter(), 0, 0);
+    let mut rest = bytes.iter();
+    let mut common = 0;
+    let mut other = 0;
     while let Some(lead) = rest.find(|byte| !byte.is_ascii()) {
         match (lead, rest.next()) {
             (0xb0..=0xc8, Some(0xa1..=0xfe)) => common += 1,
@@ -68,17 +75,20 @@ pub(crate) fn is_korean(bytes: &[u8]) -> bool {
 
 /// Decodes a file's name in UTF-8, code page 949 or code page 437, and composes its accents and syllables (NFC).
 pub fn decode_name(bytes: &[u8]) -> String {
-    let cp437 = |byte: &u8| match byte {
-        ..0x80 => char::from(*byte),
-        0xe1 => 'ß',
-        _ => CP437.chars().nth(usize::from(byte - 0x80)).unwrap_or('_'),
-    };
     // An accented letter before a plain one also decodes as a rare syllable, so a common syllable is needed.
     let has_hangul = || bytes.windows(2).any(|pair| matches!(pair, [0xb0..=0xc8, 0xa1..=0xfe]));
     match (core::str::from_utf8(bytes), EUC_KR.decode_without_bom_handling_and_without_replacement(bytes)) {
         (Ok(text), _) => text.nfc().collect(),
         (_, Some(text)) if has_hangul() => text.into_owned(),
-        _ => bytes.iter().map(cp437).collect(),
+        _ => bytes.iter().copied().map(cp437).collect(),
+    }
+}
+
+fn cp437(byte: u8) -> char {
+    match byte {
+        ..0x80 => char::from(byte),
+        0xe1 => 'ß',
+        _ => CP437.chars().nth(usize::from(byte - 0x80)).unwrap_or('_'),
     }
 }
 

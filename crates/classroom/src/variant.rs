@@ -55,6 +55,8 @@ pub fn draw(choices: &Choices, secret: &[u8], assignment: &str, student: &str) -
         let number = first.iter().fold(0u128, |number, byte| number << 8 | u128::from(*byte));
         let count = choice.count().max(1);
         let start = (number % u128::from(count)) as u64;
+
+        // If another placeholder has the drawn value, take the next free one.
         let others = (0..count.min(values.len() as u64 + 1)).map(|step| choice.nth((start + step) % count));
         let free = others.into_iter().find(|value| !values.values().any(|taken| taken == value));
         values.insert(name.clone(), free.unwrap_or_else(|| choice.nth(start)));
@@ -125,33 +127,39 @@ pub fn fits<'a>(
 ) -> Vec<&'a str> {
     let relevant: BTreeSet<&String> =
         own_values.iter().filter(|(_, value)| has_word(right, value)).map(|(name, _)| name).collect();
+
     // Collect the words of the answer into a set. Every student's values must be looked for, and most values are a
     // single word, so set lookups are faster than repeated text searches.
     let words: BTreeSet<&str> = written.split(|c: char| !c.is_alphanumeric()).collect();
     let has = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))
     };
-    let weight = |values: &Values| -> u32 {
-        let matching = relevant.iter().filter(|name| values.get(**name).is_some_and(has));
-        matching.filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum()
-    };
+    let weight = |values: &Values| bits(choices, relevant.iter().copied().filter(|name| values.get(*name).is_some_and(has)));
+
+    // Another student's values must match with more bits than the submitter's own, and with at least 8.
     let mut best = weight(own_values).max(7);
-    let all: u32 =
-        relevant.iter().filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum();
+    let all = bits(choices, relevant.iter().copied());
     if best >= all {
         // Stop early, because no other student's values can match better than the submitter's own.
         return Vec::new();
     }
+
     let mut matching_students = Vec::new();
     for (student, values) in others {
         let fit = weight(values);
         if fit > best {
-            (best, matching_students) = (fit, vec![student.as_str()]);
+            best = fit;
+            matching_students = vec![student.as_str()];
         } else if fit == best && !matching_students.is_empty() {
             matching_students.push(student);
         }
     }
     matching_students
+}
+
+/// Returns how unlikely it is to hit the values of all these placeholders by chance, in bits.
+fn bits<'n>(choices: &Choices, names: impl Iterator<Item = &'n String>) -> u32 {
+    names.filter_map(|name| choices.get(name)).map(|choice| choice.count().max(1).ilog2()).sum()
 }
 
 /// Returns whether `text` contains `word` with no adjacent letter or digit.

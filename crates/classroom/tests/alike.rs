@@ -96,6 +96,7 @@ fn a_copy_is_found_even_where_it_was_changed_a_little() {
     for size in [20, 120] {
         let mut rng = Rng(9);
         let mut sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut rng, 3))).collect();
+
         let own = "docker service create --name onec swarmlab/tools:1.0 echo done && docker service rm onec && \
                    docker service create --name once --restart-max-attempts 0 swarmlab/tools:1.0 echo done && \
                    echo why does it start again && docker service update --restart-condition nothing once && \
@@ -104,6 +105,7 @@ fn a_copy_is_found_even_where_it_was_changed_a_little() {
             [own.into(), "docker service create --name mailer2 x && docker service rm mailer2 && sleep 17".into()];
         sheets[6].1 =
             [own.replace("why does", "why  does"), sheets[3].1[1].replace(" && sleep 17", " && ls -la && sleep 17")];
+
         let found = alike(&assignment, &any, &collected(&assignment, &sheets));
         let pairs: Vec<_> = found.iter().map(|one| one.students.clone()).collect();
         assert_eq!(pairs, [["s3".to_owned(), "s6".to_owned()]], "{found:#?}");

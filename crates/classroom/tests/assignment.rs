@@ -14,11 +14,13 @@ fn the_sample_assignment_parses() {
     let assignment = class::assignment();
     assert_eq!(assignment.exercises().collect::<Vec<_>>(), ["restart-never", "mailer", "open"]);
     assert_eq!(assignment.due.as_ref().unwrap().shown(), "Monday, 5 October 2026, 23:59 (Europe/Berlin)");
+
     let edition = assignment.edition_of("ada").unwrap();
     let mailer = edition.exercises.get(1).unwrap();
     let weights: Vec<_> = mailer.checks.iter().map(|check| (check.weight, check.hidden)).collect();
     assert_eq!((mailer.points.to_string().as_str(), weights), ("3", vec![(1, false), (1, false), (2, true)]));
     assert_eq!((mailer.node().as_str(), mailer.step().kind), ("manager1", StepKind::Exercise));
+
     let open = edition.exercises.get(2).unwrap();
     assert_eq!(open.before().iter().map(|step| step.id.as_str()).collect::<Vec<_>>(), ["network"]);
     assert!(open.step().task.contains(&format!("port **{}**", edition.values["port"])), "{}", open.step().task);
@@ -68,6 +70,7 @@ fn every_error_is_reported_with_file_and_line() {
         ("id = \"week-3\"", "id =\u{a0}\"week-3\"", "this line has a non-breaking"),
         ("id = \"week-3\"", "id = “week-3”", "this line has curly ones"),
     ];
+
     for (from, to, expected) in cases {
         let message = match Assignment::read(&class::folder(from, to), &class::book()) {
             Ok(_) => String::new(),
@@ -83,6 +86,7 @@ fn a_handout_holds_no_hidden_check_no_solution_and_no_secret() {
     let edition = assignment.edition_of("ada").unwrap();
     let (files, found) = assignment.handout(&edition, Some("ada"));
     assert_eq!(found, []);
+
     let bytes: Vec<u8> = files.iter().flat_map(|(path, content)| [path.as_bytes(), content].concat()).collect();
     let all = String::from_utf8(bytes).unwrap();
     let mut secrets: Vec<String> = [
@@ -102,6 +106,7 @@ fn a_handout_holds_no_hidden_check_no_solution_and_no_secret() {
     for exercise in &edition.exercises {
         secrets.extend(exercise.step().solution.iter().map(|command| command.line.clone()));
     }
+
     for secret in secrets {
         assert!(!all.contains(&secret), "{secret:?} is handed out:\n{all}");
     }
@@ -118,6 +123,7 @@ fn a_handout_parses_as_an_assignment() {
         (&theirs.edition, &theirs.due, theirs.student.as_deref()),
         (&assignment.edition, &assignment.due, Some("ada"))
     );
+
     let again = theirs.edition_of("ada").unwrap();
     let tasks = |edition: &classroom::assignment::Edition| {
         edition
@@ -127,6 +133,7 @@ fn a_handout_parses_as_an_assignment() {
             .collect::<Vec<_>>()
     };
     assert_eq!(tasks(&again), tasks(&edition));
+
     let open = again.exercises.get(2).unwrap();
     assert_eq!((open.checks.len(), open.step().solution.len(), open.step().hints.len()), (1, 0, 1));
     let sheet = sheet::write(&theirs, &again, Some("ada"), &BTreeMap::new(), &BTreeMap::new());
@@ -159,6 +166,7 @@ fn a_new_assignment_is_valid_without_edits() {
         time_zone: "Europe/Berlin",
         random: [7; 32],
     };
+
     let files = create(&new).unwrap();
     let assignment = Assignment::read(&files, &book).unwrap_or_else(|found| panic!("{found:#?}"));
     assert_eq!((assignment.title.as_str(), assignment.exercises().count()), ("Orchestration 1", 7));
@@ -174,6 +182,7 @@ fn a_copied_book_exercise_can_use_placeholders() {
         let text = std::str::from_utf8(content).unwrap().replace("mailer", "@shop@-mail");
         folder.add("folder", path, text.into_bytes()).unwrap();
     }
+
     let assignment = Assignment::read(&folder, &book).unwrap_or_else(|found| panic!("{found:#?}"));
     let edition = assignment.edition_of("ada").unwrap();
     let mailer = &edition.exercises[1];
@@ -183,6 +192,7 @@ fn a_copied_book_exercise_can_use_placeholders() {
         mailer.step().task
     );
     assert_eq!(mailer.before().len(), 0);
+
     // A copied exercise includes its prerequisites.
     let again = copy(&book[0], "use-again", "again").unwrap();
     let chapter = std::str::from_utf8(again.get("exercises/again/chapter.md").unwrap()).unwrap();
@@ -192,13 +202,15 @@ fn a_copied_book_exercise_can_use_placeholders() {
 
 #[test]
 fn typed_commands_round_trip_through_the_sheet() {
-    let (assignment, edition) = (class::assignment(), class::edition("ada"));
+    let assignment = class::assignment();
+    let edition = class::edition("ada");
     let typed = |node: &str, line: &str| Typed { node: node.into(), line: line.into() };
     let answers = BTreeMap::from([(
         "restart-never".to_owned(),
         vec![typed("manager1", "cat > a.md <<EOF\n```\nmanager1$ x\nEOF"), typed("worker1", "docker ps \\\n  -a")],
     )]);
     let hints = BTreeMap::from([("open".to_owned(), 2), ("mailer".to_owned(), 0)]);
+
     let text = sheet::write(&assignment, &edition, Some("ada"), &answers, &hints);
     let (sheet, found) = Sheet::read("sheet.md", &text, &assignment, &edition);
     assert_eq!(found, []);
@@ -211,12 +223,14 @@ fn typed_commands_round_trip_through_the_sheet() {
 
 #[test]
 fn sheet_problems_are_reported_with_their_line() {
-    let (assignment, edition) = (class::assignment(), class::edition("ada"));
+    let assignment = class::assignment();
+    let edition = class::edition("ada");
     let read = |text: &str| {
         let (sheet, found) = Sheet::read("sheet.md", text, &assignment, &edition);
         let message: Vec<String> = found.iter().map(|d| format!("{}: {}", d.line, d.found)).collect();
         (sheet, message)
     };
+
     assert_eq!(read("# Hello\n").1, ["1: the sheet contains no answers"]);
     assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: this code block has no exercise id"]);
     assert_eq!(
@@ -227,6 +241,7 @@ fn sheet_problems_are_reported_with_their_line() {
         read("- Edition: old\n```console {step=open}\nmanager1$ a\n```\n").1,
         ["1: this sheet is for a different edition of the assignment (`old`), so the exercises may not match"]
     );
+
     let (sheet, message) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
     );
@@ -239,6 +254,7 @@ fn sheet_problems_are_reported_with_their_line() {
         ]
     );
     assert_eq!(sheet.answers["open"].iter().map(|c| c.line.as_str()).collect::<Vec<_>>(), ["b “x”", "c"]);
+
     for lost in ["```console\nmanager1$ b\n```\n", "\n$ b\n"] {
         let (_, message) = read(&format!("```console {{step=open}}\nmanager1$ a\n```\n{lost}"));
         assert_eq!(message, ["5: this command is outside the exercise blocks, so it is not run"]);
@@ -247,7 +263,8 @@ fn sheet_problems_are_reported_with_their_line() {
 
 #[test]
 fn a_missing_fence_does_not_swallow_the_next_answer() {
-    let (assignment, edition) = (class::assignment(), class::edition("ada"));
+    let assignment = class::assignment();
+    let edition = class::edition("ada");
     let text =
         "```console {step=mailer}\nmanager1$ a\n\n## 3. Open the shop\n\ntext\n\n```console {step=open}\nmanager1$ b\n";
     let (sheet, found) = Sheet::read("sheet.md", text, &assignment, &edition);

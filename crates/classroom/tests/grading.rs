@@ -25,6 +25,7 @@ fn points_follow_the_weights_of_the_checks_that_hold() {
         (grade.points.map(|points| points.to_string()), grade.standing)
     };
     let graded = |points: &str| (Some(points.to_owned()), Standing::Graded);
+
     assert_eq!(points(&["p", "ppp", "ppp"]), graded("10"));
     assert_eq!(points(&["p", "ppf", "pff"]), graded("5.17"));
     assert_eq!(points(&["f", "fff", "fff"]), graded("0"));
@@ -53,6 +54,7 @@ fn lateness_and_hints_cost_their_percentage() {
         let grade = grade(&assignment, &submission, &["p", "ppp", "ppp"]);
         (submission.counts, grade.points.unwrap().to_string(), grade.late.map(|late| late.shown()))
     };
+
     assert_eq!(points("2026-10-05T22:10:00Z"), (true, "9".into(), None));
     assert_eq!(points("2026-10-06T12:00:00Z"), (true, "8.1".into(), Some("14 hours 1 minute".into())));
     assert_eq!(points("2026-10-12T12:00:00Z"), (true, "4.5".into(), Some("6 days 14 hours".into())));
@@ -89,6 +91,7 @@ fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
             ("ada-5.md", 5, false)
         ]
     );
+
     let folder = class::folder("attempts = 3", "attempts = 3\nkeep = \"last\"");
     let last = classroom::assignment::Assignment::read(&folder, &class::book()).unwrap();
     let uploads = [1, 2].map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
@@ -105,12 +108,14 @@ fn a_sheet_is_found_in_any_packaging() {
     files
         .add("x", "week-3/exercises/teahouse/chapter.md", b"```console {step=network}\nmanager1$ a\n```".to_vec())
         .unwrap();
+
     let zip = classroom::archive::pack("", &files);
     let folder = files.iter().map(|(path, content)| (path.to_owned(), Entry::File(content.to_vec()))).collect();
     let nested = vec![
         ("onlinetext.html".to_owned(), Entry::File(b"<p>".to_vec())),
         ("work.zip".to_owned(), Entry::File(zip.clone())),
     ];
+
     for content in [Content::File(zip), Content::Folder(folder), Content::Folder(nested)] {
         let upload = RawSubmission { name: "Ada Lovelace_12_assignsubmission_file".into(), submitted: None, content };
         let submission = submissions(&assignment, vec![upload]).remove(0);
@@ -131,6 +136,7 @@ fn bad_input_is_reported_and_does_not_block_other_grades() {
         content: Content::File(bytes.to_vec()),
     };
     let link = Content::Folder(vec![("sheet.md".into(), Entry::Link), ("fifo".into(), Entry::NoFile)]);
+
     let cases: Vec<(RawSubmission, &str)> = vec![
         (file("bob.md", b"# Week 3\n"), "bob.md:1: the sheet contains no answers"),
         (
@@ -153,6 +159,7 @@ fn bad_input_is_reported_and_does_not_block_other_grades() {
         ),
         (RawSubmission { name: "bob".into(), submitted: None, content: link }, "bob:1: `sheet.md` is a link"),
     ];
+
     for (bad, expected) in cases {
         let all = submissions(&assignment, vec![bad, upload("ada.md", IN_TIME, ada(ALL))]);
         let message: Vec<String> =

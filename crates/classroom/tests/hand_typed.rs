@@ -91,8 +91,10 @@ fn an_update_keeps_what_the_student_wrote() {
         ("open".to_owned(), vec![typed("new")]),
         ("restart-never".to_owned(), vec![typed("c")]),
     ]);
+
     let updated = sheet::update(text, &CLASS.1, "ada", &answers, &BTreeMap::from([("open".to_owned(), 1)]));
     assert!(updated.contains("My notes\n") && updated.contains("manager1$ a\n# why\nmanager1$ b\n"), "{updated}");
+
     let (sheet, notes) = Sheet::read("sheet.md", &updated, &CLASS.0, &CLASS.1);
     let read = sheet.answers.iter().map(|(id, all)| (id.clone(), all.iter().map(Typed::from).collect::<Vec<_>>()));
     assert_eq!((read.collect::<BTreeMap<_, _>>(), notes), (answers, vec![]));

@@ -18,9 +18,11 @@ fn every_student_gets_the_expected_grade() {
     let (roster, found) = Roster::read("roster.csv", forty::folder().get("roster.csv").unwrap());
     let students = forty::students();
     assert_eq!((found, roster.students.len()), (vec![], 40));
+
     let any = assignment.edition_of("").unwrap();
     let uploads = students.iter().filter_map(|student| forty::parcel(student, &assignment));
     let submissions = collect(&assignment, &any, &roster, uploads);
+
     let variants = assignment.variants(&roster);
     let grades = submissions.iter().filter(|one| one.counts).map(|submission| {
         let edition = assignment.edition_of(&submission.student.id).unwrap();
@@ -32,6 +34,7 @@ fn every_student_gets_the_expected_grade() {
         assignment.grade(&edition, &variants, submission, &replays)
     });
     let mut class = ClassGrades::new(&assignment, &any, &roster, &submissions, grades.collect());
+
     for student in &students {
         let grade = class.of(&student.id).unwrap();
         let standing = serde_json::to_value(grade.standing).unwrap();
@@ -39,6 +42,7 @@ fn every_student_gets_the_expected_grade() {
         let points = grade.points.map(|points| points.to_string().parse::<f64>().unwrap());
         assert_eq!(points, student.points, "{student:?}: {grade:#?}");
         assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
+
         let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
         // Don't expect notes about how a command behaved, because this test never runs the commands.
         let expected_note =
@@ -46,6 +50,7 @@ fn every_student_gets_the_expected_grade() {
         assert!(expected_note.is_none_or(|says| message.contains(says)), "{student:?}: {message}");
         assert!(expected_note.is_some() || message.is_empty(), "{student:?}: {message}");
     }
+
     class.alike = alike(&assignment, &any, &submissions);
     assert_eq!(class.alike, []);
     assert!(teacher::html(&class).contains("<b>39</b> of 40 handed in"));

@@ -98,7 +98,8 @@ proptest! {
     fn typed_commands_are_read_back(lines in prop::collection::vec("[!-~]{1,6}([ -~\n`>$#\"]{0,30}[!-\\[\\]-~])?", 1..5)) {
         // As in a shell, an unterminated here-document consumes the following lines.
         prop_assume!(lines.iter().all(|line| !line.contains("<<") && !line.ends_with('\\')));
-        let (assignment, edition) = (class::assignment(), class::edition("ada"));
+        let assignment = class::assignment();
+        let edition = class::edition("ada");
         let typed: Vec<Typed> = lines.iter().map(|line| Typed { node: "worker1".into(), line: line.clone() }).collect();
         let answers = BTreeMap::from([("open".to_owned(), typed.clone())]);
         let text = sheet::write(&assignment, &edition, Some("ada"), &answers, &BTreeMap::new());
@@ -111,7 +112,8 @@ proptest! {
 
     #[test]
     fn arbitrary_sheets_and_assignments_never_panic(text in "([`#\\-@= \n]|console|\\{step=|open|\\}|manager1\\$ |\\[\\[exercise\\]\\]|from|\"){0,80}") {
-        let (assignment, edition) = (class::assignment(), class::edition("ada"));
+        let assignment = class::assignment();
+        let edition = class::edition("ada");
         let _read = Sheet::read("sheet.md", &text, &assignment, &edition);
         let mut folder = class::folder("", "");
         folder.add("x", "assignment.toml", text.into_bytes()).unwrap();

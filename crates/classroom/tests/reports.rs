@@ -30,13 +30,15 @@ fn a_class_has_a_grade_for_everybody() {
             ("<img src=x>", points("0"))
         ]
     );
+
     assert_eq!(serde_json::from_str::<ClassGrades>(&class.json()).unwrap(), class);
     assert_eq!(made_up().json(), class.json());
 }
 
 #[test]
 fn a_student_report_has_the_task_the_results_and_further_reading() {
-    let (assignment, class) = (class::assignment(), made_up());
+    let assignment = class::assignment();
+    let class = made_up();
     let text = student::markdown(&assignment, &class::edition("bob"), &of(&class, "bob"));
     for part in [
         "**Bob Ng: 2.48 of 10 points.** Submitted 22 hours 1 minute late, so you lose 10% of the 2.75 points that you earned.",
@@ -50,11 +52,13 @@ fn a_student_report_has_the_task_the_results_and_further_reading() {
     ] {
         assert!(text.contains(part), "{part:?} is missing:\n{text}");
     }
+
     for hidden in ["not in luck", "Customers", "/Placement", "Ada"] {
         assert!(!text.contains(hidden), "{hidden:?} is revealed:\n{text}");
     }
     let riddle = text.split("Who answers at port").nth(1).unwrap();
     assert!(riddle.lines().nth(1).unwrap().starts_with("- 0 of 1"), "{riddle}");
+
     let trouble = student::markdown(&assignment, &class::edition("cy"), &of(&class, "cy"));
     assert!(trouble.contains("not your fault") && trouble.contains("Your answer will be graded again"), "{trouble}");
     let unreadable = student::markdown(&assignment, &class::edition("di"), &of(&class, "di"));
@@ -67,7 +71,6 @@ fn a_student_report_has_the_task_the_results_and_further_reading() {
 
 /// Asserts that a page has only expected, properly closed tags, and no unescaped student input in attributes.
 fn assert_well_formed(html: &str) {
-    let mut open: Vec<&str> = Vec::new();
     let known = [
         "html",
         "head",
@@ -108,12 +111,15 @@ fn assert_well_formed(html: &str) {
         "strong",
         "em",
     ];
+
+    let mut open: Vec<&str> = Vec::new();
     let mut rest = html.strip_prefix("<!DOCTYPE html>").unwrap();
     while let Some((_, after)) = rest.split_once('<') {
         let (tag, more) = after.split_once('>').unwrap();
         let name = tag.trim_start_matches('/').split([' ', '\n']).next().unwrap();
         assert!(known.contains(&name), "<{tag}>");
         assert!(tag.matches('"').count() % 2 == 0 && !tag.contains(" on"), "<{tag}>");
+
         rest = more;
         if tag.starts_with('/') {
             assert_eq!(open.pop(), Some(name), "</{name}>");
@@ -129,7 +135,9 @@ fn assert_well_formed(html: &str) {
 
 #[test]
 fn pages_escape_student_input() {
-    let (assignment, class) = (class::assignment(), made_up());
+    let assignment = class::assignment();
+    let class = made_up();
+
     let page = teacher::html(&class);
     assert_well_formed(&page);
     assert_eq!((page.matches("<script").count(), page.contains("&lt;script&gt;alert(1)")), (1, true));
@@ -143,6 +151,7 @@ fn pages_escape_student_input() {
     ] {
         assert!(page.contains(part), "{part} is missing");
     }
+
     for id in ["ada", "bob", "cy", "di"] {
         let page = student::page(&assignment, &class::edition(id), &of(&class, id));
         assert_well_formed(&page);
@@ -160,6 +169,7 @@ fn tables_have_a_row_for_each_student_and_no_formula() {
     assert_eq!(rows[2].cells[..6], ["bob", "Bob Ng", "bob@example.org", "2.48", "10", "2.48 of 10 points"]);
     assert_eq!(rows[3].cells[3], "");
     assert_eq!(rows[5].cells[2], "'=1+1@example.org");
+
     let nbgrader = table::nbgrader(&class::assignment(), &class);
     let (rows, _) = classroom::csv::read("grades.csv", &nbgrader);
     assert_eq!(rows[0].cells, table::NBGRADER);
@@ -195,6 +205,7 @@ fn gradescope_gets_a_score_per_exercise_and_no_result_after_an_error() {
     let class = made_up();
     let bob = json(&systems::gradescope(&of(&class, "bob")).unwrap());
     assert_eq!(bob["score"], 2.48);
+
     let known = [
         "score",
         "max_score",
@@ -213,6 +224,7 @@ fn gradescope_gets_a_score_per_exercise_and_no_result_after_an_error() {
         assert!(["passed", "failed"].contains(&test["status"].as_str().unwrap()));
     }
     assert_eq!((&bob["tests"][1]["score"], &bob["tests"][1]["max_score"]), (&Value::from(0.75), &Value::from(3)));
+
     assert!(systems::gradescope(&of(&class, "cy")).is_none());
     assert!(json(&systems::gradescope(&of(&class, "di")).unwrap())["output"].as_str().unwrap().contains("RAR"));
 }
@@ -221,13 +233,14 @@ fn gradescope_gets_a_score_per_exercise_and_no_result_after_an_error() {
 fn exercism_reads_version_3() {
     let class = made_up();
     let of = |id| json(&systems::exercism(&of(&class, id)));
-    let (ada, bob, cy) = (of("ada"), of("bob"), of("cy"));
+    let [ada, bob, cy] = ["ada", "bob", "cy"].map(of);
     assert_eq!(
         (&ada["version"], &ada["status"], &ada["message"]),
         (&Value::from(3), &Value::from("pass"), &Value::Null)
     );
     assert_eq!((&bob["status"], &cy["status"]), (&Value::from("fail"), &Value::from("error")));
     assert!(cy["message"].as_str().unwrap().contains("graded again"));
+
     for test in bob["tests"].as_array().unwrap() {
         assert_eq!(keys(test), ["name", "status", "message", "output", "test_code", "task_id"]);
         assert!(test["output"].as_str().unwrap().chars().count() <= 500);
@@ -285,9 +298,11 @@ fn repeated_failures_are_reported_to_the_teacher() {
     let uploads = uploads
         .into_iter()
         .map(|upload| classroom::submission::RawSubmission { name: format!("ada {}", upload.name), ..upload });
+
     let all = submissions(&assignment, uploads.collect());
     let grades = all.iter().zip(["pff", "fff"]).map(|(one, open)| grade(&assignment, one, &["", "", open])).collect();
     let class = ClassGrades::new(&assignment, &assignment.edition_of("").unwrap(), &class::roster(), &all, grades);
+
     assert_eq!(
         class.stuck.iter().map(|one| (one.student.as_str(), one.exercise.as_str(), one.attempts)).collect::<Vec<_>>(),
         [("ada", "open", 2)]

@@ -57,6 +57,7 @@ fn raised_hands_come_before_stuck_students() {
     here(&mut room, tried(at("Cy", 5), 5, 3), 10);
     here(&mut room, at("Di", 2), 0);
     here(&mut room, at("Eve", 5), 0);
+
     let first = [("Ada", Why::Hand), ("Bob", Why::Hand), ("Cy", Why::Tried(3))];
     let expected = |more: &[(&str, Why)]| -> Vec<(String, Why)> {
         first.iter().chain(more).map(|(name, why)| ((*name).to_owned(), *why)).collect()
@@ -85,11 +86,14 @@ fn students_are_identified_by_id_not_by_name() {
     here(&mut room, State { student: "another".into(), ..at("ada", 2) }, 0);
     room.handle_message(&ClientMessage::Gone { student: "word-of-Ada".into() }, 5).unwrap();
     assert_eq!((room.present(), room.students().len()), (1, 2));
+
     here(&mut room, at("Ada", 3), 9);
     let names: Vec<String> = room.names().into_values().collect();
     assert_eq!((names, room.present()), (vec!["Ada".to_owned(), "ada (2)".to_owned()], 2));
+
     room.mark_silent(9 + 5 * BEAT);
     assert!(room.students().iter().all(|one| one.presence == Presence::Silent));
+
     room.handle_message(&ClientMessage::Leave { student: "another".into() }, 10).unwrap();
     assert_eq!(room.students().len(), 1, "the student who left is deleted");
     // A message that was in flight when the student left is rejected.
@@ -148,6 +152,7 @@ fn the_page_shows_everybody_and_runs_nothing_that_a_student_typed() {
     let evil = "<script>alert(1)</script>\"'&";
     here(&mut room, State { hand: 1, ..tried(at(evil, 2), 2, 4) }, 0);
     here(&mut room, at("Ada", 3), 0);
+
     let page = room.page(CODE, 130);
     for part in [
         "<b>2</b> here",
@@ -173,8 +178,10 @@ fn the_page_is_sent_only_what_has_changed() {
     let all = room.changes(0, 0);
     let since = all["version"].as_u64().unwrap();
     assert_eq!((rows(&all), rows(&room.changes(since, 0))), (vec![1, 2], vec![]));
+
     here(&mut room, at("Ada", 1), 9);
     assert_eq!(room.version(), since, "a heartbeat isn't a change");
+
     here(&mut room, at("Bob", 2), 9);
     assert_eq!((rows(&room.changes(since, 9)), rows(&room.changes(u64::MAX, 9))), (vec![2], vec![1, 2]));
     assert_eq!(room.changes(since, 9)["order"], serde_json::json!([1, 2]));
@@ -185,6 +192,7 @@ fn the_notice_discloses_every_field_that_is_sent() {
     let state = State { hand: 1, ..tried(at("Ada", 2), 2, 1) };
     let text = notice("Services", "10.0.0.1:7788");
     let Value::Object(sent) = serde_json::to_value(&state).unwrap() else { panic!("no object") };
+
     // If this fails because `State` has a new field, describe the field in the privacy notice and then list it here.
     let words = [
         ("student", "A random id"),

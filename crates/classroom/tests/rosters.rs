@@ -17,13 +17,17 @@ fn read(bytes: &[u8]) -> String {
 /// Returns a workbook whose worksheets have these `<row>` elements.
 fn workbook(sheets: &[&str]) -> Vec<u8> {
     const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
-    let (mut files, mut listed, mut related) = (Files::new(), String::new(), String::new());
+    let mut files = Files::new();
     let mut add = |path: &str, text: String| files.add("", path, text.into()).unwrap();
+
+    let mut listed = String::new();
+    let mut related = String::new();
     for (n, rows) in sheets.iter().enumerate() {
         listed += &format!(r#"<sheet name="S{n}" sheetId="{n}" r:id="r{n}"/>"#);
         related += &format!(r#"<Relationship Id="r{n}" Type="{RELATIONS}/worksheet" Target="worksheets/{n}.xml"/>"#);
         add(&format!("xl/worksheets/{n}.xml"), format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"));
     }
+
     add(
         "_rels/.rels",
         format!(
@@ -108,6 +112,7 @@ fn moodles_worksheet_is_recognized_in_any_language() {
         (book.system(), columns.grade, columns.submitted, columns.feedback),
         (Some(System::Moodle), Some(5), 8, Some(10))
     );
+
     let mut directory = Directory::new(Roster::read("r.csv", b"id,email\ncy,c@x\nbob,b@x\nada,a@x\n").0);
     assert_eq!(directory.link(&book), [Some(2), Some(1), Some(0)]);
     assert_eq!(directory.identify("Teilnehmer_8_assignsubmission_file"), Match::Found(vec![1]));
@@ -123,6 +128,7 @@ fn a_student_is_found_by_anything_that_the_roster_has() {
     let book = Gradebook::read("r.csv", text.as_bytes(), &RosterFormat::default()).unwrap();
     let mut directory = Directory::new(book.roster());
     directory.link(&book);
+
     for (name, student) in [
         ("aq.zip", 0),
         ("ada.q@x.edu.md", 0),
@@ -133,11 +139,13 @@ fn a_student_is_found_by_anything_that_the_roster_has() {
     ] {
         assert_eq!(directory.identify(name), Match::Found(vec![student]), "{name}");
     }
+
     assert_eq!(directory.identify("Ada Quill.zip"), Match::Ambiguous(vec![0, 1]));
     assert_eq!(directory.identify("aq2 and Jürgen Groß.zip"), Match::Ambiguous(vec![1, 2]));
     for stranger in ["Aq2 Lovelace_13_assignsubmission_file", "smithzoe_78_803_aq2-template.md"] {
         assert_eq!(directory.identify(stranger), Match::Nobody, "{stranger}");
     }
+
     let pair: Vec<Match> =
         directory.find_all("Jürgen Groß (with Ada Quill 100002)").into_iter().map(|(_, found)| found).collect();
     assert_eq!(pair, [Match::Found(vec![2]), Match::Found(vec![1])]);

@@ -42,15 +42,13 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str, errors: &mut V
         return check(&root["$defs"][name.rsplit('/').next().unwrap()], root, value, path, errors);
     }
     if let Some(any) = schema["anyOf"].as_array() {
-        let fits = |one: &&Value| {
-            let mut errors = Vec::new();
-            check(one, root, value, path, &mut errors);
-            errors.is_empty()
-        };
-        return if any.iter().find(fits).is_none() {
-            errors.push(format!("{path}: fits nothing"))
-        };
+        if !any.iter().any(|alternative| is_valid(alternative, root, value)) {
+            errors.push(format!("{path}: fits nothing"));
+        }
+        return;
     }
+
+    // Check the value itself.
     let kind = match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
@@ -69,6 +67,8 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str, errors: &mut V
     if !fits || !listed || schema.get("const").is_some_and(|only| only != value) {
         errors.push(format!("{path}: {value}"));
     }
+
+    // Check what it contains.
     for (n, item) in value.as_array().into_iter().flatten().enumerate() {
         check(&schema["items"], root, item, &format!("{path}/{n}"), errors);
     }
@@ -82,6 +82,12 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str, errors: &mut V
             }
         }
     }
+}
+
+fn is_valid(schema: &Value, root: &Value, value: &Value) -> bool {
+    let mut errors = Vec::new();
+    check(schema, root, value, "", &mut errors);
+    errors.is_empty()
 }
 
 #[test]

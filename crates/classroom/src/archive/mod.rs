@@ -16,6 +16,8 @@ use crate::limits;
 
 pub use pack::{pack, pack_with};
 
+const VALID: &str = "a valid archive; recreate it and check that it opens";
+
 /// Unpacks `bytes`, the content of the file `name`.
 ///
 /// A file that isn't an archive is returned as the only entry. Entries that can't be extracted are reported and
@@ -23,30 +25,33 @@ pub use pack::{pack, pack_with};
 pub fn unpack(name: &str, bytes: &[u8]) -> (Files, Vec<Diagnostic>) {
     let mut files = Files::new();
     let mut found = Vec::new();
-    open(name, bytes, &mut files, &mut found);
+    if let Err(error) = open(name, bytes, &mut files, &mut found) {
+        found.push(error);
+    }
     (files, found)
 }
 
-fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) {
+fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
     let refused = |what: &str| Diagnostic::new(name, 1, what, "a .zip or .tar.gz archive, or the unpacked files");
-    let result = match bytes {
+    let file_name = name.rsplit(['/', '\\']).next().unwrap_or(name);
+
+    match bytes {
         [b'P', b'K', 3 | 5 | 7, ..] => zip::read(name, bytes, files, found),
-        [0x1f, 0x8b, ..] => gunzip(name, bytes).and_then(|inner| {
+        [0x1f, 0x8b, ..] => {
+            let inner = gunzip(name, bytes)?;
             if is_tar(&inner) {
                 tar::read(name, &inner, files, found)
             } else {
-                let file_name = name.rsplit(['/', '\\']).next().unwrap_or(name);
                 files.add(name, file_name.strip_suffix(".gz").unwrap_or(file_name), inner)
             }
-        }),
+        }
         _ if is_tar(bytes) => tar::read(name, bytes, files, found),
         [b'R', b'a', b'r', b'!', ..] => Err(refused("RAR archives aren't supported")),
         [b'7', b'z', 0xbc, 0xaf, ..] => Err(refused("7z archives aren't supported")),
         [0xfd, b'7', b'z', b'X', b'Z', ..] => Err(refused("xz archives aren't supported")),
         [] => Err(refused("the file is empty")),
-        _ => files.add(name, name.rsplit(['/', '\\']).next().unwrap_or(name), bytes.to_vec()),
-    };
-    found.extend(result.err());
+        _ => files.add(name, file_name, bytes.to_vec()),
+    }
 }
 
 /// Returns whether `bytes` is an archive that [`unpack`] supports.
@@ -62,20 +67,16 @@ fn gunzip(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
     // Tar adds up to a kilobyte of overhead per entry.
     let max = limits::FILES_BYTES + limits::ENTRIES * 1024;
     let mut inner = Vec::new();
-    let corrupt = |why| {
-        Diagnostic::new(
-            name,
-            1,
-            format!("the archive is corrupt: {why}"),
-            "a valid archive; recreate it and check that it opens",
-        )
-    };
-    let read = flate2::read::MultiGzDecoder::new(bytes).take(max as u64 + 1).read_to_end(&mut inner);
-    read.map_err(corrupt)?;
+    let mut decoder = flate2::read::MultiGzDecoder::new(bytes).take(max as u64 + 1);
+    decoder.read_to_end(&mut inner).map_err(|error| corrupt(name, error))?;
     if inner.len() > max {
         return Err(too_large(name));
     }
     Ok(inner)
+}
+
+fn corrupt(name: &str, why: impl core::fmt::Display) -> Diagnostic {
+    Diagnostic::new(name, 1, format!("the archive is corrupt: {why}"), VALID)
 }
 
 fn too_large(name: &str) -> Diagnostic {

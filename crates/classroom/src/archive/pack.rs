@@ -18,20 +18,24 @@ pub fn pack(top: &str, files: &Files) -> Vec<u8> {
 /// Like [`pack`], but also adds files that are too large for [`Files`], such as binaries. The large files are stored
 /// uncompressed. If two files have the same path, only the first is added.
 pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
+    // This can't fail, because the archive is written to memory and no path is added twice.
+    write(top, files, large).unwrap_or_default()
+}
+
+fn write(top: &str, files: &Files, large: &[(&str, &[u8])]) -> ZipResult<Vec<u8>> {
     let prefix = if top.is_empty() { String::new() } else { format!("{top}/") };
     let options =
         SimpleFileOptions::default().system(System::Unix).unix_permissions(0o644).last_modified_time(DateTime::DEFAULT);
     let deflated = files.iter().map(|file| (file, CompressionMethod::Deflated));
     let stored = large.iter().map(|file| (*file, CompressionMethod::Stored));
-    let write = || -> ZipResult<Vec<u8>> {
-        let mut archive = ZipWriter::new(Cursor::new(Vec::new())).set_auto_large_file();
-        let mut paths = BTreeSet::new();
-        for ((path, content), method) in deflated.chain(stored).filter(|((path, _), _)| paths.insert(*path)) {
+
+    let mut archive = ZipWriter::new(Cursor::new(Vec::new())).set_auto_large_file();
+    let mut paths = BTreeSet::new();
+    for ((path, content), method) in deflated.chain(stored) {
+        if paths.insert(path) {
             archive.start_file(format!("{prefix}{path}"), options.compression_method(method))?;
             archive.write_all(content)?;
         }
-        Ok(archive.finish()?.into_inner())
-    };
-    // This can't fail, because the archive is written to memory and no path is added twice.
-    write().unwrap_or_default()
+    }
+    Ok(archive.finish()?.into_inner())
 }

@@ -11,28 +11,23 @@ use crate::files::Files;
 use crate::limits;
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
-    let corrupt = |why: std::io::Error| {
-        Diagnostic::new(
-            name,
-            1,
-            format!("the archive is corrupt: {why}"),
-            "a valid archive; recreate it and check that it opens",
-        )
-    };
+    let corrupt = |error: std::io::Error| super::corrupt(name, error);
     let mut archive = Archive::new(bytes);
     for entry in archive.entries().map_err(corrupt)?.take(limits::ENTRIES) {
         let mut entry = entry.map_err(corrupt)?;
         let path = crate::text::decode_name(&entry.path_bytes());
-        let what = match entry.header().entry_type() {
+
+        let irregular = match entry.header().entry_type() {
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => None,
             EntryType::Directory | EntryType::XGlobalHeader => continue,
             EntryType::Symlink | EntryType::Link => Some("a link"),
             _ => Some("not a regular file"),
         };
-        if let Some(what) = what {
+        if let Some(what) = irregular {
             found.push(not_regular_file(name, &path, what));
             continue;
         }
+
         // Limit the number of bytes read, because a sparse file can declare any size.
         let mut content = Vec::new();
         entry.by_ref().take(limits::FILE_BYTES as u64 + 1).read_to_end(&mut content).map_err(corrupt)?;

@@ -5,7 +5,7 @@ use std::io::{Cursor, Read};
 use lab::Diagnostic;
 use zip::{CompressionMethod, ZipArchive};
 
-use super::{not_regular_file, too_large};
+use super::{VALID, corrupt, not_regular_file, too_large};
 use crate::files::{Files, shown};
 use crate::limits;
 
@@ -14,31 +14,20 @@ const TYPE_MASK: u32 = 0o170_000;
 const REGULAR: u32 = 0o100_000;
 const LINK: u32 = 0o120_000;
 
-const VALID: &str = "a valid archive; recreate it and check that it opens";
-
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
-    let corrupt = |_| {
-        // The caller stops reading at the limit, before the list of files.
-        if bytes.len() > limits::FILES_BYTES {
-            return too_large(name);
-        }
-        Diagnostic::new(
-            name,
-            1,
-            "the archive is corrupt: its list of files (central directory) is missing or inconsistent",
-            VALID,
-        )
-    };
-    let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(corrupt)?;
+    let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(|_| unlisted(name, bytes))?;
+
     // All decompressed bytes count towards the size limit, even those of entries that are then discarded.
     let mut left = limits::FILES_BYTES;
     for index in 0..archive.len().min(limits::ENTRIES) {
-        let entry = archive.by_index_data(index).map_err(corrupt)?;
+        let entry = archive.by_index_data(index).map_err(|_| unlisted(name, bytes))?;
         // The flag that marks UTF-8 is of no use, because macOS doesn't set it.
         let path = crate::text::decode_name(entry.name_raw());
         if path.ends_with(['/', '\\']) {
             continue;
         }
+
+        // Report and skip the entries that can't be extracted.
         let kind = entry.unix_mode().unwrap_or(0) & TYPE_MASK;
         if !matches!(kind, 0 | REGULAR) {
             found.push(not_regular_file(name, &path, if kind == LINK { "a link" } else { "not a regular file" }));
@@ -54,16 +43,26 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             found.push(refused("uses an unsupported compression method", "a standard .zip or a .tar.gz"));
             continue;
         }
+
         let max = limits::FILE_BYTES.min(left) as u64 + 1;
         let mut content = Vec::new();
         let read = archive.by_index(index).and_then(|file| Ok(file.take(max).read_to_end(&mut content)?));
         left = left.checked_sub(content.len()).ok_or_else(|| too_large(name))?;
-        found.extend(match read {
-            Ok(_) => files.add(name, &path, content).err(),
-            Err(_) => Some(refused("is damaged", VALID)),
-        });
+        match read {
+            Ok(_) => found.extend(files.add(name, &path, content).err()),
+            Err(_) => found.push(refused("is damaged", VALID)),
+        }
     }
     Ok(())
+}
+
+/// Returns the error for an archive whose list of files can't be read.
+fn unlisted(name: &str, bytes: &[u8]) -> Diagnostic {
+    // The caller stops reading at the limit, before the list of files.
+    if bytes.len() > limits::FILES_BYTES {
+        return too_large(name);
+    }
+    corrupt(name, "its list of files (central directory) is missing or inconsistent")
 }
 
 #[cfg(test)]

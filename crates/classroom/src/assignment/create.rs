@@ -28,6 +28,29 @@ pub fn create(new: &New<'_>) -> Result<Files, Vec<Diagnostic>> {
     if !lab::is_id(new.id) {
         return Err(vec![Diagnostic::new(new.id, 1, "invalid assignment name", lab::ID_EXPECTED)]);
     }
+
+    let exercises = exercise_tables(new)?;
+    let mut title = new.id.replace('-', " ");
+    if let Some(initial) = title.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
+    let toml = include_str!("new.toml")
+        .replace("ID", new.id)
+        .replace("TITLE", &title)
+        .replace("DUE", new.due)
+        .replace("ZONE", new.time_zone)
+        .replace("EXERCISES\n", exercises.trim_start());
+
+    let mut files = Files::new();
+    files.text(FILE, toml);
+    files.text("roster.csv", "id,name,email\n");
+    files.text("secret.txt", digest::hex(&[&new.random]) + "\n");
+    files.text("README.md", include_str!("new.md").replace("ID", new.id).replace("SHEET", sheet::FILE));
+    Ok(files)
+}
+
+/// Returns an `[[exercise]]` table for every exercise of the chapters.
+fn exercise_tables(new: &New<'_>) -> Result<String, Vec<Diagnostic>> {
     let mut exercises = String::new();
     let mut taken: Vec<String> = Vec::new();
     for source in new.chapters {
@@ -42,6 +65,7 @@ pub fn create(new: &New<'_>) -> Result<Files, Vec<Diagnostic>> {
             taken.push(id);
         }
     }
+
     if taken.is_empty() {
         return Err(vec![Diagnostic::new(
             new.id,
@@ -50,19 +74,5 @@ pub fn create(new: &New<'_>) -> Result<Files, Vec<Diagnostic>> {
             "at least one chapter with exercises, such as chapter 2 or 3",
         )]);
     }
-    let title = new.id.replace('-', " ");
-    let title =
-        title.chars().next().map_or(String::new(), |first| first.to_uppercase().chain(title.chars().skip(1)).collect());
-    let toml = include_str!("new.toml")
-        .replace("ID", new.id)
-        .replace("TITLE", &title)
-        .replace("DUE", new.due)
-        .replace("ZONE", new.time_zone)
-        .replace("EXERCISES\n", exercises.trim_start());
-    let mut files = Files::new();
-    files.text(FILE, toml);
-    files.text("roster.csv", "id,name,email\n");
-    files.text("secret.txt", digest::hex(&[&new.random]) + "\n");
-    files.text("README.md", include_str!("new.md").replace("ID", new.id).replace("SHEET", sheet::FILE));
-    Ok(files)
+    Ok(exercises)
 }

@@ -10,6 +10,7 @@ pub fn copy(source: &Source, step: &str, name: &str) -> Result<Files, Vec<Diagno
     if !lab::is_id(name) {
         return Err(vec![Diagnostic::new(name, 1, "invalid exercise name", lab::ID_EXPECTED)]);
     }
+
     let lab = lab::parse(&source.chapter_path, &source.chapter, &source.lab_path, &source.lab)?;
     if lab.step(step).is_none() {
         let ids = lab.steps.iter().map(|step| step.id.as_str());
@@ -21,8 +22,10 @@ pub fn copy(source: &Source, step: &str, name: &str) -> Result<Files, Vec<Diagno
         );
         return Err(vec![found.did_you_mean(step, ids)]);
     }
+
     let mut wanted: Vec<&str> = lab.prerequisites(step).iter().map(|step| step.id.as_str()).collect();
     wanted.push(step);
+
     let mut files = Files::new();
     files.text(&format!("exercises/{name}/chapter.md"), chapter(&lab, source, &wanted));
     files.text(&format!("exercises/{name}/lab.toml"), lab_toml(&lab, source, &wanted));
@@ -49,16 +52,21 @@ fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
     for key in ["format_version", "title", "cluster"] {
         out.extend(text.get(key).map(|value| (key.to_owned(), value.clone())));
     }
+
     let steps = text.get("step").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_table);
-    let steps = steps.filter_map(|table| {
-        let id = table.get("id")?.as_str().filter(|id| wanted.contains(id))?;
-        let mut table = table.clone();
-        // Write each step's prerequisites (`needs`) explicitly. By default a step needs the previous step, and in the
-        // copy a different step may come before it.
-        let needs = lab.step(id)?.needs.iter().map(|need| Value::from(need.as_str()));
-        table.insert("needs".into(), Value::Array(needs.collect()));
-        Some(Value::Table(table))
-    });
+    let steps = steps.filter_map(|table| copy_step(table, lab, wanted));
     out.insert("step".into(), Value::Array(steps.collect()));
     toml::to_string(&out).unwrap_or_default()
+}
+
+/// Copies a step's table, if the step is one of `wanted`.
+fn copy_step(table: &Table, lab: &Lab, wanted: &[&str]) -> Option<Value> {
+    let id = table.get("id")?.as_str().filter(|id| wanted.contains(id))?;
+    let mut table = table.clone();
+
+    // Write each step's prerequisites (`needs`) explicitly. By default a step needs the previous step, and in the
+    // copy a different step may come before it.
+    let needs = lab.step(id)?.needs.iter().map(|need| Value::from(need.as_str()));
+    table.insert("needs".into(), Value::Array(needs.collect()));
+    Some(Value::Table(table))
 }

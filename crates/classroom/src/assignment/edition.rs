@@ -25,6 +25,8 @@ impl Assignment {
 
     pub(super) fn edition_with(&self, student: &str, values: Values) -> Result<Edition, Vec<Diagnostic>> {
         let mut found = Vec::new();
+
+        // The teacher's own labs are parsed for each student, because they may have placeholders.
         let mut labs = self.labs.clone();
         let mut lab_weights = self.lab_weights.clone();
         for (id, source) in &self.custom_labs {
@@ -35,6 +37,7 @@ impl Assignment {
                 Err(diagnostics) => found.extend(diagnostics),
             }
         }
+
         let mut hidden = self.hidden(&values, &labs, &mut found);
         let mut exercises = Vec::new();
         for plan in &self.plans {
@@ -44,23 +47,11 @@ impl Assignment {
                 continue;
             }
             let Some(step) = lab.step(&plan.step) else { continue };
-            let open = step.checks.iter().cloned().map(|check| (check, false));
-            let hidden = hidden.remove(&plan.id).unwrap_or_default().into_iter().map(|check| (check, true));
-            let checks: Vec<(Check, bool)> = open.chain(hidden).collect();
+
             let from_book = self.labs.contains_key(&plan.lab);
-            let weights = self.listed_weights(plan, step.checks.len(), checks.len() - step.checks.len());
-            if let Some(weights) = weights.as_ref().filter(|weights| weights.len() != checks.len()) {
-                let text =
-                    format!("{} weights are listed for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
-                let list: String = checks.iter().map(|(check, _)| format!("\n  {}", check.words)).collect();
-                let expected = format!("one weight for each check, with hidden checks last:{list}");
-                found.push(Diagnostic::new(FILE, plan.line, text, expected));
-            }
-            let default = |at: usize| lab_weights.get(&plan.lab)?.get(&plan.step)?.get(at).copied();
-            let weight = |at: usize| {
-                weights.as_ref().map_or(default(at).unwrap_or(1), |weights| weights.get(at).copied().unwrap_or(0))
-            };
-            let weighted = checks.into_iter().enumerate();
+            let hidden = hidden.remove(&plan.id).unwrap_or_default();
+            let defaults = lab_weights.get(&plan.lab).and_then(|steps| steps.get(&plan.step));
+            let checks = self.weigh(plan, &step.checks, hidden, defaults.map_or(&[], Vec::as_slice), &mut found);
             exercises.push(Exercise {
                 id: plan.id.clone(),
                 title: plan.title.as_ref().map_or_else(|| step.title.clone(), |title| fill(title, &values)),
@@ -68,19 +59,40 @@ impl Assignment {
                 lab: Arc::clone(lab),
                 of_book: from_book,
                 step: plan.step.clone(),
-                checks: weighted.map(|(at, (check, hidden))| Weighed { check, weight: weight(at), hidden }).collect(),
+                checks,
                 read_on: plan.read_on.as_ref().map(|text| fill(text, &values)),
             });
+        }
+        if !found.is_empty() {
+            return Err(found);
         }
 
         let own = self.fixtures.iter().map(|(lab, files)| (lab.clone(), filled_files(files, &values)));
         let of_book = self.labs.keys().filter_map(|lab| Some((lab.clone(), self.chapters.fixtures(lab)?)));
         let fixtures = own.chain(of_book).collect();
-        match found.is_empty() {
-            true => Ok(Edition { student: student.to_owned(), values, exercises, fixtures }),
-            false => Err(found),
-        }
+        Ok(Edition { student: student.to_owned(), values, exercises, fixtures })
     }
+
+    /// Gives an exercise's checks the weights that the teacher listed, or else the lab's `defaults`.
+    fn weigh(&self, plan: &Plan, visible: &[Check], hidden: Vec<Check>, defaults: &[u32], found: &mut Vec<Diagnostic>) -> Vec<Weighed> {
+        let listed = self.listed_weights(plan, visible.len(), hidden.len());
+        let visible = visible.iter().map(|check| Weighed { check: check.clone(), weight: 1, hidden: false });
+        let hidden = hidden.into_iter().map(|check| Weighed { check, weight: 1, hidden: true });
+        let mut checks: Vec<Weighed> = visible.chain(hidden).collect();
+
+        if let Some(weights) = &listed && weights.len() != checks.len() {
+            let text =
+                format!("{} weights are listed for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
+                let list: String = checks.iter().map(|weighed| format!("\n  {}", weighed.check.words)).collect();
+                let expected = format!("one weight for each check, with hidden checks last:{list}");
+                found.push(Diagnostic::new(FILE, plan.line, text, expected));
+            }
+
+            for (check, weight) in checks.iter_mut().zip(listed.as_deref().unwrap_or(defaults)) {
+                check.weight = *weight;
+            }
+            checks
+        }
 
     /// Returns the teacher's weights. A list for a chapter's [`earlier_checks`](super::Chapter::earlier_checks) is extended as
     /// release 0.2.0 did it: each added check gets the smallest nonzero weight.
@@ -127,11 +139,13 @@ impl Assignment {
         // This parse can't fail: the TOML was valid with its placeholders, and placeholder values contain no characters
         // that are special in TOML.
         let Ok(document) = DeTable::parse(&toml) else { return BTreeMap::new() };
+
         let top = Table::new(FILE, 1, document.get_ref());
         let mut all = BTreeMap::new();
         for (table, plan) in top.tables("exercise", limits::EXERCISES, &mut sink).iter().zip(&self.plans) {
             let mut checks = lab::checks(table, "hidden", &plan.id, &mut sink);
             let nodes = labs.get(&plan.lab).map(|lab| lab.cluster.nodes()).unwrap_or_default();
+
             for check in &mut checks {
                 if check.node.is_empty() {
                     "manager1".clone_into(&mut check.node);

@@ -6,6 +6,7 @@ use encoding_rs::{EUC_KR, Encoding, GBK, SHIFT_JIS};
 use jiff::Timestamp;
 use lab::Diagnostic;
 use lab::table::{Sink, Table, cut, describe};
+use toml::Spanned;
 use toml::de::DeValue;
 
 use super::{Assignment, Plan};
@@ -64,13 +65,16 @@ impl Exceptions {
         let size =
             top.integer("group_size", 1..=limits::GROUP as i64, sink).and_then(|size| usize::try_from(size).ok());
         let adjustments = top.tables("adjustment", limits::STUDENTS, sink);
+
         let mut owners = BTreeMap::new();
         if let Some(table) = top.table("owners", sink) {
             for (file, _) in table.entries() {
-                let (students, line) = (table.text(file, sink).unwrap_or_default(), table.line_of(file, sink));
+                let students = table.text(file, sink).unwrap_or_default();
+                let line = table.line_of(file, sink);
                 owners.insert(crate::text::decode_name(file.as_bytes()), vec![(students, line)]);
             }
         }
+
         Self {
             roster: top.table("roster", sink).map(|table| roster(&table, sink)).unwrap_or_default(),
             group_size: size.unwrap_or(GROUP_SIZE),
@@ -99,57 +103,35 @@ impl Assignment {
     /// # Errors
     /// Fails if a name doesn't refer to exactly one student. With an empty roster, every name counts as an id.
     pub fn enroll(&mut self, directory: &mut Directory) -> Result<(), Vec<Diagnostic>> {
-        let (mut found, exceptions) = (Vec::new(), &mut self.exceptions);
+        let mut found = Vec::new();
+        let exceptions = &mut self.exceptions;
+
+        // One entry of [owners] may list several students.
         for owners in exceptions.owners.values_mut() {
-            let split = |(text, line): &Named| {
-                directory.find_all(text).into_iter().map(|(name, _)| (name, *line)).collect::<Vec<_>>()
-            };
-            *owners = owners.iter().flat_map(split).collect();
+            for (text, line) in std::mem::take(owners) {
+                owners.extend(directory.find_all(&text).into_iter().map(|(name, _)| (name, line)));
+            }
         }
-        let mut resolve = |(name, line): &mut Named| {
-            let students = &directory.roster().students;
-            let at = match directory.find(name) {
-                Match::Nobody if students.is_empty() => return None,
-                Match::Found(all) => all.first().copied(),
-                Match::Nobody => {
-                    let error = Diagnostic::new(
-                        FILE,
-                        *line,
-                        format!("`{}` is not in the roster", cut(name)),
-                        "a student's id, login, email address or name",
-                    );
-                    found.push(error.did_you_mean(name, students.iter().map(|student| student.id.as_str())));
-                    None
-                }
-                Match::Ambiguous(all) => {
-                    let ids: Vec<&str> = all.iter().filter_map(|at| Some(students.get(*at)?.id.as_str())).collect();
-                    found.push(Diagnostic::new(
-                        FILE,
-                        *line,
-                        format!("several students are called `{}`", cut(name)),
-                        format!("one of `{}`", ids.join("`, `")),
-                    ));
-                    None
-                }
-            };
-            name.clone_from(&students.get(at?)?.id);
-            at
-        };
+
         let adjusted = exceptions.adjustments.iter_mut().map(|adjustment| &mut adjustment.student);
         for named in adjusted.chain(exceptions.owners.values_mut().flatten()) {
-            resolve(named);
+            resolve(named, directory, &mut found);
         }
         for (name, (due, line)) in std::mem::take(&mut exceptions.extensions) {
             let mut named = (name, line);
-            resolve(&mut named);
+            resolve(&mut named, directory, &mut found);
             exceptions.extensions.insert(named.0, (due, line));
         }
-        let groups: Vec<Vec<usize>> =
-            exceptions.groups.iter_mut().map(|group| group.iter_mut().filter_map(&mut resolve).collect()).collect();
-        for (number, members) in groups.into_iter().enumerate() {
-            // No course system's group can have this name.
-            members.into_iter().for_each(|member| directory.join(&format!("\0{number}"), member));
+
+        for (number, group) in exceptions.groups.iter_mut().enumerate() {
+            for named in group {
+                if let Some(member) = resolve(named, directory, &mut found) {
+                    // No course system's group can have this name.
+                    directory.join(&format!("\0{number}"), member);
+                }
+            }
         }
+
         if found.is_empty() { Ok(()) } else { Err(found) }
     }
 
@@ -170,6 +152,12 @@ impl Assignment {
         adjustments.any(|one| one.student() == student && one.exercise.is_none() && one.points.is_some())
     }
 
+    /// Returns whether the teacher has set a student's points for an exercise.
+    pub(crate) fn sets_points_of(&self, student: &str, exercise: &str) -> bool {
+        let mut adjustments = self.exceptions.adjustments.iter();
+        adjustments.any(|one| one.student() == student && one.exercise.as_deref() == Some(exercise) && one.points.is_some())
+    }
+
     /// Gives a student the deadline that a course system has for them, unless `assignment.toml` already has a later one.
     pub fn extend(&mut self, student: &str, at: Timestamp) {
         let Some(mut due) = self.due_of(student).filter(|due| due.at < at).cloned() else { return };
@@ -178,42 +166,83 @@ impl Assignment {
     }
 }
 
+/// Replaces a name with the student's id, and returns their position in the roster. Reports a name that doesn't refer
+/// to exactly one student.
+fn resolve((name, line): &mut Named, directory: &Directory, found: &mut Vec<Diagnostic>) -> Option<usize> {
+    let students = &directory.roster().students;
+    match directory.find(name) {
+        Match::Found(all) => {
+            let at = *all.first()?;
+            name.clone_from(&students.get(at)?.id);
+            Some(at)
+        }
+        Match::Nobody if students.is_empty() => None,
+        Match::Nobody => {
+            let error = Diagnostic::new(
+                FILE,
+                *line,
+                format!("`{}` is not in the roster", cut(name)),
+                "a student's id, login, email address or name",
+            );
+            found.push(error.did_you_mean(name, students.iter().map(|student| student.id.as_str())));
+            None
+        }
+        Match::Ambiguous(all) => {
+            let ids: Vec<&str> = all.iter().filter_map(|at| Some(students.get(*at)?.id.as_str())).collect();
+            found.push(Diagnostic::new(
+                FILE,
+                *line,
+                format!("several students are called `{}`", cut(name)),
+                format!("one of `{}`", ids.join("`, `")),
+            ));
+            None
+        }
+    }
+}
+
 fn roster(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> RosterFormat {
     table.only(&[&COLUMNS[..], &["file", "encoding"]].concat(), sink);
-    let encoding = table.text("encoding", sink).and_then(|name| {
-        let encoding = match name.to_lowercase().as_str() {
-            "cp949" | "ms949" | "uhc" => Some(EUC_KR),
-            "cp932" => Some(SHIFT_JIS),
-            "cp936" => Some(GBK),
-            label => Encoding::for_label(label.as_bytes()),
-        };
-        if encoding.is_none() {
-            let expected = "a name such as \"cp949\", \"shift_jis\", \"gbk\" or \"windows-1252\"";
-            sink.report(table.line_of("encoding", sink), format!("unknown encoding `{}`", cut(&name)), expected);
-        }
-        encoding
-    });
-    let mut column = |key| match table.raw(key)?.get_ref() {
-        DeValue::Integer(number) => Some((key, number.as_str().to_owned())),
-        _ => Some((key, table.text(key, sink)?)),
-    };
-    let columns = COLUMNS.into_iter().filter_map(&mut column).collect();
+    let encoding = encoding(table, sink);
+    let columns = COLUMNS.into_iter().filter_map(|key| Some((key, column(table, key, sink)?))).collect();
     RosterFormat { file: table.text("file", sink), encoding, columns }
+}
+
+fn encoding(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<&'static Encoding> {
+    let name = table.text("encoding", sink)?;
+    let encoding = match name.to_lowercase().as_str() {
+        "cp949" | "ms949" | "uhc" => Some(EUC_KR),
+        "cp932" => Some(SHIFT_JIS),
+        "cp936" => Some(GBK),
+        label => Encoding::for_label(label.as_bytes()),
+    };
+    if encoding.is_none() {
+        let expected = "a name such as \"cp949\", \"shift_jis\", \"gbk\" or \"windows-1252\"";
+        sink.report(table.line_of("encoding", sink), format!("unknown encoding `{}`", cut(&name)), expected);
+    }
+    encoding
+}
+
+/// Reads a column's header or number.
+fn column(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Option<String> {
+    match table.raw(key)?.get_ref() {
+        DeValue::Integer(number) => Some(number.as_str().to_owned()),
+        _ => table.text(key, sink),
+    }
 }
 
 fn groups(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Vec<Vec<Named>> {
     let Some(value) = top.raw("groups") else { return Vec::new() };
-    let member =
-        |name: &toml::Spanned<DeValue<'_>>| Some((name.get_ref().as_str()?.to_owned(), sink.line(name.span().start)));
-    let group = |group: &toml::Spanned<DeValue<'_>>| {
-        group.get_ref().as_array().filter(|all| all.len() <= limits::GROUP)?.iter().map(member).collect()
-    };
-    let groups = value.get_ref().as_array().and_then(|all| all.iter().map(group).collect());
+    let groups = value.get_ref().as_array().and_then(|all| all.iter().map(|one| group(one, sink)).collect());
     groups.unwrap_or_else(|| {
         let expected = format!("lists of at most {} students, such as `groups = [[\"ada\", \"bob\"]]`", limits::GROUP);
         top.wrong("groups", value, &expected, sink);
         Vec::new()
     })
+}
+
+fn group(list: &Spanned<DeValue<'_>>, sink: &Sink<'_>) -> Option<Vec<Named>> {
+    let members = list.get_ref().as_array().filter(|all| all.len() <= limits::GROUP)?;
+    members.iter().map(|name| Some((name.get_ref().as_str()?.to_owned(), sink.line(name.span().start)))).collect()
 }
 
 fn extensions(table: &Table<'_, '_>, due: Option<&Due>, sink: &mut Sink<'_>) -> BTreeMap<String, (Due, usize)> {
@@ -228,13 +257,17 @@ fn extensions(table: &Table<'_, '_>, due: Option<&Due>, sink: &mut Sink<'_>) -> 
             }
             other => describe(other),
         };
-        match due.ok_or_else(|| "a valid `due` for the whole assignment".to_owned()).and_then(|due| due.moved_to(&text))
-        {
-            Ok(own) if due.is_some_and(|due| own.at < due.at) => {
+        let Some(due) = due else {
+            table.wrong(student, value, "a valid `due` for the whole assignment", sink);
+            continue;
+        };
+
+        match due.parse_in_same_zone(&text) {
+            Ok(own) if own.at < due.at => {
                 table.wrong(student, value, "a date (year-month-day) that isn't before the assignment's `due`", sink);
             }
-            Ok(due) => drop(all.insert(student.to_owned(), (due, sink.line(value.span().start)))),
-            Err(expected) => table.wrong(student, value, &expected, sink),
+            Ok(own) => drop(all.insert(student.to_owned(), (own, sink.line(value.span().start)))),
+            Err(expected) => table.wrong(student, value, &expected.to_string(), sink),
         }
     }
     all
@@ -248,6 +281,7 @@ fn adjustment(table: &Table<'_, '_>, plans: &[Plan], sink: &mut Sink<'_>) -> Opt
     if !table.has("points") && !table.has("comment") {
         table.missing("points", "`points`, `comment` or both", sink);
     }
+
     let exercise = table.text("exercise", sink);
     if let Some(unknown) = exercise.as_ref().filter(|id| plans.iter().all(|plan| plan.id != **id)) {
         let known: Vec<&str> = plans.iter().map(|plan| plan.id.as_str()).collect();
@@ -258,6 +292,7 @@ fn adjustment(table: &Table<'_, '_>, plans: &[Plan], sink: &mut Sink<'_>) -> Opt
             expected,
         );
     }
+
     let student = (table.text("student", sink)?, table.line_of("student", sink));
     Some(Adjustment { exercise, points: points(table, sink), comment: table.text("comment", sink), student })
 }
@@ -270,6 +305,7 @@ pub(super) fn points(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Point
         DeValue::Float(number) => number.as_str().parse::<f64>().ok(),
         _ => None,
     };
+
     let points = number.filter(|n| *n <= lab::limits::POINTS as f64).and_then(Points::from_number);
     if points.is_none() {
         table.wrong(

@@ -142,13 +142,16 @@ impl Assignment {
     pub(crate) fn changed_for(&self, stamp: &Stamp, student: &str) -> Option<Vec<&str>> {
         // Two releases can have the same texts but different checks.
         let is_same_book = stamp.handed_out_by.is_none_or(|release| self.chapters.is_from(release));
-        let Some(edition) = stamp.edition.as_ref().filter(|edition| **edition != self.edition || !is_same_book) else {
-            return is_same_book.then(Vec::new);
+        let edition = match &stamp.edition {
+            Some(edition) if *edition != self.edition || !is_same_book => edition,
+            _ => return is_same_book.then(Vec::new),
         };
         let Some(then) = self.earlier_editions.get(edition) else {
             return (is_same_book && self.is_called(edition)).then(Vec::new);
         };
 
+
+        // With other placeholder values, every exercise counts as changed.
         let now = self.asked();
         let values = self.values(student);
         let old_values = variant::draw(&then.choices, &self.secret, &self.id, student);

@@ -94,9 +94,9 @@ impl Assignment {
         if !is_set_up {
             step.remove("solution");
             // A command without a prompt runs on the solution's node, in the student's replay as in the teacher's.
-            step.extend(
-                assigned.map(|exercise| ("solution".to_owned(), vec![format!("{}$ true", exercise.node())].into())),
-            );
+            if let Some(exercise) = assigned {
+                step.insert("solution".to_owned(), vec![format!("{}$ true", exercise.node())].into());
+            }
         }
     }
 
@@ -104,6 +104,7 @@ impl Assignment {
         let quoted = |text: &str| Value::from(text).to_string();
         let mut out = "# Written by `swarmlab class handout`. Run `swarmlab start` in this folder, and write your answers in sheet.md.\n".to_owned();
         let mut write_key = |key: &str, value: String| out.push_str(&format!("{key} = {value}\n"));
+
         let version = if self.chapters.chapters.is_empty() { super::FORMAT_VERSION } else { Book::HANDOUT_VERSION };
         write_key("format_version", version.to_string());
         write_key("handout", "true".into());
@@ -115,6 +116,7 @@ impl Assignment {
                 write_key(key, quoted(text));
             }
         }
+
         if let Some(due) = &self.due {
             let at = if due.zone_name.is_empty() { due.at.to_string() } else { due.local() };
             write_key("due", quoted(&at));
@@ -122,6 +124,7 @@ impl Assignment {
                 write_key("time_zone", quoted(&due.zone_name));
             }
         }
+
         if let Some(attempts) = self.attempts {
             write_key("attempts", attempts.to_string());
         }
@@ -131,6 +134,7 @@ impl Assignment {
         write_key("hints", self.hints.to_string());
         write_key("hint_costs", self.hint_costs.to_string());
         write_key("show_checks", self.show_checks.to_string());
+
         out.extend(self.late.as_ref().map(late_table));
         for (exercise, plan) in edition.exercises.iter().zip(&self.plans) {
             out.push_str(&format!(
@@ -153,57 +157,37 @@ impl Assignment {
         for key in ["format_version", "title", "slug", "cluster"] {
             out.extend(lab.get(key).map(|value| (key.to_owned(), value.clone())));
         }
-        let steps = lab.get("step").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_table);
-        let steps = steps.map(|step| {
-            let mut known: Table =
-                PUBLIC_STEP_KEYS.iter().filter_map(|key| Some(((*key).to_owned(), step.get(*key)?.clone()))).collect();
-            let exercise = step.get("kind").and_then(Value::as_str) == Some("exercise");
-            let open = |key: &str| {
-                let checks = step.get(key).and_then(Value::as_array).into_iter().flatten();
-                Value::Array(checks.filter(|check| !is_riddle(check)).cloned().collect())
-            };
-            known.insert("given".into(), open("given"));
-            if !exercise || self.show_checks {
-                known.insert("check".into(), open("check"));
-                known.insert("wrong".into(), Value::Array(advice(step)));
-            }
-            if exercise && self.hints {
-                // Students can read the generated file, so leave out any hint that quotes the solution. The last hint
-                // often does.
-                let solution = lines(step.get("solution"));
-                let hints = step.get("hints").and_then(Value::as_array).into_iter().flatten();
-                let gives_away =
-                    |hint: &&Value| hint.as_str().is_some_and(|hint| solution.iter().any(|line| hint.contains(line)));
-                let hints: Vec<Value> = hints.filter(|hint| !gives_away(hint)).cloned().collect();
-                known.insert("hints".into(), Value::Array(hints));
-            }
-            known.retain(|_, value| !matches!(value, Value::Array(list) if list.is_empty()));
-            // Copy `needs` even if the list is empty. A step without that key would depend on the previous step.
-            known.extend(step.get("needs").map(|needs| ("needs".to_owned(), needs.clone())));
-            Value::Table(known)
-        });
-        out.insert("step".into(), Value::Array(steps.collect()));
+
+        let steps = list(&lab, "step").filter_map(Value::as_table);
+        out.insert("step".into(), Value::Array(steps.map(|step| self.student_step(step).into()).collect()));
         toml::to_string(&out).unwrap_or_default()
+    }
+
+    /// Returns the students' copy of one step of a custom lab.
+    fn student_step(&self, step: &Table) -> Table {
+        let mut known: Table =
+            PUBLIC_STEP_KEYS.iter().filter_map(|key| Some(((*key).to_owned(), step.get(*key)?.clone()))).collect();
+        let is_exercise = step.get("kind").and_then(Value::as_str) == Some("exercise");
+
+        known.insert("given".into(), without_riddles(step, "given"));
+        if !is_exercise || self.show_checks {
+            known.insert("check".into(), without_riddles(step, "check"));
+            known.insert("wrong".into(), Value::Array(advice(step)));
+        }
+        if is_exercise && self.hints {
+            known.insert("hints".into(), Value::Array(safe_hints(step)));
+        }
+
+        known.retain(|_, value| !matches!(value, Value::Array(list) if list.is_empty()));
+        // Copy `needs` even if the list is empty. A step without that key would depend on the previous step.
+        known.extend(step.get("needs").map(|needs| ("needs".to_owned(), needs.clone())));
+        known
     }
 
     /// Finds the places where the handout reveals a solution, a hidden check or the content of `secret.txt`.
     fn leaks(&self, edition: &Edition, files: &Files) -> Vec<Diagnostic> {
-        let mut secrets: Vec<(String, String)> = Vec::new();
-        for exercise in edition.exercises.iter().filter(|exercise| !exercise.of_book) {
-            let solution = exercise.step().solution.iter().filter(|command| command.line.len() > 7);
-            secrets
-                .extend(solution.map(|command| (command.line.clone(), format!("the solution of `{}`", exercise.id))));
-        }
-        for exercise in &edition.exercises {
-            let hidden = exercise.checks.iter().filter(|weighted| weighted.hidden);
-            secrets.extend(
-                hidden.map(|weighted| (weighted.check.words.clone(), format!("a hidden check of `{}`", exercise.id))),
-            );
-        }
-        secrets.extend(
-            (!self.secret.is_empty())
-                .then(|| (String::from_utf8_lossy(&self.secret).into_owned(), "the content of secret.txt".to_owned())),
-        );
+        let secrets = self.secrets(edition);
+
         let mut found = Vec::new();
         for (path, content) in files.iter() {
             let text = String::from_utf8_lossy(content);
@@ -221,6 +205,27 @@ impl Assignment {
         }
         found
     }
+
+    /// Returns each text that students must not see, with a phrase that says what it is.
+    fn secrets(&self, edition: &Edition) -> Vec<(String, String)> {
+        let mut secrets = Vec::new();
+        for exercise in edition.exercises.iter().filter(|exercise| !exercise.of_book) {
+            for command in exercise.step().solution.iter().filter(|command| command.line.len() > 7) {
+                secrets.push((command.line.clone(), format!("the solution of `{}`", exercise.id)));
+            }
+        }
+
+        for exercise in &edition.exercises {
+            for hidden in exercise.checks.iter().filter(|weighted| weighted.hidden) {
+                secrets.push((hidden.check.words.clone(), format!("a hidden check of `{}`", exercise.id)));
+            }
+        }
+
+        if !self.secret.is_empty() {
+            secrets.push((String::from_utf8_lossy(&self.secret).into_owned(), "the content of secret.txt".to_owned()));
+        }
+        secrets
+    }
 }
 
 fn late_table(rule: &LateRule) -> String {
@@ -230,6 +235,23 @@ fn late_table(rule: &LateRule) -> String {
         table.extend(duration.map(|duration| format!("{key} = \"{}s\"\n", duration.as_secs())));
     }
     table
+}
+
+/// Iterates over the array under `key`, if there is one.
+fn list<'t>(table: &'t Table, key: &str) -> impl Iterator<Item = &'t Value> {
+    table.get(key).and_then(Value::as_array).into_iter().flatten()
+}
+
+/// Returns a step's hints, except those that quote the solution, as the last one often does. Students can read the
+/// generated file.
+fn safe_hints(step: &Table) -> Vec<Value> {
+    let solution = lines(step.get("solution"));
+    let gives_away = |hint: &str| solution.iter().any(|line| hint.contains(line));
+    list(step, "hints").filter(|hint| !hint.as_str().is_some_and(gives_away)).cloned().collect()
+}
+
+fn without_riddles(step: &Table, key: &str) -> Value {
+    Value::Array(list(step, key).filter(|check| !is_riddle(check)).cloned().collect())
 }
 
 fn is_riddle(check: &Value) -> bool {
@@ -242,21 +264,23 @@ fn is_riddle(check: &Value) -> bool {
 /// Each piece of advice refers to a check by number. These numbers are adjusted, because the handout omits the checks
 /// that would reveal the answer (those marked `riddle`).
 fn advice(step: &Table) -> Vec<Value> {
-    let list = |key: &str| step.get(key).and_then(Value::as_array).into_iter().flatten();
     let handed_out: Vec<i64> =
-        (1..).zip(list("check")).filter(|(_, check)| !is_riddle(check)).map(|(n, _)| n).collect();
-    let advice = |wrong_answer: &Value| {
+        (1..).zip(list(step, "check")).filter(|(_, check)| !is_riddle(check)).map(|(n, _)| n).collect();
+        list(step, "wrong").filter_map(|wrong_answer| renumbered_advice(wrong_answer, &handed_out)).collect()
+    }
+
+    /// Returns the advice for one wrong answer. `handed_out` has the original numbers of the checks in the handout.
+    fn renumbered_advice(wrong_answer: &Value, handed_out: &[i64]) -> Option<Value> {
         let fails = wrong_answer.get("fails")?;
         let first = fails.get(0).unwrap_or(fails).as_integer()?;
-        let (number, _) = (1_i64..).zip(&handed_out).find(|(_, number)| **number == first)?;
+        let (number, _) = (1_i64..).zip(handed_out).find(|(_, number)| **number == first)?;
+
         let mut entry = Table::from_iter([
             ("fails".to_owned(), number.into()),
             ("say".to_owned(), wrong_answer.get("say")?.clone()),
         ]);
         entry.extend(wrong_answer.get("when").map(|when| ("when".to_owned(), when.clone())));
         Some(Value::Table(entry))
-    };
-    list("wrong").filter_map(advice).collect()
 }
 
 /// Returns the command lines of a step's `solution` value, without prompts. Every TOML form of the value is accepted.
@@ -278,6 +302,7 @@ fn without_comments(chapter: &str) -> String {
         .into_offset_iter()
         .filter(|(event, _)| matches!(event, Event::Html(_) | Event::InlineHtml(_)));
     let html: Vec<core::ops::Range<usize>> = html.map(|(_, range)| range).collect();
+
     let mut out = String::with_capacity(chapter.len());
     let mut rest = 0;
     while let Some(at) = chapter.get(rest..).and_then(|text| text.find("<!--")).map(|at| rest + at) {

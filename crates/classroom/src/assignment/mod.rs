@@ -231,17 +231,12 @@ impl Assignment {
         crate::digest::hex(&parts)
     }
 
-    /// Returns how late a submission was, or `None` if it was on time or its time is unknown.
-    pub fn lateness(&self, submitted: Option<Timestamp>) -> Option<Lateness> {
-        self.lateness_of("", submitted)
-    }
-
     /// Returns a student's deadline, including any extension.
     pub fn due_of(&self, student: &str) -> Option<&Due> {
         self.exceptions.extension_of(student).or(self.due.as_ref())
     }
 
-    /// Like [`lateness`](Self::lateness), but for a student who may have an extension.
+    /// Returns how late a student's submission was, or `None` if it was on time or its time is unknown.
     pub fn lateness_of(&self, student: &str, submitted: Option<Timestamp>) -> Option<Lateness> {
         let due = self.due_of(student)?;
         let free = LateRule {

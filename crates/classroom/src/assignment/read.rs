@@ -7,6 +7,7 @@ use std::sync::Arc;
 use image_reference::ImageReference;
 use lab::table::{Sink, Table, cut, describe};
 use lab::{Diagnostic, ID_EXPECTED, Source, StepKind, is_id};
+use toml::Spanned;
 use toml::de::DeValue;
 
 use super::book::{Book, Provenance};
@@ -157,62 +158,18 @@ fn read(
         found.push(Diagnostic::new(FILE, 1, "no such file", "a folder created by `swarmlab class new`"));
         return None;
     };
+
     let toml = text::decode(FILE, bytes).map_err(|error| found.push(error)).ok()?;
     let mut sink = Sink::new(FILE, &toml, found);
     let document = sink.parse(&toml)?;
     let top = Table::new(FILE, 1, document.get_ref());
-    top.only(keys::TOP, &mut sink);
-    let handed_out = top.flag("handout", &mut sink).unwrap_or(false);
-    version(&top, handed_out, &mut sink);
-    for (key, expected) in [
-        ("id", "a short name for sheets and reports, such as `id = \"orchestration-1\"`"),
-        ("title", "a title, such as `title = \"Orchestration 1\"`"),
-        ("exercise", "at least one [[exercise]]"),
-    ] {
-        if !top.has(key) {
-            top.missing(key, expected, &mut sink);
-        }
-    }
+    let handed_out = check_top(&top, &mut sink);
 
     let current = Tasks::read(&top, &toml, &mut sink);
     let tasks = frozen_tasks.map(|frozen| frozen.with_settings_of(&current)).unwrap_or(current);
 
-    let keeps = [("best", Keep::Best), ("last", Keep::Last)];
-    let percent = |key, sink: &mut Sink<'_>| top.integer(key, 0..=100, sink).and_then(|n| u32::try_from(n).ok());
-    let due = due(&top, &mut sink);
-    let mut assignment = Assignment {
-        exceptions: Exceptions::read(&top, due.as_ref(), &tasks.plans, &mut sink),
-        id: tasks.id,
-        title: top.text("title", &mut sink).unwrap_or_default(),
-        text: top.text("text", &mut sink).unwrap_or_default(),
-        due,
-        late: top.table("late", &mut sink).and_then(|table| late(&table, &mut sink)),
-        attempts: top.integer("attempts", 1..=limits::ATTEMPTS, &mut sink).and_then(|n| u32::try_from(n).ok()),
-        keep: top.choice("keep", &keeps, &mut sink).unwrap_or_default(),
-        hints: top.flag("hints", &mut sink).unwrap_or(true),
-        hint_costs: percent("hint_costs", &mut sink).unwrap_or(0),
-        show_checks: top.flag("show_checks", &mut sink).unwrap_or(true),
-        book: top.text("book", &mut sink).unwrap_or_default().trim_end_matches('/').to_owned(),
-        edition: top.text("edition", &mut sink).unwrap_or_default(),
-        handed_out,
-        student: top.text("student", &mut sink),
-        choices: tasks.choices,
-        images: tasks.images,
-        secret: task_files.get("secret.txt").unwrap_or_default().trim_ascii().to_vec(),
-        plans: tasks.plans,
-        chapters: Book::default(),
-        texts_digest: String::new(),
-        tasks_digest: String::new(),
-        earlier_editions: BTreeMap::new(),
-        possible_releases: Vec::new(),
-        labs: BTreeMap::new(),
-        lab_weights: BTreeMap::new(),
-        book_digest: String::new(),
-        custom_labs: BTreeMap::new(),
-        fixtures: BTreeMap::new(),
-        settings: toml.clone(),
-        toml: tasks.toml,
-    };
+    let secret = task_files.get("secret.txt").unwrap_or_default().trim_ascii();
+    let mut assignment = Assignment { handed_out, ..settings(&top, &toml, tasks, secret, &mut sink) };
     if !assignment.choices.is_empty() && assignment.secret.len() < 16 {
         let line = top.line_of("variant", &sink);
         sink.report(
@@ -228,12 +185,75 @@ fn read(
     if assignment.edition.is_empty() {
         assignment.edition.clone_from(&assignment.texts_digest);
     }
+
     if found.is_empty() {
         // It's enough to validate one student's version of the assignment. Versions differ only in their placeholder
         // values, and those contain no characters that could cause a syntax error.
         found.extend(assignment.edition_of("").err().into_iter().flatten());
     }
     Some(assignment)
+}
+
+/// Checks the format version, and reports unknown and missing keys. Returns whether the file is a handout's.
+fn check_top(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> bool {
+    top.only(keys::TOP, sink);
+    let handed_out = top.flag("handout", sink).unwrap_or(false);
+    version(top, handed_out, sink);
+
+    for (key, expected) in [
+        ("id", "a short name for sheets and reports, such as `id = \"orchestration-1\"`"),
+        ("title", "a title, such as `title = \"Orchestration 1\"`"),
+        ("exercise", "at least one [[exercise]]"),
+    ] {
+        if !top.has(key) {
+            top.missing(key, expected, sink);
+        }
+    }
+    handed_out
+}
+
+/// Reads the settings into an assignment that has no labs or digests yet.
+fn settings(top: &Table<'_, '_>, toml: &str, tasks: Tasks, secret: &[u8], sink: &mut Sink<'_>) -> Assignment {
+    let keeps = [("best", Keep::Best), ("last", Keep::Last)];
+    let due = due(top, sink);
+
+    Assignment {
+        exceptions: Exceptions::read(top, due.as_ref(), &tasks.plans, sink),
+        id: tasks.id,
+        title: top.text("title", sink).unwrap_or_default(),
+        text: top.text("text", sink).unwrap_or_default(),
+        due,
+        late: top.table("late", sink).and_then(|table| late(&table, sink)),
+        attempts: top.integer("attempts", 1..=limits::ATTEMPTS, sink).and_then(|n| u32::try_from(n).ok()),
+        keep: top.choice("keep", &keeps, sink).unwrap_or_default(),
+        hints: top.flag("hints", sink).unwrap_or(true),
+        hint_costs: percent(top, "hint_costs", sink).unwrap_or(0),
+        show_checks: top.flag("show_checks", sink).unwrap_or(true),
+        book: top.text("book", sink).unwrap_or_default().trim_end_matches('/').to_owned(),
+        edition: top.text("edition", sink).unwrap_or_default(),
+        handed_out: false,
+        student: top.text("student", sink),
+        choices: tasks.choices,
+        images: tasks.images,
+        secret: secret.to_vec(),
+        plans: tasks.plans,
+        chapters: Book::default(),
+        texts_digest: String::new(),
+        tasks_digest: String::new(),
+        earlier_editions: BTreeMap::new(),
+        possible_releases: Vec::new(),
+        labs: BTreeMap::new(),
+        lab_weights: BTreeMap::new(),
+        book_digest: String::new(),
+        custom_labs: BTreeMap::new(),
+        fixtures: BTreeMap::new(),
+        settings: toml.to_owned(),
+        toml: tasks.toml,
+    }
+}
+
+fn percent(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Option<u32> {
+    u32::try_from(table.integer(key, 0..=100, sink)?).ok()
 }
 
 fn version(top: &Table<'_, '_>, handed_out: bool, sink: &mut Sink<'_>) {
@@ -278,17 +298,16 @@ fn due(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Due> {
         DeValue::String(text) => text.to_string(),
         other => describe(other),
     };
-    Due::read(&text, zone.as_deref()).map_err(|expected| top.wrong("due", value, &expected, sink)).ok()
+    Due::parse(&text, zone.as_deref()).map_err(|expected| top.wrong("due", value, &expected.to_string(), sink)).ok()
 }
 
 fn late(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<LateRule> {
     table.only(keys::LATE, sink);
-    let percent = |key, sink: &mut Sink<'_>| table.integer(key, 0..=100, sink).and_then(|n| u32::try_from(n).ok());
     Some(LateRule {
         grace: table.duration("grace", 365 * DAY, sink).unwrap_or_default(),
         each: table.duration("each", 365 * DAY, sink).unwrap_or(DAY),
-        costs: percent("costs", sink).unwrap_or(0),
-        most: percent("most", sink).unwrap_or(100),
+        costs: percent(table, "costs", sink).unwrap_or(0),
+        most: percent(table, "most", sink).unwrap_or(100),
         closes: table.duration("closes", 365 * DAY, sink),
     })
 }
@@ -307,39 +326,55 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
             );
             continue;
         }
-        let choice = if value.get_ref().as_array().is_some() {
-            let texts = table.texts(name, limits::CHOICES, sink).unwrap_or_default();
-            // These characters need no escaping in a command, in Markdown or in TOML.
-            let plain = |c: char| c.is_alphanumeric() || " ._:/,=+-".contains(c);
-            let is_valid = |text: &&String| text.chars().all(plain) && text.chars().count() <= limits::VALUE_CHARS;
-            if texts.is_empty() || !texts.iter().all(|text| is_valid(&text)) {
-                let expected = "strings of letters, digits, spaces and `._:/,=+-`";
-                sink.report(line, format!("invalid values for `{name}`"), expected);
-                continue;
-            }
-            Choice::OneOf(texts)
-        } else {
-            let Some(range) = table.table(name, sink) else { continue };
-            range.only(keys::NUMBER, sink);
-            let i32_range = i64::from(i32::MIN)..=i64::from(i32::MAX);
-            let ends = (range.integer("from", i32_range.clone(), sink), range.integer("to", i32_range, sink));
-            let (Some(from), Some(to)) = ends else {
-                sink.report(line, format!("invalid range for `{name}`"), "{ from = 8100, to = 8999 }");
-                continue;
-            };
-            if from > to {
-                sink.report(
-                    line,
-                    format!("`{name}` has an empty range, from {from} to {to}"),
-                    "a `from` that is not greater than `to`",
-                );
-                continue;
-            }
-            Choice::Number { from, to }
-        };
-        choices.insert(name.to_owned(), choice);
+
+        let is_list = value.get_ref().as_array().is_some();
+        let choice = if is_list { one_of(&table, name, line, sink) } else { number_range(&table, name, line, sink) };
+        if let Some(choice) = choice {
+            choices.insert(name.to_owned(), choice);
+        }
     }
     choices
+}
+
+/// Parses a placeholder that is a list of strings.
+fn one_of(table: &Table<'_, '_>, name: &str, line: usize, sink: &mut Sink<'_>) -> Option<Choice> {
+    let texts = table.texts(name, limits::CHOICES, sink).unwrap_or_default();
+    if texts.is_empty() || !texts.iter().all(|text| is_valid_value(text)) {
+        let expected = "strings of letters, digits, spaces and `._:/,=+-`";
+        sink.report(line, format!("invalid values for `{name}`"), expected);
+        return None;
+    }
+    Some(Choice::OneOf(texts))
+}
+
+fn is_valid_value(text: &str) -> bool {
+    // These characters need no escaping in a command, in Markdown or in TOML.
+    let plain = |c: char| c.is_alphanumeric() || " ._:/,=+-".contains(c);
+    text.chars().all(plain) && text.chars().count() <= limits::VALUE_CHARS
+}
+
+/// Parses a placeholder that is a range of numbers.
+fn number_range(table: &Table<'_, '_>, name: &str, line: usize, sink: &mut Sink<'_>) -> Option<Choice> {
+    let range = table.table(name, sink)?;
+    range.only(keys::NUMBER, sink);
+
+    let i32_range = i64::from(i32::MIN)..=i64::from(i32::MAX);
+    let from = range.integer("from", i32_range.clone(), sink);
+    let to = range.integer("to", i32_range, sink);
+    let Some((from, to)) = from.zip(to) else {
+        sink.report(line, format!("invalid range for `{name}`"), "{ from = 8100, to = 8999 }");
+        return None;
+    };
+
+    if from > to {
+        sink.report(
+            line,
+            format!("`{name}` has an empty range, from {from} to {to}"),
+            "a `from` that is not greater than `to`",
+        );
+        return None;
+    }
+    Some(Choice::Number { from, to })
 }
 
 fn plan(mut table: Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Plan> {
@@ -348,31 +383,18 @@ fn plan(mut table: Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Plan> {
         table.missing("from", from_expected, sink);
         return None;
     }
+
     let from = table.text("from", sink)?;
     let Some((lab, step)) = from.split_once('/').filter(|(lab, step)| is_id(lab) && is_id(step)) else {
         sink.report(table.line_of("from", sink), format!("`from = \"{}\"`", cut(&from)), from_expected);
         return None;
     };
+
     let id = if table.has("id") { id(&table, sink)? } else { step.to_owned() };
     table.name = format!("[[exercise]] `{id}`");
     table.only(keys::EXERCISE, sink);
-    let weights = table.raw("weights").and_then(|value| {
-        let weight = |entry: &DeValue<'_>| {
-            let number = i64::from_str_radix(entry.as_integer()?.as_str(), entry.as_integer()?.radix()).ok()?;
-            u32::try_from(number).ok().filter(|_| number <= limits::WEIGHT)
-        };
-        let list = value.get_ref().as_array();
-        let list = list.and_then(|list| list.iter().map(|entry| weight(entry.get_ref())).collect::<Option<Vec<u32>>>());
-        if !list.as_ref().is_some_and(|list| list.iter().any(|weight| *weight > 0)) {
-            table.wrong(
-                "weights",
-                value,
-                "a list with a whole number for each check, such as `weights = [2, 1]`",
-                sink,
-            );
-        }
-        list
-    });
+
+    let weights = weights(&table, sink);
     Some(Plan {
         lab: lab.to_owned(),
         step: step.to_owned(),
@@ -385,48 +407,40 @@ fn plan(mut table: Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Plan> {
     })
 }
 
+fn weights(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<u32>> {
+    let value = table.raw("weights")?;
+    let list: Option<Vec<u32>> = value.get_ref().as_array().and_then(|list| list.iter().map(weight).collect());
+    if !list.as_ref().is_some_and(|list| list.iter().any(|weight| *weight > 0)) {
+        table.wrong(
+            "weights",
+            value,
+            "a list with a whole number for each check, such as `weights = [2, 1]`",
+            sink,
+        );
+    }
+    list
+}
+
+fn weight(entry: &Spanned<DeValue<'_>>) -> Option<u32> {
+    let integer = entry.get_ref().as_integer()?;
+    let number = i64::from_str_radix(integer.as_str(), integer.radix()).ok()?;
+    u32::try_from(number).ok().filter(|_| number <= limits::WEIGHT)
+}
+
 /// Finds the lab of each exercise. A custom lab takes precedence over a chapter of the book with the same id.
 fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &Book, found: &mut Vec<Diagnostic>) {
-    let custom_texts = |lab: &str| {
-        let path = |file: &str| format!("exercises/{lab}/{file}");
-        let text = |file: &str| Some(text::decode(&path(file), folder.get(&path(file))?));
-        Some((text("chapter.md")?, text("lab.toml")?))
-    };
-    for plan in &assignment.plans {
+    for plan in assignment.plans.clone() {
         if assignment.labs.contains_key(&plan.lab) || assignment.custom_labs.contains_key(&plan.lab) {
             continue;
         }
-        if let Some(texts) = custom_texts(&plan.lab) {
-            let (chapter, lab) = match texts {
-                (Ok(chapter), Ok(lab)) => (chapter, lab),
-                (chapter, lab) => {
-                    found.extend(chapter.err().into_iter().chain(lab.err()));
-                    continue;
-                }
-            };
-            let (chapter_path, lab_path) =
-                (format!("exercises/{}/chapter.md", plan.lab), format!("exercises/{}/lab.toml", plan.lab));
-            for (path, text) in [(&chapter_path, &chapter), (&lab_path, &lab)] {
-                unknown_placeholders(path, text, &assignment.choices, found);
-            }
-            let source = Source { id: plan.lab.clone(), chapter_path, chapter, lab_path, lab };
-            assignment.fixtures.insert(plan.lab.clone(), folder.below(&format!("exercises/{}/fixtures", plan.lab)));
-            assignment.custom_labs.insert(plan.lab.clone(), source);
-        } else if let Some(source) = book.iter().find(|source| source.id == plan.lab) {
-            let chapter = copy.chapters.get(&plan.lab);
-            assignment.chapters.chapters.extend(chapter.map(|chapter| (plan.lab.clone(), chapter.clone())));
 
-            // The chapters of earlier releases lack their example answers, as handouts do.
-            let is_abridged = chapter.is_some_and(|chapter| matches!(chapter.provenance, Provenance::Release(_)));
-            match source.parse(assignment.handed_out || is_abridged) {
-                Ok(lab) => {
-                    let parts = [&assignment.book_digest, &source.chapter, &source.lab].map(|text| text.as_bytes());
-                    assignment.book_digest = digest::hex(&parts);
-                    assignment.labs.insert(plan.lab.clone(), Arc::new(lab));
-                    assignment.lab_weights.insert(plan.lab.clone(), source.weights());
-                }
-                Err(diagnostics) => found.extend(diagnostics),
+        if let Some(custom) = custom_source(folder, &plan.lab) {
+            match custom {
+                Ok(source) => add_custom_lab(assignment, source, folder, found),
+                Err(errors) => found.extend(errors),
             }
+        } else if let Some(source) = book.iter().find(|source| source.id == plan.lab) {
+            add_chapter(assignment, source, copy, found);
         } else {
             let text =
                 format!("the book has no chapter `{}`, and there is no folder `exercises/{}`", plan.lab, plan.lab);
@@ -435,8 +449,47 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &
             found.push(diagnostic.did_you_mean(&plan.lab, book.iter().map(|source| source.id.as_str())));
         }
     }
-    let toml = assignment.toml.clone();
-    unknown_placeholders(FILE, &toml, &assignment.choices, found);
+
+    unknown_placeholders(FILE, &assignment.toml, &assignment.choices, found);
+}
+
+/// Decodes the two files of the custom lab `id`. Returns `None` unless the folder has both.
+fn custom_source(folder: &Files, id: &str) -> Option<Result<Source, Vec<Diagnostic>>> {
+    let chapter_path = format!("exercises/{id}/chapter.md");
+    let lab_path = format!("exercises/{id}/lab.toml");
+    let chapter = text::decode(&chapter_path, folder.get(&chapter_path)?);
+    let lab = text::decode(&lab_path, folder.get(&lab_path)?);
+
+    Some(match (chapter, lab) {
+        (Ok(chapter), Ok(lab)) => Ok(Source { id: id.to_owned(), chapter_path, chapter, lab_path, lab }),
+        (chapter, lab) => Err(chapter.err().into_iter().chain(lab.err()).collect()),
+    })
+}
+
+fn add_custom_lab(assignment: &mut Assignment, source: Source, folder: &Files, found: &mut Vec<Diagnostic>) {
+    unknown_placeholders(&source.chapter_path, &source.chapter, &assignment.choices, found);
+    unknown_placeholders(&source.lab_path, &source.lab, &assignment.choices, found);
+
+    assignment.fixtures.insert(source.id.clone(), folder.below(&format!("exercises/{}/fixtures", source.id)));
+    assignment.custom_labs.insert(source.id.clone(), source);
+}
+
+/// Parses a chapter of the book, and keeps its files if `copy` has them.
+fn add_chapter(assignment: &mut Assignment, source: &Source, copy: &Book, found: &mut Vec<Diagnostic>) {
+    let chapter = copy.chapters.get(&source.id);
+    assignment.chapters.chapters.extend(chapter.map(|chapter| (source.id.clone(), chapter.clone())));
+
+    // The chapters of earlier releases lack their example answers, as handouts do.
+    let is_abridged = chapter.is_some_and(|chapter| matches!(chapter.provenance, Provenance::Release(_)));
+    match source.parse(assignment.handed_out || is_abridged) {
+        Ok(lab) => {
+            let parts = [&assignment.book_digest, &source.chapter, &source.lab].map(|text| text.as_bytes());
+            assignment.book_digest = digest::hex(&parts);
+            assignment.labs.insert(source.id.clone(), Arc::new(lab));
+            assignment.lab_weights.insert(source.id.clone(), source.weights());
+        }
+        Err(diagnostics) => found.extend(diagnostics),
+    }
 }
 
 fn unknown_placeholders(path: &str, text: &str, choices: &Choices, found: &mut Vec<Diagnostic>) {

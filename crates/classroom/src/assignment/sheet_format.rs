@@ -3,6 +3,8 @@
 
 use lab::Diagnostic;
 
+use super::stamp::head_lines;
+
 /// The newest version that this build reads.
 const FORMAT_VERSION: u64 = 1;
 
@@ -11,7 +13,7 @@ const FORMAT_VERSION: u64 = 1;
 /// # Errors
 /// The sheet declares a newer format version.
 pub fn check_format(path: &str, text: &str) -> Result<(), Diagnostic> {
-    let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
+    let head = head_lines(text);
     let version = |line: &str| line.strip_prefix("- Format:")?.trim().parse::<u64>().ok();
     match head.enumerate().find_map(|(index, line)| Some((index + 1, version(line)?))) {
         Some((line, found)) if found > FORMAT_VERSION => Err(Diagnostic::new(

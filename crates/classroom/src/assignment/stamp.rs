@@ -26,11 +26,7 @@ impl Stamp {
     /// Reads the header of a sheet.
     pub fn read(sheet: &str) -> Self {
         // The header is one list. The teacher's introduction follows it, and may have lines that look the same.
-        let is_field = |line: &&str| {
-            head_key(line)
-                .is_some_and(|(key, _)| ["assignment", "edition", "release", "variant", "student"].contains(&&*key))
-        };
-        let head = sheet.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
+        let head = head_lines(sheet);
         let list = head.clone().skip_while(|line| !is_field(line)).take_while(|line| !line.trim().is_empty());
 
         Self {
@@ -47,6 +43,16 @@ impl Stamp {
         self.release.as_deref().filter(|release| numbers(release).is_none() || numbers(release) > own)
     }
 }
+
+/// Returns the lines of a sheet above its first exercise.
+pub(super) fn head_lines(sheet: &str) -> impl Iterator<Item = &str> + Clone {
+    sheet.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"))
+}
+
+fn is_field(line: &str) -> bool {
+    head_key(line)
+        .is_some_and(|(key, _)| ["assignment", "edition", "release", "variant", "student"].contains(&&*key))
+    }
 
 /// Splits a header line into its lowercased key and its value.
 pub(super) fn head_key(line: &str) -> Option<(String, &str)> {

@@ -54,6 +54,22 @@ const HEADERS: &[(&str, &str)] = &[
     ),
 ];
 
+/// The header of the group column in Moodle's worksheet, in each language.
+const MOODLE_GROUP: [&str; 12] = [
+    "group",
+    "gruppe",
+    "groupe",
+    "grupo",
+    "gruppo",
+    "groep",
+    "grupa",
+    "группа",
+    "グループ",
+    "小组",
+    "그룹",
+    "모둠",
+];
+
 /// Each recognized header's key and rank.
 static KNOWN: LazyLock<BTreeMap<&str, (&str, usize)>> = LazyLock::new(|| {
     let ranked = |(key, names): &(&'static str, &'static str)| {
@@ -68,13 +84,14 @@ fn plain(header: &str) -> String {
 
 /// Returns a header's key and rank. A bilingual header such as `학번 (ID)` ranks below all others.
 fn meaning(header: &str) -> Option<(&'static str, usize)> {
-    let bilingual = || {
-        let (first, second) =
-            header.split_once('(').filter(|(_, second)| !second.starts_with(|c: char| c.is_ascii_digit()))?;
-        let (key, rank) = KNOWN.get(plain(first).as_str()).filter(|_| !plain(second).is_empty())?;
-        Some((*key, rank + KNOWN.len()))
-    };
-    KNOWN.get(plain(header).as_str()).copied().or_else(bilingual)
+    if let Some(known) = KNOWN.get(plain(header).as_str()) {
+        return Some(*known);
+    }
+
+    let (first, second) =
+        header.split_once('(').filter(|(_, second)| !second.starts_with(|c: char| c.is_ascii_digit()))?;
+    let (key, rank) = KNOWN.get(plain(first).as_str()).filter(|_| !plain(second).is_empty())?;
+    Some((*key, rank + KNOWN.len()))
 }
 
 pub(super) fn is_known_header(header: &str) -> bool {
@@ -103,11 +120,16 @@ pub struct MoodleColumns {
 impl MoodleColumns {
     /// Recognizes the worksheet by its structure, because its headers are in the teacher's language.
     fn find(header: &[String], rows: &[Row]) -> Option<Self> {
+        // The times of submission and of grading have the same header up to a parenthesis.
         let stem = |at: usize| Some(header.get(at)?.split_once(['(', '（'])?.0.trim());
         let graded = (1..header.len()).rev().find(|at| stem(*at).is_some())?;
         let submitted = (1..graded).find(|at| stem(*at) == stem(graded))?;
         let first = rows.first()?;
-        rows.iter().all(|row| row.cells.first().and_then(|cell| participant(cell)).is_some()).then_some(())?;
+        if !rows.iter().all(|row| row.cells.first().and_then(|cell| participant(cell)).is_some()) {
+            return None;
+        }
+
+        // The grade stands before the maximum, which is the same number in every row.
         let is_maximum = |at: &usize| {
             let same = |cell| rows.iter().all(|row| row.cells.get(*at) == Some(cell));
             first.cells.get(*at).is_some_and(|cell| cell.replace(',', ".").parse::<f64>().is_ok() && same(cell))
@@ -140,94 +162,137 @@ pub(super) struct Columns {
     pub state: Option<StateColumns>,
 }
 
+/// What is wrong with a header row.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum HeaderError {
+    #[error("there is no column `{name}`, which [roster] names as `{key}`")]
+    NoSuchColumn { name: String, key: &'static str },
+    #[error("columns {0} and {1} could both be the id")]
+    TwoIds(usize, usize),
+    #[error("the header row has no id column")]
+    NoId,
+}
+
 impl Columns {
-    /// Interprets a header row. The error says what is wrong with it.
-    pub fn read(header: &[String], rows: &[Row], format: &RosterFormat) -> Result<Self, String> {
-        let plains: Vec<String> = header.iter().map(|cell| plain(cell)).collect();
-        let at = |name: &str| plains.iter().position(|header| header == name);
-        let meanings: Vec<_> = header.iter().map(|cell| meaning(cell)).collect();
-        let candidates = |key: &str| {
-            let ranked =
-                meanings.iter().enumerate().filter_map(|(at, found)| Some((found.filter(|one| one.0 == key)?.1, at)));
-            let mut ranked: Vec<(usize, usize)> = ranked.collect();
-            ranked.sort_unstable();
-            ranked
-        };
-        let column = |key: &str| match format.columns.get(key) {
-            Some(name) => {
-                let by_number = name.parse::<usize>().ok().filter(|number| (1..=header.len()).contains(number));
-                let found = at(&plain(name)).or(by_number.map(|number| number - 1));
-                found.map(Some).ok_or_else(|| format!("there is no column `{name}`, which [roster] names as `{key}`"))
+    /// Interprets a header row.
+    pub fn read(cells: &[String], rows: &[Row], format: &RosterFormat) -> Result<Self, HeaderError> {
+        let header = Header::new(cells, rows, format);
+        let moodle = MoodleColumns::find(cells, rows);
+        let state = moodle.map(|moodle| StateColumns::find(cells, rows, moodle.submitted));
+        let system = if moodle.is_some() { Some(System::Moodle) } else { header.system() };
+
+        let mut ids = Vec::from_iter(header.column("id")?);
+        ids.extend(header.candidates("id").into_iter().map(|(_, at)| at));
+        let mut name = header.column("name")?;
+
+        // In every language, Moodle's worksheet starts with an identifier and, unless it is anonymous, the name.
+        if let Some(state) = state {
+            ids.push(0);
+            if cells.len() > 8 && header.meanings[1].is_none() && state.status != Some(1) {
+                name.get_or_insert(1);
             }
-            None => match candidates(key)[..] {
-                [(rank, one), (same, other), ..]
-                    if key == "id"
-                        && rank == same
-                        && rows.iter().any(|row| row.cells.get(one) != row.cells.get(other)) =>
-                {
-                    Err(format!("columns {} and {} could both be the id", one + 1, other + 1))
-                }
-                ref ranked => Ok(ranked.first().map(|(_, at)| *at)),
-            },
-        };
-        let moodle = MoodleColumns::find(header, rows);
-        let state = moodle.map(|moodle| StateColumns::find(header, rows, moodle.submitted));
-        let status = state.and_then(|state| state.status);
-        let system = match () {
-            () if moodle.is_some() => Some(System::Moodle),
-            () if at("section").is_some() && matches!(at("id"), Some(1 | 2)) && at("sisloginid").is_some() => {
-                Some(System::Canvas)
-            }
-            () if at("section").is_some() && (at("student"), at("id")) == (Some(0), Some(1)) => Some(System::Canvas),
-            () if at("githubusername").is_some() => Some(System::GitHub),
-            () if at("lastaccess").is_some() || header.iter().any(|cell| blackboard_id(cell).is_some()) => {
-                Some(System::Blackboard)
-            }
-            () => None,
-        };
-        let mut ids: Vec<usize> =
-            column("id")?.into_iter().chain(candidates("id").into_iter().map(|(_, at)| at)).collect();
-        ids.extend(moodle.map(|_| 0));
-        // Elsewhere, a column with this name usually means a section of the course.
-        let group = match system {
-            Some(System::Moodle) => [
-                "group",
-                "gruppe",
-                "groupe",
-                "grupo",
-                "gruppo",
-                "groep",
-                "grupa",
-                "группа",
-                "グループ",
-                "小组",
-                "그룹",
-                "모둠",
-            ]
-            .into_iter()
-            .find_map(at),
-            _ => at("groupname").filter(|_| system == Some(System::GitHub)),
-        };
+        }
+
         let columns = Self {
             ids,
-            name: column("name")?.or(moodle
-                .and(Some(1))
-                .filter(|at| meanings.get(*at) == Some(&None) && header.len() > 8 && status != Some(*at))),
-            first: column("first_name")?,
-            last: column("last_name")?,
-            email: column("email")?,
-            group: column("group")?.or(group),
-            login: at("githubusername"),
+            name,
+            first: header.column("first_name")?,
+            last: header.column("last_name")?,
+            email: header.column("email")?,
+            group: header.column("group")?.or(header.group(system)),
+            login: header.position("githubusername"),
             system,
             moodle,
             state,
         };
+
         // With a column that isn't recognized, names as ids would hide a better choice.
-        let only_names = meanings.iter().zip(&plains).all(|(meaning, plain)| meaning.is_some() || plain.is_empty());
-        match columns.ids.is_empty() && columns.email.is_none() && !only_names {
-            true => Err("the header row has no id column".into()),
-            false => Ok(columns),
+        if columns.ids.is_empty() && columns.email.is_none() && header.has_unknown_column() {
+            return Err(HeaderError::NoId);
         }
+        Ok(columns)
+    }
+}
+
+/// A header row, prepared for looking up columns.
+struct Header<'a> {
+    cells: &'a [String],
+    /// The [`plain`] form of each cell.
+    plains: Vec<String>,
+    /// The [`meaning`] of each cell.
+    meanings: Vec<Option<(&'static str, usize)>>,
+    rows: &'a [Row],
+    format: &'a RosterFormat,
+}
+
+impl<'a> Header<'a> {
+    fn new(cells: &'a [String], rows: &'a [Row], format: &'a RosterFormat) -> Self {
+        let plains = cells.iter().map(|cell| plain(cell)).collect();
+        let meanings = cells.iter().map(|cell| meaning(cell)).collect();
+        Self { cells, plains, meanings, rows, format }
+    }
+
+    fn position(&self, plain: &str) -> Option<usize> {
+        self.plains.iter().position(|header| header == plain)
+    }
+
+    /// Returns the rank and position of each column that is recognized as `key`, best first.
+    fn candidates(&self, key: &str) -> Vec<(usize, usize)> {
+        let mut ranked = Vec::new();
+        for (at, meaning) in self.meanings.iter().enumerate() {
+            if let Some((found, rank)) = *meaning && found == key {
+                ranked.push((rank, at));
+            }
+        }
+        ranked.sort_unstable();
+        ranked
+    }
+
+    /// Returns the column for a key of `[roster]`: the one that the teacher named, or else the best candidate.
+    fn column(&self, key: &'static str) -> Result<Option<usize>, HeaderError> {
+        if let Some(name) = self.format.columns.get(key) {
+            let by_number = name.parse::<usize>().ok().filter(|number| (1..=self.cells.len()).contains(number));
+            let found = self.position(&plain(name)).or(by_number.map(|number| number - 1));
+            return found.map(Some).ok_or_else(|| HeaderError::NoSuchColumn { name: name.clone(), key });
+        }
+
+        let ranked = self.candidates(key);
+        if key == "id" && let [(rank, one), (other_rank, other), ..] = ranked[..] && rank == other_rank
+        && self.rows.iter().any(|row| row.cells.get(one) != row.cells.get(other)) {
+            return Err(HeaderError::TwoIds(one + 1, other + 1));
+        }
+        Ok(ranked.first().map(|(_, at)| *at))
+    }
+
+    /// Recognizes the course systems other than Moodle.
+    fn system(&self) -> Option<System> {
+        let has = |plain: &str| self.position(plain).is_some();
+        let id = self.position("id");
+        let has_canvas_ids = matches!(id, Some(1 | 2)) && has("sisloginid");
+        let starts_like_canvas = self.position("student") == Some(0) && id == Some(1);
+
+        if has("section") && (has_canvas_ids || starts_like_canvas) {
+            Some(System::Canvas)
+        } else if has("githubusername") {
+            Some(System::GitHub)
+        } else if has("lastaccess") || self.cells.iter().any(|cell| blackboard_id(cell).is_some()) {
+            Some(System::Blackboard)
+        } else {
+            None
+        }
+    }
+
+    fn group(&self, system: Option<System>) -> Option<usize> {
+        match system? {
+            System::Moodle => MOODLE_GROUP.into_iter().find_map(|name| self.position(name)),
+            System::GitHub => self.position("groupname"),
+            // Elsewhere, a column with this name usually means a section of the course.
+            _ => None,
+        }
+    }
+
+    fn has_unknown_column(&self) -> bool {
+        self.meanings.iter().zip(&self.plains).any(|(meaning, plain)| meaning.is_none() && !plain.is_empty())
     }
 }
 

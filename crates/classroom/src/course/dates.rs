@@ -36,24 +36,16 @@ pub fn read_time(text: &str, due: Option<&Due>) -> Option<Timestamp> {
     moment(text).or_else(|| due?.resolve(local_time(text)?))
 }
 
+/// Parses a date that is followed by a time of day.
 fn local_time(text: &str) -> Option<DateTime> {
-    // Digits and letters touch in `5일` and `9:59PM`.
-    let mut spaced = String::new();
-    for c in text.chars().take(200) {
-        if spaced.chars().next_back().is_some_and(|last| last.is_ascii_digit() != c.is_ascii_digit()) {
-            spaced.push(' ');
-        }
-        spaced.push(c);
-    }
-    let words = words(&spaced);
+    let words = words(&separate_digits(text));
     let is_number = |word: &&String| word.bytes().all(|byte| byte.is_ascii_digit());
     let numbers: Vec<i16> = words.iter().filter(is_number).map(|word| word.parse().ok()).collect::<Option<_>>()?;
-    let month_of =
-        |word: &String| MONTHS.iter().position(|starts| starts.split(' ').any(|start| word.starts_with(start)));
+
     // The month follows the weekday, which may also look like one (mardi, martes).
-    let year = words.iter().position(|word| word.len() == 4 && is_number(&word))?;
-    let month = words.iter().take(year).rev().find_map(month_of).and_then(|at| i16::try_from(at + 1).ok());
-    let (year, month, day, time) = match (month, &numbers[..]) {
+    let year_at = words.iter().position(|word| word.len() == 4 && is_number(&word))?;
+    let named_month = words[..year_at].iter().rev().find_map(|word| month_of(word));
+    let (year, month, day, time) = match (named_month, &numbers[..]) {
         (_, [year @ 1000..=9999, month, day, time @ ..]) => (*year, *month, *day, time),
         (Some(month), [day, year @ 1000..=9999, time @ ..]) => (*year, month, *day, time),
         (None, [day, month, year @ 1000..=9999, time @ ..]) if text.contains(['.', '월']) && !text.contains('/') => {
@@ -61,24 +53,49 @@ fn local_time(text: &str) -> Option<DateTime> {
         }
         _ => return None,
     };
+
     let (hour, minute, second) = match *time {
         [joined] if joined >= 100 => (joined / 100, joined % 100, 0),
         [hour, minute] => (hour, minute, 0),
         [hour, minute, second] => (hour, minute, second),
         _ => return None,
     };
-    let has = |marks: &[&str]| {
-        words.iter().any(|word| marks.iter().any(|mark| word == mark || (!mark.is_ascii() && word.contains(mark))))
-    };
-    let hour = match () {
-        () if hour > 12 => hour,
-        () if has(&["pm", "p", "오후", "午後", "下午"]) => hour % 12 + 12,
-        () if has(&["am", "오전", "午前", "上午"]) => hour % 12,
-        () => hour,
-    };
+    let hour = hour_of_day(hour, &words);
+
     let [month, day, hour, minute, second] =
         [month, day, hour, minute, second].map(|part| i8::try_from(part).unwrap_or(-1));
     DateTime::new(year, month, day, hour, minute, second, 0).ok()
+}
+
+/// Puts a space wherever a digit touches another character, as in `5일` and `9:59PM`.
+fn separate_digits(text: &str) -> String {
+    let mut spaced = String::new();
+    for c in text.chars().take(200) {
+        if spaced.chars().next_back().is_some_and(|last| last.is_ascii_digit() != c.is_ascii_digit()) {
+            spaced.push(' ');
+        }
+        spaced.push(c);
+    }
+    spaced
+}
+
+/// Returns the number of the month that `word` names, from 1.
+fn month_of(word: &str) -> Option<i16> {
+    let at = MONTHS.iter().position(|starts| starts.split(' ').any(|start| word.starts_with(start)))?;
+    i16::try_from(at + 1).ok()
+}
+
+/// Converts an hour to the 24-hour clock, if one of `words` means AM or PM.
+fn hour_of_day(hour: i16, words: &[String]) -> i16 {
+    match hour {
+        ..=12 if has_mark(words, &["pm", "p", "오후", "午後", "下午"]) => hour % 12 + 12,
+        ..=12 if has_mark(words, &["am", "오전", "午前", "上午"]) => hour % 12,
+        _ => hour,
+    }
+}
+
+fn has_mark(words: &[String], marks: &[&str]) -> bool {
+    words.iter().any(|word| marks.iter().any(|mark| word == mark || (!mark.is_ascii() && word.contains(mark))))
 }
 
 #[cfg(test)]

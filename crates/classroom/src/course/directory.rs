@@ -80,14 +80,9 @@ impl Directory {
 
     /// Adds what a gradebook knows about the students. Returns the position of each of its rows in the roster, if it has one.
     pub fn link(&mut self, book: &Gradebook) -> Vec<Option<usize>> {
-        let found: Vec<Option<usize>> = book.students.iter().map(|row| self.recognize(row)).collect();
-        let mut rows = BTreeMap::<usize, usize>::new();
-        found.iter().flatten().for_each(|at| *rows.entry(*at).or_default() += 1);
-        // Of two rows that seem to be the same student, only one with that student's id is.
-        let is_certain = |row: &Enrolled, at: usize| rows.get(&at) == Some(&1) || self.by_ids(row) == Some(at);
-        let found: Vec<_> =
-            book.students.iter().zip(found).map(|(row, at)| at.filter(|at| is_certain(row, *at))).collect();
-        for (row, at) in book.students.iter().zip(&found).filter_map(|(row, at)| Some((row, (*at)?))) {
+        let found = self.recognize_all(book);
+        for (row, at) in book.students.iter().zip(&found) {
+            let Some(at) = *at else { continue };
             self.index(at, &row.student, &row.ids);
             self.numbers.extend(book.system().zip(row.number.clone()).map(|key| (key, at)));
             if let Some(group) = &row.group {
@@ -97,8 +92,20 @@ impl Directory {
                 self.course_groups.entry(folder_key(group)).or_default().entry(group.into()).or_default().insert(at);
             }
         }
+
         self.is_anonymous |= book.is_anonymous() && book.roster().students == self.roster.students;
         found
+    }
+
+    /// Returns the position in the roster of each of a gradebook's rows.
+    fn recognize_all(&self, book: &Gradebook) -> Vec<Option<usize>> {
+        let found: Vec<Option<usize>> = book.students.iter().map(|row| self.recognize(row)).collect();
+        let mut rows = BTreeMap::<usize, usize>::new();
+        found.iter().flatten().for_each(|at| *rows.entry(*at).or_default() += 1);
+
+        // Of two rows that seem to be the same student, only one with that student's id is.
+        let is_certain = |row: &Enrolled, at: usize| rows.get(&at) == Some(&1) || self.by_ids(row) == Some(at);
+        book.students.iter().zip(found).map(|(row, at)| at.filter(|at| is_certain(row, *at))).collect()
     }
 
     fn by_ids(&self, row: &Enrolled) -> Option<usize> {
@@ -119,11 +126,11 @@ impl Directory {
         for key in [&student.id, &student.email, mailbox].into_iter().chain(ids.iter().map(String::as_str)) {
             self.keys.entry(words(key).join(" ")).or_default().insert(at);
         }
+
         // Course systems start a name at its first or its last part, and Canvas leaves out the spaces.
         let german = student.name.replace('ä', "ae").replace('ö', "oe").replace('ü', "ue");
-        for mut name in
-            [words(&student.name), words(&german), words(&format!("{} {}", student.first_name, student.last_name))]
-        {
+        let from_parts = format!("{} {}", student.first_name, student.last_name);
+        for mut name in [words(&student.name), words(&german), words(&from_parts)] {
             for _ in 0..name.len().min(MAX_KEY_WORDS) {
                 name.rotate_left(1);
                 for spelling in [name.join(" "), name.concat()] {
@@ -170,35 +177,37 @@ impl Directory {
         let Some(label) = Label::parse(name) else {
             return self.find(name).or(|| self.find(name.split('.').next().unwrap_or(name))).or(|| self.search(name));
         };
+
         // Moodle numbers groups and students independently.
         if let Some(members) = self.groups.get(&label.owner).filter(|members| !members.is_empty()) {
             return Match::Found(members.iter().copied().collect());
         }
-        if let Some(groups) =
-            self.course_groups.get(&folder_key(&label.owner)).filter(|_| label.system == System::Moodle)
-        {
+        if label.system == System::Moodle && let Some(groups) = self.course_groups.get(&folder_key(&label.owner)) {
             let members = groups.values().flatten().copied().collect();
             return if groups.len() == 1 { Match::Found(members) } else { Match::Ambiguous(members) };
         }
+
         let by_owner = match label.system {
             System::Blackboard => self.split_title(&label).map_or(Match::Nobody, |(_, found)| found),
             // Moodle may put a group's name first. One word in common with an id means nothing here.
             _ => self.find(&label.owner).or(|| settle(self.mentions(&label.owner, &[&self.names]))),
         };
-        let has_numbers = self
-            .numbers
-            .range((label.system, String::new())..)
-            .next()
-            .is_some_and(|((system, _), _)| *system == label.system);
+
+        // The course system's number decides, unless the name contradicts it.
         match (self.numbers.get(&(label.system, label.number)), by_owner) {
             (Some(at), Match::Found(named) | Match::Ambiguous(named)) if !named.contains(at) => {
                 Match::Ambiguous([&[*at], &named[..]].concat())
             }
             (Some(at), _) => Match::Found(vec![*at]),
             // This may be a namesake who isn't in the roster.
-            (None, Match::Found(named)) if has_numbers => Match::Ambiguous(named),
+            (None, Match::Found(named)) if self.has_numbers_of(label.system) => Match::Ambiguous(named),
             (None, by_owner) => by_owner,
         }
+    }
+
+    fn has_numbers_of(&self, system: System) -> bool {
+        let first = self.numbers.range((system, String::new())..).next();
+        first.is_some_and(|((found, _), _)| *found == system)
     }
 
     /// Splits a label from Blackboard into the assignment's title, with its final underscore, and the student. Both parts may
@@ -228,24 +237,18 @@ impl Directory {
 
     /// Returns the candidates for each person that `text` mentions, in order.
     fn mentions(&self, text: &str, maps: &[&BTreeMap<String, Students>]) -> Vec<Students> {
-        let words = words(text);
-        let (words, mut people, mut covered) = (&words[..words.len().min(MAX_NAME_WORDS)], Vec::<Students>::new(), 0);
+        let mut words = words(text);
+        words.truncate(MAX_NAME_WORDS);
+
+        let mut people = Vec::<Students>::new();
+        let mut covered = 0;
         for start in 0..words.len() {
-            let hit = |end: usize| {
-                // A short number could be a participant number, a submission number or a year.
-                let is_distinctive = |phrase: &String| {
-                    phrase.len() > 4 || (phrase.len() > 2 && phrase.contains(|c: char| !c.is_ascii_digit()))
-                };
-                let phrase = Some(words[start..end].join(" ")).filter(is_distinctive)?;
-                Some((end, maps.iter().find_map(|map| map.get(&phrase))?))
-            };
-            // A phrase inside a longer one doesn't count.
-            let Some((end, found)) =
-                (start.max(covered) + 1..=words.len().min(start + MAX_KEY_WORDS)).rev().find_map(hit)
-            else {
-                continue;
-            };
+            // Take the longest phrase that starts here. A phrase inside a longer one doesn't count.
+            let ends = start.max(covered) + 1..=words.len().min(start + MAX_KEY_WORDS);
+            let longest = ends.rev().find_map(|end| Some((end, lookup_phrase(maps, &words[start..end])?)));
+            let Some((end, found)) = longest else { continue };
             covered = end;
+
             // An id beside a name tells namesakes apart.
             match people.iter_mut().find(|person| !person.is_disjoint(found)) {
                 Some(person) => person.retain(|at| found.contains(at)),
@@ -261,26 +264,38 @@ impl Directory {
         if whole != Match::Nobody {
             return vec![(text.to_owned(), whole)];
         }
+
         let listed = [" and ", " und "].iter().fold(text.replace('`', ""), |text, word| text.replace(word, ";"));
+        let parts = self.split_list(&listed).into_iter();
+        let all: Vec<_> = parts.flat_map(|part| self.find_each(part)).take(crate::limits::GROUP + 1).collect();
+        if all.iter().all(|(_, found)| *found == Match::Nobody) {
+            return vec![(text.to_owned(), self.search(text))];
+        }
+        all
+    }
+
+    /// Splits a list of students at its separators, or at spaces if it has none and every word is a student.
+    fn split_list<'t>(&self, listed: &'t str) -> Vec<&'t str> {
         // A comma separates students, except in `Quill, Ada`.
         let parts = listed.split([';', '&', '+', '/', '、']).flat_map(|part| match self.find(part) {
             Match::Nobody => part.split(',').collect(),
             _ => vec![part],
         });
+
         let mut parts: Vec<&str> = parts.map(str::trim).filter(|part| !part.is_empty()).collect();
         if listed.split_whitespace().all(|word| self.find(word).one().is_some()) && parts.len() == 1 {
             parts = listed.split_whitespace().collect();
         }
-        let found = |part: &str| match (self.find(part), self.mentions(part, &[&self.keys, &self.names])) {
+        parts
+    }
+
+    /// Looks up one part of a list as a whole, or else finds each person that it mentions.
+    fn find_each(&self, part: &str) -> Vec<(String, Match)> {
+        match (self.find(part), self.mentions(part, &[&self.keys, &self.names])) {
             (Match::Nobody, people) if !people.is_empty() => {
                 people.iter().map(|person| (part.to_owned(), Match::of(person))).collect()
             }
             (whole, _) => vec![(part.to_owned(), whole)],
-        };
-        let all: Vec<_> = parts.into_iter().flat_map(found).take(crate::limits::GROUP + 1).collect();
-        match all.iter().all(|(_, found)| *found == Match::Nobody) {
-            true => vec![(text.to_owned(), self.search(text))],
-            false => all,
         }
     }
 }
@@ -307,10 +322,13 @@ fn lookup(map: &BTreeMap<String, Students>, text: &str) -> Match {
     map.get(&words(text).join(" ")).map_or(Match::Nobody, Match::of)
 }
 
-impl Roster {
-    /// Returns the student whose id, email address or name appears in a file or folder name, or `None` if there is no
-    /// unique match. For many names, use a [`Directory`].
-    pub fn named_in(&self, name: &str) -> Option<&Student> {
-        self.students.get(Directory::new(self.clone()).identify(name).one()?)
+/// Looks up part of a longer text in the first of `maps` that has it.
+fn lookup_phrase<'m>(maps: &[&'m BTreeMap<String, Students>], words: &[String]) -> Option<&'m Students> {
+    let phrase = words.join(" ");
+    // A short number could be a participant number, a submission number or a year.
+    let is_distinctive = phrase.len() > 4 || (phrase.len() > 2 && phrase.contains(|c: char| !c.is_ascii_digit()));
+    if !is_distinctive {
+        return None;
     }
+    maps.iter().find_map(|map| map.get(&phrase))
 }

@@ -57,13 +57,9 @@ impl Gradebook {
         table.rows.retain(|row| !row.cells[0].starts_with("```") && !is_total(row));
         let mut book =
             Self { file: file.into(), notes: table.notes, guessed_encoding: table.guessed, ..Self::default() };
+
         // Without a recognized header, the first of the widest rows is the best one to show.
-        let widest = || {
-            (0..table.rows.len().min(30))
-                .rev()
-                .max_by_key(|at| table.rows[*at].cells.iter().filter(|cell| !cell.is_empty()).count())
-        };
-        let start = find_header(&table.rows, format).map(|(at, _)| at).or_else(widest);
+        let start = find_header(&table.rows, format).map(|(at, _)| at).or_else(|| widest_row(&table.rows));
         let Some((header, rows)) = start.and_then(|at| table.rows.get(at..)?.split_first()) else { return Ok(book) };
         if header.cells.len() > limits::ROSTER_COLUMNS {
             return Err(Diagnostic::new(
@@ -76,6 +72,7 @@ impl Gradebook {
         if rows.len().saturating_mul(header.cells.len()) > limits::ROSTER_CELLS {
             return Err(table::too_large(file));
         }
+
         book.columns = Columns::read(&header.cells, rows, format).map_err(|what| {
             let found = format!("{what}; its columns are `{}`", text::cut(&header.cells.join("`, `"), 400));
             let expected = "a header row with `id`, and optionally `name` and `email`. For other headers, add a [roster] table \
@@ -83,86 +80,73 @@ impl Gradebook {
             Diagnostic::new(file, header.line, found, expected)
         })?;
         book.header.clone_from(&header.cells);
+
         let mut lines = BTreeMap::new();
         for row in rows.iter().filter(|row| row.cells != header.cells) {
             if book.students.len().max(book.notes.len()) >= limits::STUDENTS {
                 let found = format!("more than {} students", limits::STUDENTS);
                 return Err(Diagnostic::new(file, row.line, found, "a smaller roster; split the class into groups"));
             }
-            if let Err((found, expected)) = book.add(row, &mut lines) {
-                book.notes.push(Diagnostic::new(file, row.line, found, expected));
+            if let Err(note) = book.add(row, &mut lines) {
+                book.notes.push(note);
             }
         }
+
         match book.notes.first() {
             Some(note) if book.students.is_empty() => Err(note.clone()),
             _ => Ok(book),
         }
     }
 
-    /// Adds a row. `lines` has the line of each id so far. The error is what was found and what was expected.
-    fn add(&mut self, row: &Row, lines: &mut BTreeMap<String, usize>) -> Result<(), (String, String)> {
+    /// Adds a row, unless it isn't a real student's. `lines` has the line of each id so far.
+    fn add(&mut self, row: &Row, lines: &mut BTreeMap<String, usize>) -> Result<(), Diagnostic> {
         let columns = &self.columns;
-        let cell =
-            |column: Option<usize>| column.and_then(|at| row.cells.get(at)).filter(|cell| !cell.is_empty()).cloned();
-        let ids: Vec<String> = columns.ids.iter().filter_map(|at| cell(Some(*at))).collect();
-        // A spreadsheet's cell may have line breaks.
-        let one_line = |at| cell(at).unwrap_or_default().split_ascii_whitespace().collect::<Vec<_>>().join(" ");
-        let [mut name, mut first_name, mut last_name] = [columns.name, columns.first, columns.last].map(one_line);
-        let email = cell(columns.email).unwrap_or_default();
-        // Next to `Vorname`, `Name` is the last name. Next to `성`, `이름` is the first name.
-        if columns.last.is_none() && !name.contains(&first_name) {
-            last_name = std::mem::take(&mut name);
-        } else if columns.first.is_none() && !name.contains(&last_name) {
-            first_name = std::mem::take(&mut name);
-        }
-        if name.is_empty() {
-            name = format!("{first_name} {last_name}").trim().to_owned();
-        }
-        if columns.system == Some(System::Canvas) {
-            if ids.is_empty()
-                && row.cells.first().is_some_and(|cell| text::words(cell).concat().contains("pointspossible"))
-            {
+        let ids: Vec<String> = columns.ids.iter().filter_map(|at| cell(row, Some(*at))).collect();
+        let student = read_student(row, columns, &ids);
+
+        if columns.system == Some(System::Canvas) && ids.is_empty() {
+            if row.cells.first().is_some_and(|cell| text::words(cell).concat().contains("pointspossible")) {
                 self.points_possible.clone_from(&row.cells);
             }
-            // The test student's login is a hash.
-            let is_hash = |id: &String| id.len() == 40 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-            if ids.is_empty()
-                || name == "Student, Test"
-                || name == "Test Student"
-                || (ids.iter().any(is_hash) && name.to_lowercase().contains("test"))
-            {
-                return Ok(());
-            }
-        }
-        if columns.system == Some(System::Blackboard) && ids.iter().any(|id| id.ends_with("_previewuser")) {
             return Ok(());
         }
-        let by_name = Some(&name).filter(|_| columns.ids.is_empty() && columns.email.is_none());
-        let id = ids.first().or(by_name).unwrap_or(&email).clone();
-        let student = Student { id, name, last_name, first_name, email };
-        let is_unfit = |cell: &String| cell.chars().count() > limits::NAME_CHARS || cell.chars().any(char::is_control);
-        if student.id.is_empty() {
-            let found = format!("the student `{}` has no id", crate::files::shown(student.shown()));
-            return Err((found, "an id, which is needed to match submissions to the student".into()));
+        if is_test_account(columns.system, &student.name, &ids) {
+            return Ok(());
         }
-        if [&student.id, &student.name, &student.email].into_iter().any(is_unfit) {
-            let found = "an id, name or email address is too long or contains control characters";
-            return Err((found.into(), format!("at most {} characters, on one line", limits::NAME_CHARS)));
-        }
-        if let Some(first) = lines.get(&student.id.to_lowercase()) {
-            let found = format!("duplicate id `{}` (first used on line {first})", student.id);
-            return Err((found, "a unique id for each student; this row is ignored".into()));
-        }
+
+        self.validate(&student, row.line, lines)?;
         lines.insert(student.id.to_lowercase(), row.line);
+
         let number = match columns.system {
             Some(System::Moodle) => row.cells.first().and_then(|cell| participant(cell)).map(str::to_owned),
-            Some(System::Canvas) => cell(self.header.iter().position(|header| header.eq_ignore_ascii_case("id"))),
+            Some(System::Canvas) => cell(row, self.header.iter().position(|header| header.eq_ignore_ascii_case("id"))),
             _ => None,
         };
-        let group = cell(columns.group).filter(|group| is_group(group));
+        let group = cell(row, columns.group).filter(|group| is_group(group));
         let mut cells = row.cells.clone();
         cells.resize(self.header.len(), String::new());
-        self.students.push(Enrolled { student, cells, ids, number, group, login: cell(columns.login) });
+        self.students.push(Enrolled { student, cells, ids, number, group, login: cell(row, columns.login) });
+        Ok(())
+    }
+
+    /// Checks that the student on `line` has a unique id, and fields that can be shown.
+    fn validate(&self, student: &Student, line: usize, lines: &BTreeMap<String, usize>) -> Result<(), Diagnostic> {
+        let reject = |found: &str, expected: &str| Err(Diagnostic::new(&self.file, line, found, expected));
+        if student.id.is_empty() {
+            let found = format!("the student `{}` has no id", crate::files::shown(student.shown()));
+            return reject(&found, "an id, which is needed to match submissions to the student");
+        }
+
+        let is_unfit = |cell: &String| cell.chars().count() > limits::NAME_CHARS || cell.chars().any(char::is_control);
+        if [&student.id, &student.name, &student.email].into_iter().any(is_unfit) {
+            let found = "an id, name or email address is too long or contains control characters";
+            return reject(found, &format!("at most {} characters, on one line", limits::NAME_CHARS));
+        }
+
+        if let Some(first) = lines.get(&student.id.to_lowercase()) {
+            let found = format!("duplicate id `{}` (first used on line {first})", student.id);
+            return reject(&found, "a unique id for each student; this row is ignored");
+        }
         Ok(())
     }
 
@@ -207,6 +191,54 @@ impl Gradebook {
     }
 }
 
+/// Returns the first row near the top that has the most filled cells.
+fn widest_row(rows: &[Row]) -> Option<usize> {
+    (0..rows.len().min(30)).rev().max_by_key(|at| rows[*at].cells.iter().filter(|cell| !cell.is_empty()).count())
+}
+
+/// Returns a cell's text, unless the cell is missing or empty.
+fn cell(row: &Row, column: Option<usize>) -> Option<String> {
+    row.cells.get(column?).filter(|cell| !cell.is_empty()).cloned()
+}
+
+/// Reads a row's names and email address, and chooses the student's id.
+fn read_student(row: &Row, columns: &Columns, ids: &[String]) -> Student {
+    // A spreadsheet's cell may have line breaks.
+    let one_line = |at| cell(row, at).unwrap_or_default().split_ascii_whitespace().collect::<Vec<_>>().join(" ");
+    let [mut name, mut first_name, mut last_name] = [columns.name, columns.first, columns.last].map(one_line);
+    let email = cell(row, columns.email).unwrap_or_default();
+
+    // Next to `Vorname`, `Name` is the last name. Next to `성`, `이름` is the first name.
+    if columns.last.is_none() && !name.contains(&first_name) {
+        last_name = std::mem::take(&mut name);
+    } else if columns.first.is_none() && !name.contains(&last_name) {
+        first_name = std::mem::take(&mut name);
+    }
+    if name.is_empty() {
+        name = format!("{first_name} {last_name}").trim().to_owned();
+    }
+
+    let id = match ids.first() {
+        Some(id) => id.clone(),
+        None if columns.ids.is_empty() && columns.email.is_none() => name.clone(),
+        None => email.clone(),
+    };
+    Student { id, name, last_name, first_name, email }
+}
+
+/// Returns whether this is the account with which a teacher previews the course.
+fn is_test_account(system: Option<System>, name: &str, ids: &[String]) -> bool {
+    match system {
+        Some(System::Canvas) => {
+            // The test student's login is a hash.
+            let is_hash = |id: &String| id.len() == 40 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+            matches!(name, "Student, Test" | "Test Student") || (ids.iter().any(is_hash) && name.to_lowercase().contains("test"))
+        }
+        Some(System::Blackboard) => ids.iter().any(|id| id.ends_with("_previewuser")),
+        _ => false,
+    }
+}
+
 /// Returns whether a row sums up the others: it starts with a word such as "Total", and the rest is numbers.
 fn is_total(row: &Row) -> bool {
     const LABELS: [&str; 12] =
@@ -223,14 +255,4 @@ fn is_group(name: &str) -> bool {
         ["default", "standard", "defaut", "defecto", "padrao", "predefinit", "standaard", "기본"];
     let plain = text::words(name).concat();
     !NONE.contains(&plain.as_str()) && !DEFAULT.iter().any(|word| plain.contains(word))
-}
-
-impl Roster {
-    /// Parses a roster. Invalid rows are reported and skipped.
-    pub fn read(file: &str, bytes: &[u8]) -> (Self, Vec<Diagnostic>) {
-        match Gradebook::read(file, bytes, &RosterFormat::default()) {
-            Ok(book) => (book.roster(), book.notes),
-            Err(error) => (Self::default(), vec![error]),
-        }
-    }
 }

@@ -54,10 +54,11 @@ fn blackboard(name: &str) -> Option<Label> {
     let (at, _) = name.match_indices('_').find(|(at, _)| name.get(at + 1..at + 1 + TIME).is_some_and(is_time))?;
     let (stem, rest) = name.split_at(at + 1 + TIME);
     let (owner, word) = name[..at].rsplit_once('_').filter(|(owner, _)| owner.contains('_'))?;
-    let file = if rest == ".txt" {
-        ""
-    } else {
-        rest.strip_prefix('_').or((rest.is_empty() && word == "attempt").then_some(""))?
+
+    let file = match rest {
+        ".txt" => "",
+        "" if word == "attempt" => "",
+        _ => rest.strip_prefix('_')?,
     };
     Some(Label { time: stem[at + 1..].to_owned(), ..Label::new(System::Blackboard, stem, owner, "", file) })
 }
@@ -80,6 +81,7 @@ fn canvas(name: &str) -> Option<Label> {
         [entry @ ("text.html" | "link.html")] => (*entry).to_owned(),
         _ => return None,
     };
+
     let late = parts[user - 1].eq_ignore_ascii_case("late") && user > 1;
     let owner = parts[..user - usize::from(late)].join("_");
     Some(Label { late, ..Label::new(System::Canvas, &parts[..=user].join("_"), &owner, parts[user], &file) })

@@ -86,8 +86,10 @@ impl StateColumns {
             is_locked: cell(self.submitted.checked_sub(1)) == "No",
             ..State::default()
         };
+
         state.due = state.time(cell(self.due), due);
         state.cutoff = state.time(cell(self.cutoff), due);
+        // This time is parsed only to note if it is unreadable.
         state.time(submitted, due);
 
         for part in cell(self.status).split(" -") {

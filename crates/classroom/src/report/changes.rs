@@ -11,6 +11,7 @@ use crate::grade::{ExerciseGrade, Grade};
 pub fn between(before: &Results, after: &Results) -> Vec<String> {
     let mut earlier: BTreeMap<&str, &Grade> =
         before.class.grades.iter().map(|grade| (grade.student.id.as_str(), grade)).collect();
+
     let mut lines = Vec::new();
     for new in &after.class.grades {
         let id = new.student.id.as_str();
@@ -24,6 +25,7 @@ pub fn between(before: &Results, after: &Results) -> Vec<String> {
             }
         }
     }
+
     let gone = earlier.into_iter().filter(|(_, old)| !old.submission.is_empty());
     lines.extend(gone.map(|(id, old)| format!("{id}: no longer listed, had {}", result(old))));
     lines
@@ -33,23 +35,27 @@ fn reasons(old: &Grade, new: &Grade, old_remarks: &[String], new_remarks: &[Stri
     let mut why = Vec::new();
     let sentence = |remark: &String| remark.trim_end_matches('.').to_owned();
     why.extend(new_remarks.iter().filter(|remark| !old_remarks.contains(remark)).map(sentence));
-    why.extend(
-        old_remarks
-            .iter()
-            .filter(|remark| !new_remarks.contains(remark))
-            .map(|remark| format!("withdrawn: {}", sentence(remark))),
-    );
+    let withdrawn = old_remarks.iter().filter(|remark| !new_remarks.contains(remark));
+    why.extend(withdrawn.map(|remark| format!("withdrawn: {}", sentence(remark))));
+
     let penalty = |grade: &Grade| grade.late.as_ref().map_or(0, |late| if late.closed { 100 } else { late.percent });
     if penalty(old) != penalty(new) {
         why.push(format!("the late penalty is {}% instead of {}%", penalty(new), penalty(old)));
     }
-    if old.submission != new.submission {
-        why.push(match new.submission.as_str() {
-            "" => format!("`{}` is gone", shown(&old.submission)),
-            name => format!("`{}` counts now", shown(name)),
-        });
-        return why;
+
+    if old.submission == new.submission {
+        why.extend(changed_exercises(old, new));
+    } else if new.submission.is_empty() {
+        why.push(format!("`{}` is gone", shown(&old.submission)));
+    } else {
+        why.push(format!("`{}` counts now", shown(&new.submission)));
     }
+    why
+}
+
+/// Describes each exercise that was added or removed, or whose points changed.
+fn changed_exercises(old: &Grade, new: &Grade) -> Vec<String> {
+    let mut why = Vec::new();
     for exercise in &new.exercises {
         match old.exercises.iter().find(|other| other.id == exercise.id) {
             None => why.push(format!("`{}` is a new exercise", exercise.id)),
@@ -66,30 +72,28 @@ fn reasons(old: &Grade, new: &Grade, old_remarks: &[String], new_remarks: &[Stri
             }
         }
     }
+
     let removed = old.exercises.iter().filter(|old| new.exercises.iter().all(|other| other.id != old.id));
     why.extend(removed.map(|exercise| format!("`{}` was removed", exercise.id)));
     why
 }
 
 fn cause(old: &ExerciseGrade, new: &ExerciseGrade) -> &'static str {
-    let commands =
-        |exercise: &ExerciseGrade| exercise.commands.iter().map(|ran| ran.command.clone()).collect::<Vec<_>>();
-    let checks = |exercise: &ExerciseGrade| {
-        exercise.checks.iter().map(|check| (check.weight, check.report.expected.clone())).collect::<Vec<_>>()
-    };
-    match () {
-        () if old.trouble.is_some() || new.trouble.is_some() => " (a technical problem in one of the runs)",
-        () if old.most != new.most => " (its maximum changed)",
-        () if commands(old) != commands(new) => " (the answer changed)",
-        () if checks(old) != checks(new) => " (its checks or their weights changed)",
-        () if old
-            .checks
-            .iter()
-            .map(|check| check.report.status)
-            .ne(new.checks.iter().map(|check| check.report.status)) =>
-        {
-            " (the checks gave another result)"
-        }
-        () => " (an adjustment or the cost of hints changed)",
+    if old.trouble.is_some() || new.trouble.is_some() {
+        " (a technical problem in one of the runs)"
+    } else if old.most != new.most {
+        " (its maximum changed)"
+    } else if differ_by(&old.commands, &new.commands, |ran| &ran.command) {
+        " (the answer changed)"
+    } else if differ_by(&old.checks, &new.checks, |check| (check.weight, &check.report.expected)) {
+        " (its checks or their weights changed)"
+    } else if differ_by(&old.checks, &new.checks, |check| check.report.status) {
+        " (the checks gave another result)"
+    } else {
+        " (an adjustment or the cost of hints changed)"
     }
+}
+
+fn differ_by<'a, T, K: PartialEq>(old: &'a [T], new: &'a [T], key: impl Fn(&'a T) -> K) -> bool {
+    old.iter().map(&key).ne(new.iter().map(&key))
 }

@@ -60,6 +60,7 @@ fn document(title: &str, style: &str, script: &str, body: &str, extra_policy: &s
     let policy = format!(
         "default-src 'none'; style-src 'unsafe-inline'; script-src {allowed}; {extra_policy}base-uri 'none'; form-action 'none'"
     );
+
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -96,6 +97,7 @@ pub fn from_markdown(markdown: &str) -> String {
         Event::End(TagEnd::Image) => Event::End(TagEnd::Link),
         other => other,
     });
+
     let mut out = String::new();
     pulldown_cmark::html::push_html(&mut out, events);
     out

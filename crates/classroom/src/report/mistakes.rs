@@ -43,20 +43,22 @@ pub fn mistakes(class: &ClassGrades) -> Vec<Mistake<'_>> {
             }
         }
     }
-    let mut mistakes: Vec<Mistake<'_>> = by_check
-        .into_iter()
-        .map(|((exercise, _), all)| {
-            let mut examples: Vec<Example<'_>> = Vec::new();
-            for failure in &all {
-                let new = examples.iter().all(|other| other.check.report.seen != failure.check.report.seen);
-                if new && examples.len() < limits::EXAMPLES {
-                    examples.push(*failure);
-                }
-            }
-            let words = all.first().map_or("", |failure| failure.check.report.words.as_str());
-            Mistake { exercise, words, count: all.len(), examples }
-        })
-        .collect();
+
+    let mut mistakes: Vec<_> = by_check.into_iter().map(|((exercise, _), all)| summarize(exercise, &all)).collect();
     mistakes.sort_by_key(|mistake| core::cmp::Reverse(mistake.count));
     mistakes
+}
+
+/// Sums up all failures of one check.
+fn summarize<'a>(exercise: usize, all: &[Example<'a>]) -> Mistake<'a> {
+    let mut examples: Vec<Example<'_>> = Vec::new();
+    for failure in all {
+        let new = examples.iter().all(|other| other.check.report.seen != failure.check.report.seen);
+        if new && examples.len() < limits::EXAMPLES {
+            examples.push(*failure);
+        }
+    }
+
+    let words = all.first().map_or("", |failure| failure.check.report.words.as_str());
+    Mistake { exercise, words, count: all.len(), examples }
 }

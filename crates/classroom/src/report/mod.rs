@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::alike::Alike;
 use crate::assignment::{Assignment, Edition, Keep};
-use crate::grade::{Grade, Standing};
+use crate::grade::{End, Grade, Standing};
 use crate::submission::Submission;
 use crate::{Points, Roster};
 
@@ -109,21 +109,25 @@ impl ClassGrades {
         for grade in graded {
             by_student.entry(grade.student.id.clone()).or_default().push(grade);
         }
+
+        // A submission that wasn't graded either explains why its student has no grade, or only adds its notes.
         let mut notes = Vec::new();
-        let mut others: BTreeMap<&str, &Submission> = BTreeMap::new();
+        let mut last_refused: BTreeMap<&str, &Submission> = BTreeMap::new();
         for submission in submissions {
             let graded = by_student.get(&submission.student.id);
             if graded.is_none() {
-                others.insert(&submission.student.id, submission);
+                last_refused.insert(&submission.student.id, submission);
             } else if !submission.counts {
                 notes.extend(submission.notes.iter().cloned());
             }
         }
+
         let mut stuck = Vec::new();
         for (student, grades) in &mut by_student {
             grades.sort_by_key(|grade| grade.attempt);
             stuck.extend(stuck_in(student, grades));
         }
+
         let mut grades = Vec::new();
         let mut seen: BTreeSet<&str> = BTreeSet::new();
         // Students who aren't in the roster come last.
@@ -131,26 +135,15 @@ impl ClassGrades {
             if !seen.insert(&student.id) {
                 continue;
             }
-            let last = others.get(student.id.as_str());
+            let last = last_refused.get(student.id.as_str());
             grades.push(match (by_student.remove(&student.id), last) {
                 (Some(grades), _) => select_grade(assignment.keep, grades),
                 (None, Some(submission)) => assignment.refused(edition, submission),
                 (None, None) => assignment.missing(edition, student),
             });
         }
-        let exercises = edition.exercises.iter().map(|exercise| AboutExercise {
-            id: exercise.id.clone(),
-            title: exercise.title.clone(),
-            most: exercise.points,
-        });
-        let about = About {
-            id: assignment.id.clone(),
-            title: assignment.title.clone(),
-            edition: assignment.edition.clone(),
-            due: assignment.due.as_ref().map(|due| due.shown()).unwrap_or_default(),
-            most: edition.exercises.iter().map(|exercise| exercise.points).sum(),
-            exercises: exercises.collect(),
-        };
+
+        let about = About::new(assignment, edition);
         Self { format_version: FORMAT_VERSION, assignment: about, grades, stuck, alike: Vec::new(), notes }
     }
 
@@ -166,27 +159,42 @@ impl ClassGrades {
     }
 }
 
+impl About {
+    fn new(assignment: &Assignment, edition: &Edition) -> Self {
+        let exercises = edition.exercises.iter().map(|exercise| AboutExercise {
+            id: exercise.id.clone(),
+            title: exercise.title.clone(),
+            most: exercise.points,
+        });
+        Self {
+            id: assignment.id.clone(),
+            title: assignment.title.clone(),
+            edition: assignment.edition.clone(),
+            due: assignment.due.as_ref().map(|due| due.shown()).unwrap_or_default(),
+            most: edition.exercises.iter().map(|exercise| exercise.points).sum(),
+            exercises: exercises.collect(),
+        }
+    }
+}
+
 /// Selects a student's final grade from the grades of their attempts, which are in attempt order. When looking for the
 /// best attempt, one that has no score yet ranks above all but a perfect score, because it could still turn out to be
 /// the best.
 fn select_grade(keep: Keep, mut grades: Vec<Grade>) -> Grade {
-    let last = grades.len() - 1;
-    let best = || {
-        let mut best = 0;
-        for (at, grade) in grades.iter().enumerate() {
-            let rank = |grade: &Grade| match grade.points {
-                Some(points) if points == grade.most => (2, points),
-                Some(points) => (0, points),
-                None => (1, Points::NONE),
-            };
-            if grades.get(best).is_some_and(|best| rank(grade) > rank(best)) {
-                best = at;
-            }
-        }
-        best
+    let at = match keep {
+        Keep::Last => grades.len() - 1,
+        // `max_by_key` returns the last of equals, and the earliest attempt should win.
+        Keep::Best => (0..grades.len()).rev().max_by_key(|at| rank(&grades[*at])).unwrap_or(0),
     };
-    let at = if keep == Keep::Last { last } else { best() };
     grades.swap_remove(at)
+}
+
+fn rank(grade: &Grade) -> (u8, Points) {
+    match grade.points {
+        Some(points) if points == grade.most => (2, points),
+        Some(points) => (0, points),
+        None => (1, Points::NONE),
+    }
 }
 
 fn stuck_in<'a>(student: &'a str, grades: &'a [Grade]) -> impl Iterator<Item = Stuck> + 'a {
@@ -252,4 +260,15 @@ pub(crate) fn summary(grade: &Grade, remarks: &[String]) -> Vec<String> {
         }
     });
     [result(grade)].into_iter().chain(late).chain(remarks.iter().cloned()).collect()
+}
+
+/// Returns the line that follows a command's output in a report, unless the command succeeded.
+fn ending(end: &End) -> Option<String> {
+    match end {
+        End::Exit(0) => None,
+        End::Exit(code) => Some(format!("[exit code {code}]")),
+        End::TimedOut(seconds) => Some(format!("[timed out after {seconds} s]")),
+        End::Flooded(_) => Some("[stopped: too much output]".to_owned()),
+        End::Stopped(why) => Some(format!("[stopped: {why}]")),
+    }
 }

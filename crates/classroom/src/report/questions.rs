@@ -56,17 +56,16 @@ impl Results {
                 }
                 continue;
             };
-            let id = &grade.student.id;
-            let finding = Finding::of(&state, grade, decisions, now).filter(|_| !assignment.sets_total_of(id));
-            let Some(finding) = finding else { continue };
 
-            let is_withheld = match finding {
-                Finding::OtherDeadline => false,
-                // An extension can't change the grade of work that was on time.
-                Finding::Unreadable => grade.late.is_some() || grade.submitted.is_none(),
-                _ => true,
-            };
-            self.withheld.extend(is_withheld.then(|| id.clone()));
+            let id = &grade.student.id;
+            if assignment.sets_total_of(id) {
+                continue;
+            }
+            let Some(finding) = Finding::of(&state, grade, decisions, now) else { continue };
+
+            if finding.withholds(grade) {
+                self.withheld.insert(id.clone());
+            }
             findings.entry(finding).or_default().push(id);
             example = example.or(state.unreadable);
         }
@@ -83,8 +82,7 @@ impl Results {
     /// Records `why` the replay of an answer doesn't establish its points, unless the teacher has set them. The student's grade
     /// is provisional, and isn't uploaded.
     pub fn doubt_answer(&mut self, assignment: &Assignment, student: &str, exercise: &Exercise, why: &str) {
-        let mut own = assignment.exceptions.adjustments.iter().filter(|adjustment| adjustment.student() == student);
-        if own.any(|one| one.points.is_some() && one.exercise.as_ref().is_none_or(|id| *id == exercise.id)) {
+        if assignment.sets_total_of(student) || assignment.sets_points_of(student, &exercise.id) {
             return;
         }
 
@@ -133,6 +131,16 @@ impl Finding {
             return Some(Self::BeforeCutoff);
         }
         (state.is_late == Some(false) && (late.closed || late.percent > 0)).then_some(Self::OtherDeadline)
+    }
+
+    /// Returns whether the grade is left out of the file to upload.
+    fn withholds(self, grade: &Grade) -> bool {
+        match self {
+            Self::OtherDeadline => false,
+            // An extension can't change the grade of work that was on time.
+            Self::Unreadable => grade.late.is_some() || grade.submitted.is_none(),
+            _ => true,
+        }
     }
 
     fn describe(self, students: &str, example: &str) -> String {

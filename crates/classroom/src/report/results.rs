@@ -10,7 +10,7 @@ use super::given::Given;
 use crate::assignment::{Adjustment, Assignment, Edition};
 use crate::course::Label;
 use crate::grade::{Grade, Standing};
-use crate::submission::{FileRecord, Intake, Origin};
+use crate::submission::{FileRecord, Intake, Submission};
 use crate::{Points, Roster, Student};
 
 /// The content of `grades.json`.
@@ -56,9 +56,6 @@ impl Results {
         graded: Vec<Grade>,
     ) -> Self {
         let class = ClassGrades::new(assignment, edition, roster, &intake.submissions, graded);
-        let attempts = || intake.submissions.iter().zip(&intake.origins);
-        let origins: BTreeMap<_, _> =
-            attempts().map(|(one, origin)| ((&one.student.id, one.attempt), origin)).collect();
         let mut results = Self {
             class,
             remarks: BTreeMap::new(),
@@ -70,63 +67,79 @@ impl Results {
             variants: BTreeMap::new(),
             shared: BTreeSet::new(),
         };
+
+        results.note_extensions(assignment);
+        results.note_origins(intake);
+        results.apply_adjustments(assignment);
+        results.warnings.extend(unknown_times(assignment, &results.class));
+        results.class.alike = crate::alike::alike(assignment, edition, &independent_submissions(intake));
+        results
+    }
+
+    fn note_extensions(&mut self, assignment: &Assignment) {
+        for grade in &self.class.grades {
+            if let Some(due) = assignment.exceptions.extension_of(&grade.student.id) {
+                let remark = format!("The deadline was extended to {}.", due.shown());
+                self.remarks.entry(grade.student.id.clone()).or_default().push(remark);
+            }
+        }
+    }
+
+    /// Records who worked on each graded sheet, who handed it in, and whose variant it answers.
+    fn note_origins(&mut self, intake: &Intake) {
+        let attempts = intake.submissions.iter().map(|one| (&one.student.id, one.attempt));
+        let origins: BTreeMap<_, _> = attempts.zip(&intake.origins).collect();
+
+        for grade in self.class.grades.iter().filter(|grade| grade.attempt > 0) {
+            let id = &grade.student.id;
+            let Some(origin) = origins.get(&(id, grade.attempt)) else { continue };
+
+            let group = &intake.files[origin.file].students;
+            if group.len() > 1 && group.contains(id) {
+                self.remarks.entry(id.clone()).or_default().push(format!("Group work by {}.", group.join(", ")));
+            }
+            self.variants.insert(id.clone(), origin.variant.clone());
+            if !origin.is_own {
+                self.shared.insert(id.clone());
+            }
+        }
+    }
+
+    /// Applies the teacher's adjustments, and reports those that may not have the intended effect.
+    fn apply_adjustments(&mut self, assignment: &Assignment) {
         let mut adjustments: BTreeMap<&str, Vec<&Adjustment>> = BTreeMap::new();
         for adjustment in &assignment.exceptions.adjustments {
             adjustments.entry(adjustment.student()).or_default().push(adjustment);
         }
-        for grade in &mut results.class.grades {
-            let (id, mut remarks) = (grade.student.id.clone(), Vec::new());
-            remarks.extend(
-                assignment
-                    .exceptions
-                    .extension_of(&id)
-                    .map(|due| format!("The deadline was extended to {}.", due.shown())),
-            );
-            if let Some(origin) = origins.get(&(&id, grade.attempt)).filter(|_| grade.attempt > 0) {
-                let group = &intake.files[origin.file].students;
-                if group.len() > 1 && group.contains(&id) {
-                    remarks.push(format!("Group work by {}.", group.join(", ")));
-                }
-                results.variants.insert(id.clone(), origin.variant.clone());
-                results.shared.extend((!origin.is_own).then(|| id.clone()));
-            }
+
+        for grade in &mut self.class.grades {
+            let id = grade.student.id.clone();
             let own = adjustments.remove(id.as_str()).unwrap_or_default();
             let sets_points = own.iter().any(|adjustment| adjustment.points.is_some());
-            remarks.extend(adjust(assignment, grade, own));
-            if let Some(late) = grade.late.as_ref().filter(|late| sets_points && (late.closed || late.percent == 100)) {
-                results.questions.push(format!(
+            for remark in adjust(assignment, grade, own) {
+                self.remarks.entry(id.clone()).or_default().push(remark);
+            }
+
+            if sets_points && let Some(late) = &grade.late && (late.closed || late.percent == 100) {
+                self.questions.push(format!(
                     "the adjustment for `{id}` loses {}% to [late], because the work is {} late. Set the total instead, by \
                      leaving out `exercise`, or list the student under [extensions]",
                     late.percent,
                     late.shown()
                 ));
-                results.withheld.insert(id.clone());
+                self.withheld.insert(id.clone());
             }
+
             if grade.points > Some(grade.most) || grade.exercises.iter().any(|one| one.points > Some(one.most)) {
-                results.warnings.push(format!(
+                self.warnings.push(format!(
                     "an adjustment gives `{id}` more than the maximum; the file to upload may leave out the extra points"
                 ));
             }
-            if !remarks.is_empty() {
-                results.remarks.insert(id, remarks);
-            }
         }
-        results.warnings.extend(
-            adjustments
-                .keys()
-                .map(|id| format!("the adjustment for `{id}` has no effect, because there is no such student")),
-        );
-        results.warnings.extend(unknown_times(assignment, &results.class));
-        // The members of a group are meant to hand in the same work.
-        let mut groups = BTreeSet::new();
-        let mut is_first = |origin: &Origin| {
-            let students = &intake.files[origin.file].students;
-            origin.is_own && (students.len() < 2 || groups.insert(students.iter().collect::<BTreeSet<_>>()))
-        };
-        let compared: Vec<_> =
-            attempts().filter(|(_, origin)| is_first(origin)).map(|(submission, _)| submission.clone()).collect();
-        results.class.alike = crate::alike::alike(assignment, edition, &compared);
-        results
+
+        for id in adjustments.keys() {
+            self.warnings.push(format!("the adjustment for `{id}` has no effect, because there is no such student"));
+        }
     }
 
     /// Returns whether every file that may be someone's work was matched to its students.
@@ -172,39 +185,57 @@ impl Results {
 
     /// Renders the account of every file and every student as plain text.
     pub fn account(&self) -> String {
-        let files = self.files.iter().map(|file| format!("  {}: {}\n", file.path, file.describe()));
-        let student = |grade: &Grade| {
-            let source = if grade.submission.is_empty() {
-                String::new()
-            } else {
-                format!(" ({})", crate::files::shown(&grade.submission))
-            };
-            let Student { id, name, .. } = &grade.student;
-            let who = if name.is_empty() || name == id { id.clone() } else { format!("{id} ({name})") };
-            let summary = super::summary(grade, self.remarks_of(&grade.student.id));
-            let (result, more) = summary.split_first().map_or(("", &[][..]), |(result, more)| (result, more));
-            format!("  {who}: {result}{source}{}{}\n", if more.is_empty() { "" } else { ". " }, more.join(" "))
-        };
-        let questions = match self.questions.is_empty() {
-            true => String::new(),
-            false => format!("\nQuestions\n  {}\n", self.questions.join("\n  ")),
-        };
-        format!(
-            "Files\n{}\nStudents\n{}{questions}",
-            files.collect::<String>(),
-            self.class.grades.iter().map(student).collect::<String>()
-        )
+        let mut out = String::from("Files\n");
+        out.extend(self.files.iter().map(|file| format!("  {}: {}\n", file.path, file.describe())));
+
+        out.push_str("\nStudents\n");
+        out.extend(self.class.grades.iter().map(|grade| self.account_line(grade)));
+
+        if !self.questions.is_empty() {
+            out.push_str(&format!("\nQuestions\n  {}\n", self.questions.join("\n  ")));
+        }
+        out
     }
+
+    fn account_line(&self, grade: &Grade) -> String {
+        let Student { id, name, .. } = &grade.student;
+        let who = if name.is_empty() || name == id { id.clone() } else { format!("{id} ({name})") };
+        let source = if grade.submission.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", crate::files::shown(&grade.submission))
+        };
+
+        let summary = super::summary(grade, self.remarks_of(&grade.student.id));
+        let (result, more) = summary.split_first().map_or(("", &[][..]), |(result, more)| (result, more));
+        format!("  {who}: {result}{source}{}{}\n", if more.is_empty() { "" } else { ". " }, more.join(" "))
+    }
+}
+
+/// Returns the submissions to compare for similarity. A group has only one, because its members are meant to hand in
+/// the same work.
+fn independent_submissions(intake: &Intake) -> Vec<Submission> {
+    let mut groups = BTreeSet::new();
+    let mut independent = Vec::new();
+    for (submission, origin) in intake.submissions.iter().zip(&intake.origins) {
+        let students = &intake.files[origin.file].students;
+        if origin.is_own && (students.len() < 2 || groups.insert(BTreeSet::from_iter(students))) {
+            independent.push(submission.clone());
+        }
+    }
+    independent
 }
 
 /// Applies a student's adjustments, those of the total last. Returns a remark for each.
 fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adjustment>) -> Vec<String> {
     adjustments.sort_by_key(|adjustment| adjustment.exercise.is_none());
     let before = |points: Option<Points>| points.map(|points| format!(" (instead of {points})")).unwrap_or_default();
+
     let mut remarks = Vec::new();
     for adjustment in adjustments {
         let exercise = grade.exercises.iter_mut().find(|exercise| Some(&exercise.id) == adjustment.exercise.as_ref());
-        let subject = exercise.as_ref().map(|exercise| format!("“{}”", exercise.title));
+        let on = exercise.as_ref().map(|exercise| format!(" on “{}”", exercise.title)).unwrap_or_default();
+
         match (adjustment.points, exercise) {
             (None, _) => {}
             (Some(points), Some(exercise)) => {
@@ -217,36 +248,52 @@ fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adju
                 if exercise.status != Status::Pass || points < exercise.most {
                     exercise.status = if points >= exercise.most { Status::Pass } else { Status::Fail };
                 }
-                let earned = assignment.earned(&grade.exercises);
-                grade.earned = earned.round();
-                if grade.exercises.iter().all(|exercise| exercise.points.is_some()) {
-                    let penalty = grade.late.as_ref().map_or(0, |late| late.percent);
-                    (grade.points, grade.standing) = (Some(earned.less_percent(penalty).round()), Standing::Graded);
-                }
+                add_up(assignment, grade);
             }
             (Some(points), None) => {
                 remarks.push(format!("The teacher set the total to {points}{}.", before(grade.points)));
-                (grade.points, grade.standing) = (Some(points), Standing::Graded);
-                // The total replaces the late rule's result too.
-                if let Some(late) = &mut grade.late {
-                    late.percent = 0;
-                    late.closed = false;
-                }
+                set_total(grade, points);
             }
         }
-        let on = subject.map(|subject| format!(" on {subject}")).unwrap_or_default();
-        remarks.extend(
-            adjustment.comment.as_ref().map(|comment| format!("The teacher's comment{on}: {}", comment.trim())),
-        );
+
+        if let Some(comment) = &adjustment.comment {
+            remarks.push(format!("The teacher's comment{on}: {}", comment.trim()));
+        }
     }
     remarks
 }
 
+/// Calculates the total again, after the points of an exercise have changed.
+fn add_up(assignment: &Assignment, grade: &mut Grade) {
+    let earned = assignment.earned(&grade.exercises);
+    grade.earned = earned.round();
+    if grade.exercises.iter().all(|exercise| exercise.points.is_some()) {
+        let penalty = grade.late.as_ref().map_or(0, |late| late.percent);
+        grade.points = Some(earned.less_percent(penalty).round());
+        grade.standing = Standing::Graded;
+    }
+}
+
+fn set_total(grade: &mut Grade, points: Points) {
+    grade.points = Some(points);
+    grade.standing = Standing::Graded;
+
+    // The total replaces the late rule's result too.
+    if let Some(late) = &mut grade.late {
+        late.percent = 0;
+        late.closed = false;
+    }
+}
+
 /// Returns a warning if a late penalty couldn't be applied to someone.
 fn unknown_times(assignment: &Assignment, class: &ClassGrades) -> Vec<String> {
-    let (mut marked, mut unknown) = (Vec::new(), Vec::new());
-    let has_rule = assignment.late.is_some() && assignment.due.is_some();
-    for grade in class.grades.iter().filter(|grade| has_rule && grade.attempt > 0 && grade.submitted.is_none()) {
+    if assignment.late.is_none() || assignment.due.is_none() {
+        return Vec::new();
+    }
+
+    let mut marked = Vec::new();
+    let mut unknown = Vec::new();
+    for grade in class.grades.iter().filter(|grade| grade.attempt > 0 && grade.submitted.is_none()) {
         match Label::parse(&grade.submission) {
             Some(label) if label.late => marked.push(grade.student.id.as_str()),
             // Canvas marks every late submission.
@@ -254,16 +301,16 @@ fn unknown_times(assignment: &Assignment, class: &ClassGrades) -> Vec<String> {
             _ => unknown.push(grade.student.id.as_str()),
         }
     }
-    let warning = |(ids, what): (Vec<&str>, &str)| {
-        let list = list(&ids);
-        (!ids.is_empty()).then(|| {
-            format!("[late] was not applied to {list}, because {what}. List the times in `submitted.csv`, as in `{},2026-10-05 21:59`", ids[0])
-        })
-    };
-    [(marked, "Canvas says that the work is late, but not by how much"), (unknown, "the time of submission is unknown")]
-        .into_iter()
-        .filter_map(warning)
-        .collect()
+
+    let mut warnings = Vec::new();
+    for (ids, what) in [(marked, "Canvas says that the work is late, but not by how much"), (unknown, "the time of submission is unknown")] {
+        let Some(example) = ids.first() else { continue };
+        warnings.push(format!(
+            "[late] was not applied to {}, because {what}. List the times in `submitted.csv`, as in `{example},2026-10-05 21:59`",
+            list(&ids)
+        ));
+    }
+    warnings
 }
 
 /// Lists the first ten students, and counts the rest.

@@ -27,12 +27,16 @@ impl Results {
     pub fn verify_stamps(&mut self, assignment: &Assignment, intake: &Intake) {
         let grades: BTreeMap<&str, &Grade> =
             self.class.grades.iter().map(|grade| (&*grade.student.id, grade)).collect();
+
+        // Group the students by mismatch, and by whether it may have cost them points.
         let mut found: BTreeMap<(Mismatch<'_>, bool), BTreeSet<&str>> = BTreeMap::new();
         for (submission, origin) in intake.submissions.iter().zip(&intake.origins) {
             let id = submission.student.id.as_str();
-            let Some(grade) = grades.get(id).filter(|_| submission.counts && !assignment.sets_total_of(id)) else {
+            let Some(grade) = grades.get(id) else { continue };
+            if !submission.counts || assignment.sets_total_of(id) {
                 continue;
-            };
+            }
+
             for mismatch in Mismatch::all(assignment, origin) {
                 let may_cost_points = mismatch.may_cost_points(assignment, grade);
                 found.entry((mismatch, may_cost_points)).or_default().insert(id);
@@ -83,13 +87,9 @@ impl<'a> Mismatch<'a> {
     }
 
     fn may_cost_points(&self, assignment: &Assignment, grade: &Grade) -> bool {
-        let adjustments = assignment.exceptions.adjustments.iter();
-        let own =
-            adjustments.filter(|adjustment| adjustment.student() == grade.student.id && adjustment.points.is_some());
-        let decided: Vec<&String> = own.filter_map(|adjustment| adjustment.exercise.as_ref()).collect();
-
-        let mut failed = grade.exercises.iter().filter(|one| one.status == Status::Fail && !decided.contains(&&one.id));
-        failed.any(|exercise| match self {
+        let failed = grade.exercises.iter().filter(|exercise| exercise.status == Status::Fail);
+        let mut undecided = failed.filter(|exercise| !assignment.sets_points_of(&grade.student.id, &exercise.id));
+        undecided.any(|exercise| match self {
             // Another edition may not have had the exercise at all.
             Self::UnknownEdition { .. } => true,
             Self::EarlierEdition { changed, .. } => changed.contains(&exercise.id.as_str()),

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::student::brief;
 use super::{Badge, ClassGrades, result, summary};
-use crate::grade::{ExerciseGrade, Grade, Standing};
+use crate::grade::{CheckGrade, ExerciseGrade, Grade, Standing};
 use crate::text::cut;
 
 /// The values that the Classroom 50 grading system passes to a grader in environment variables. They are copied into
@@ -47,6 +47,7 @@ pub fn gradescope_with(grade: &Grade, remarks: &[String]) -> Option<String> {
     if grade.standing == Standing::Trouble {
         return None;
     }
+
     let tests = grade.exercises.iter().enumerate().map(|(at, exercise)| {
         let passed = exercise.status == Status::Pass;
         json!({
@@ -61,6 +62,7 @@ pub fn gradescope_with(grade: &Grade, remarks: &[String]) -> Option<String> {
             "visibility": "visible",
         })
     });
+
     let notes = grade.notes.iter().map(|note| format!("\n{note}"));
     Some(pretty(&json!({
         "score": grade.points.unwrap_or_default(),
@@ -82,40 +84,20 @@ pub fn exercism(grade: &Grade) -> String {
             }));
         }
         for check in exercise.checks.iter().filter(|check| !check.hidden) {
-            let report = &check.report;
-            let status = match report.status {
-                Status::Pass | Status::Skip => "pass",
-                Status::Fail => "fail",
-                Status::Error => "error",
-            };
-            let details = if check.riddle {
-                report.words.clone()
-            } else {
-                format!("expected {}\nseen {}", report.expected, report.seen)
-            };
-            let ran = exercise
-                .commands
-                .iter()
-                .map(|ran| format!("{}$ {}\n{}\n", ran.node, ran.command, ran.output.trim_end()));
-            tests.push(json!({
-                "name": report.words,
-                "status": status,
-                "message": if status == "pass" { Value::Null } else { details.into() },
-                "output": cut(&ran.collect::<String>(), 499),
-                "test_code": if check.riddle { "" } else { &report.command },
-                "task_id": task + 1,
-            }));
+            tests.push(exercism_test(exercise, check, task + 1));
         }
     }
+
     let broken = matches!(grade.standing, Standing::Trouble | Standing::Unreadable);
-    let all = grade.exercises.iter().all(|exercise| matches!(exercise.status, Status::Pass | Status::Skip));
+    let all_passed = grade.exercises.iter().all(|exercise| matches!(exercise.status, Status::Pass | Status::Skip));
     let status = if broken {
         "error"
-    } else if all {
+    } else if all_passed {
         "pass"
     } else {
         "fail"
     };
+
     let notes = grade.notes.iter().map(|note| format!("\n{note}"));
     let message = if broken {
         Value::from(cut(&format!("{}{}", result(grade), notes.collect::<String>()), 65_000))
@@ -125,12 +107,40 @@ pub fn exercism(grade: &Grade) -> String {
     pretty(&json!({ "version": 3, "status": status, "message": message, "tests": tests }))
 }
 
+fn exercism_test(exercise: &ExerciseGrade, check: &CheckGrade, task_id: usize) -> Value {
+    let report = &check.report;
+    let status = match report.status {
+        Status::Pass | Status::Skip => "pass",
+        Status::Fail => "fail",
+        Status::Error => "error",
+    };
+    let details = if check.riddle {
+        report.words.clone()
+    } else {
+        format!("expected {}\nseen {}", report.expected, report.seen)
+    };
+    let ran = exercise
+        .commands
+        .iter()
+        .map(|ran| format!("{}$ {}\n{}\n", ran.node, ran.command, ran.output.trim_end()));
+
+        json!({
+            "name": report.words,
+            "status": status,
+            "message": if status == "pass" { Value::Null } else { details.into() },
+            "output": cut(&ran.collect::<String>(), 499),
+            "test_code": if check.riddle { "" } else { &report.command },
+            "task_id": task_id,
+        })
+    }
+
 /// Renders the `result.json` of the Classroom 50 grading system (`classroom50/result/v1`). That format only accepts
 /// integers, so scores are in hundredths of a point.
 pub fn classroom50(grade: &Grade, repository: &Repository) -> Option<String> {
     if grade.standing == Standing::Trouble {
         return None;
     }
+
     let tests = grade.exercises.iter().map(|exercise| {
         json!({
             "test-name": exercise.title,
@@ -140,6 +150,7 @@ pub fn classroom50(grade: &Grade, repository: &Repository) -> Option<String> {
             "output": brief(exercise),
         })
     });
+
     Some(pretty(&json!({
         "schema": "classroom50/result/v1",
         "classroom": repository.classroom,

@@ -16,33 +16,35 @@ pub fn csv(class: &ClassGrades) -> String {
 
 /// Like [`csv()`], but with a last column for the remarks, if any student has some.
 pub fn csv_with(class: &ClassGrades, remarks: &BTreeMap<String, Vec<String>>) -> String {
-    let exercises = || class.assignment.exercises.iter().map(|exercise| exercise.id.as_str());
-    let heads = ["id", "name", "email", "points", "most", "result", "handed in", "late"].into_iter().chain(exercises());
+    let exercises = class.assignment.exercises.iter().map(|exercise| exercise.id.as_str());
+    let heads = ["id", "name", "email", "points", "most", "result", "handed in", "late"].into_iter().chain(exercises);
     let heads = heads.chain((!remarks.is_empty()).then_some("remarks"));
     // Without a byte order mark, spreadsheets assume a legacy encoding.
     let mut out = format!("\u{feff}{}", row(heads));
+
     for grade in &class.grades {
-        let points = grade.points.map(|points| points.to_string()).unwrap_or_default();
         let late = grade.late.as_ref().map(|late| late.shown()).unwrap_or_default();
         let mut cells = vec![
             grade.student.id.clone(),
             grade.student.name.clone(),
             grade.student.email.clone(),
-            points,
+            cell(grade.points),
             grade.most.to_string(),
             result(grade),
             grade.submitted.clone().unwrap_or_default(),
             late,
         ];
-        let scores =
-            grade.exercises.iter().map(|exercise| exercise.points.map(|points| points.to_string()).unwrap_or_default());
-        cells.extend(scores);
-        cells.extend(
-            (!remarks.is_empty()).then(|| remarks.get(&grade.student.id).map(|all| all.join(" ")).unwrap_or_default()),
-        );
+        cells.extend(grade.exercises.iter().map(|exercise| cell(exercise.points)));
+        if !remarks.is_empty() {
+            cells.push(remarks.get(&grade.student.id).map(|all| all.join(" ")).unwrap_or_default());
+        }
         out.push_str(&row(cells.iter().map(String::as_str)));
     }
     out
+}
+
+fn cell(points: Option<Points>) -> String {
+    points.map(|points| points.to_string()).unwrap_or_default()
 }
 
 /// The columns of nbgrader's exporter (<https://nbgrader.readthedocs.io/en/stable/api/plugins.html>).
@@ -66,6 +68,7 @@ pub fn nbgrader(assignment: &Assignment, class: &ClassGrades) -> String {
     let moment = |moment: jiff::Timestamp| moment.strftime("%Y-%m-%d %H:%M:%S").to_string();
     let due = assignment.due.as_ref().map(|due| moment(due.at)).unwrap_or_default();
     let mut out = row(NBGRADER);
+
     for grade in class.grades.iter().filter(|grade| matches!(grade.standing, Standing::Graded | Standing::Missing)) {
         let points = grade.points.unwrap_or_default();
         let submitted = grade.submitted.as_deref().and_then(crate::due::moment).map(moment).unwrap_or_default();
@@ -100,49 +103,72 @@ fn names(grade: &Grade) -> (String, String) {
 /// Renders a row per student and a column per assignment, with totals. Students are matched by email address, or else by id.
 /// Moodle gives them a new id in every assignment, so a unique name is the last resort. A total is empty while one of its scores is.
 pub fn term(classes: &[ClassGrades]) -> String {
-    let mut students: Vec<(&Student, Vec<Option<&Grade>>)> = Vec::new();
-    let mut rows: BTreeMap<String, usize> = BTreeMap::new();
-    let mut named: BTreeMap<&String, usize> = BTreeMap::new();
+    let heads = classes.iter().map(|class| class.assignment.id.as_str());
+    let mut out = format!("\u{feff}{}", row(["id", "name", "email"].into_iter().chain(heads).chain(["total", "most"])));
+    let most: Points = classes.iter().map(|class| class.assignment.most).sum();
+
+    for TermRow { student, grades } in term_rows(classes) {
+        let total = grades.iter().flatten().map(|grade| grade.points).sum::<Option<Points>>();
+        let mut cells = vec![student.id.clone(), student.name.clone(), student.email.clone()];
+        cells.extend(grades.iter().map(|grade| cell(grade.and_then(|grade| grade.points))));
+        cells.extend([cell(total), most.to_string()]);
+        out.push_str(&row(cells.iter().map(String::as_str)));
+    }
+    out
+}
+
+/// A student, with their grade in each assignment.
+struct TermRow<'a> {
+    student: &'a Student,
+    grades: Vec<Option<&'a Grade>>,
+}
+
+/// Matches the students of all assignments, as [`term`] describes.
+fn term_rows(classes: &[ClassGrades]) -> Vec<TermRow<'_>> {
+    let shared_names = shared_names(classes);
+    let mut rows: Vec<TermRow<'_>> = Vec::new();
+    let mut by_email_or_id: BTreeMap<String, usize> = BTreeMap::new();
+    let mut by_name: BTreeMap<&String, usize> = BTreeMap::new();
+
+    for (column, class) in classes.iter().enumerate() {
+        for grade in &class.grades {
+            let student = &grade.student;
+            let email = student.email.to_lowercase();
+            let id = student.id.to_lowercase();
+
+            // Take the first matching row that has no grade in this assignment yet.
+            let has_only_name = email.is_empty() && participant(&student.id).is_some();
+            let candidates = [
+                by_email_or_id.get(&email).filter(|_| !email.is_empty()),
+                by_email_or_id.get(&id).filter(|at| may_be_same(student, rows[**at].student)),
+                by_name.get(&student.name).filter(|_| has_only_name && !shared_names.contains(student.name.as_str())),
+            ];
+            let known = candidates.into_iter().flatten().copied().find(|at| rows[*at].grades[column].is_none());
+
+            let at = known.unwrap_or(rows.len());
+            if known.is_none() {
+                rows.push(TermRow { student, grades: vec![None; classes.len()] });
+            }
+            rows[at].grades[column] = Some(grade);
+            by_name.insert(&student.name, at);
+            by_email_or_id.extend([(email, at), (id, at)]);
+        }
+    }
+    rows
+}
+
+/// Returns whether two students with the same id may be one person, although no email address matched.
+fn may_be_same(one: &Student, other: &Student) -> bool {
+    one.email.is_empty() || other.email.is_empty() || one.name == other.name
+}
+
+/// Returns the names that don't identify a student: the empty one, and those that occur twice in one assignment.
+fn shared_names(classes: &[ClassGrades]) -> BTreeSet<&str> {
     let mut shared_names = BTreeSet::from([""]);
     for class in classes {
         let mut seen = BTreeSet::new();
         shared_names
             .extend(class.grades.iter().map(|grade| grade.student.name.as_str()).filter(|name| !seen.insert(*name)));
     }
-    for (column, class) in classes.iter().enumerate() {
-        for grade in &class.grades {
-            let Student { id, name, email, .. } = &grade.student;
-            let by_name = email.is_empty() && participant(id).is_some() && !shared_names.contains(name.as_str());
-            let (email, id) = (email.to_lowercase(), id.to_lowercase());
-            let is_free = |at: &&usize| students[**at].1[column].is_none();
-            let fits_id = |at: &&usize| {
-                email.is_empty() || students[**at].0.email.is_empty() || students[**at].0.name == grade.student.name
-            };
-            let known = rows
-                .get(&email)
-                .filter(|_| !email.is_empty())
-                .filter(is_free)
-                .or(rows.get(&id).filter(fits_id).filter(is_free))
-                .or(named.get(name).filter(|_| by_name).filter(is_free));
-            let at = known.copied().unwrap_or(students.len());
-            if at == students.len() {
-                students.push((&grade.student, vec![None; classes.len()]));
-            }
-            students[at].1[column] = Some(grade);
-            named.insert(name, at);
-            rows.extend([(email, at), (id, at)]);
-        }
-    }
-    let heads = classes.iter().map(|class| class.assignment.id.as_str());
-    let mut out = format!("\u{feff}{}", row(["id", "name", "email"].into_iter().chain(heads).chain(["total", "most"])));
-    let most: Points = classes.iter().map(|class| class.assignment.most).sum();
-    let text = |points: Option<Points>| points.map(|points| points.to_string()).unwrap_or_default();
-    for (student, grades) in students {
-        let total = grades.iter().flatten().map(|grade| grade.points).sum::<Option<Points>>();
-        let mut cells = vec![student.id.clone(), student.name.clone(), student.email.clone()];
-        cells.extend(grades.iter().map(|grade| text(grade.and_then(|grade| grade.points))));
-        cells.extend([text(total), most.to_string()]);
-        out.push_str(&row(cells.iter().map(String::as_str)));
-    }
-    out
+    shared_names
 }

@@ -11,9 +11,9 @@ use maud::{Markup, html};
 
 use super::html::{commas, message, page, render};
 use super::mistakes::mistakes;
-use super::{Badge, ClassGrades, Results, result};
+use super::{Badge, ClassGrades, Results, ending, result};
 use crate::Points;
-use crate::grade::{End, ExerciseGrade, Grade, Ran, Standing};
+use crate::grade::{ExerciseGrade, Grade, Ran, Standing};
 use crate::submission::FileRecord;
 use crate::text::cut;
 
@@ -36,6 +36,7 @@ pub fn html_of(results: &Results) -> String {
     let rows = rows(class);
     let open = results.files.iter().filter(|file| file.needs_attention);
     let file = |file: &FileRecord| html! { li { code { (file.path) } ": " (message(&file.describe())) } };
+
     let extra = html! {
         @if !results.warnings.is_empty() || !results.questions.is_empty() || !results.is_complete() {
             section {
@@ -95,7 +96,9 @@ fn facts(class: &ClassGrades) -> Markup {
         .map(Points::in_hundredths)
         .collect();
     points.sort_unstable();
-    let (sum, count) = (points.iter().copied().map(u64::from).sum::<u64>(), points.len() as u64);
+    let sum: u64 = points.iter().copied().map(u64::from).sum();
+    let count = points.len() as u64;
+
     html! {
         ul.facts {
             li { b { (handed_in) } " of " (class.grades.len()) " handed in" }
@@ -134,55 +137,18 @@ fn note(note: &Diagnostic) -> Markup {
 /// Renders the items that need the teacher's attention.
 fn needs_attention(class: &ClassGrades) -> Markup {
     let rows = rows(class);
-    let link = |id: &str| student_link(&rows, id);
-    let per_student = |item: &dyn Fn(&Grade) -> Option<Markup>| -> Vec<Markup> {
-        let line = |grade: &Grade| item(grade).map(|item| html! { (link(&grade.student.id)) ": " (item) });
-        class.grades.iter().filter_map(line).collect()
-    };
-    let failed = per_student(&|grade| {
-        let why = grade.exercises.iter().find_map(|exercise| exercise.trouble.as_deref());
-        (grade.standing == Standing::Trouble).then(|| html! { (why.unwrap_or_default()) })
-    });
-    let unreadable = per_student(&|grade| {
-        (grade.standing == Standing::Unreadable).then(|| grade.notes.first().map(note).unwrap_or_default())
-    });
-    let other_variant = per_student(&|grade| {
-        let owners = grade.fits.iter().take(5).map(|id| link(id));
-        (!grade.fits.is_empty()).then(
-            || html! { "the answers use values from the version of the exercises that was given to " (commas(owners)) },
-        )
-    });
-    let similar = class.alike.iter().map(|alike| {
-        let [first, second] = &alike.students;
-        html! {
-            (link(first)) " and " (link(second)) ": " (alike.percent) "% overlap between their sheets (unusual text counts more than common text)"
-            details { summary { "the most unusual lines that both students wrote" } pre { @for line in &alike.lines { (line) "\n" } } }
-        }
-    });
-    let stuck = class.stuck.iter().map(|stuck| {
-        let exercise = class.assignment.exercises.iter().find(|exercise| exercise.id == stuck.exercise);
-        let title = exercise.map_or(&stuck.exercise, |exercise| &exercise.title);
-        html! { (link(&stuck.student)) ": " (title) ", " (stuck.attempts) " times" }
-    });
-    let late = per_student(&|grade| {
-        let late = grade.late.as_ref()?;
-        Some(html! { (late.shown()) ", " @if late.closed { "not accepted" } @else { (late.percent) "%" } })
-    });
-    let readable = class.grades.iter().filter(|grade| grade.standing != Standing::Unreadable);
-    let problems = readable.flat_map(|grade| {
-        grade.notes.iter().map(|diagnostic| html! { (link(&grade.student.id)) ": " (note(diagnostic)) })
-    });
     let mut lists = vec![
-        ("Technical problem: grade these again", failed),
-        ("Unreadable submissions: ask these students to resubmit", unreadable),
-        ("Answers that match another student's version of the exercises", other_variant),
-        ("Suspiciously similar", similar.collect()),
-        ("Stuck: several failed attempts", stuck.collect()),
-        ("Late", late),
-        ("Problems with submissions", problems.collect()),
+        ("Technical problem: grade these again", per_student(class, &rows, technical_problem)),
+        ("Unreadable submissions: ask these students to resubmit", per_student(class, &rows, why_unreadable)),
+        ("Answers that match another student's version of the exercises", per_student(class, &rows, |grade| other_variant(grade, &rows))),
+        ("Suspiciously similar", similar(class, &rows)),
+        ("Stuck: several failed attempts", stuck(class, &rows)),
+        ("Late", per_student(class, &rows, lateness)),
+        ("Problems with submissions", per_student(class, &rows, problems)),
         ("Other problems", class.notes.iter().map(note).collect()),
     ];
     lists.retain(|(_, items)| !items.is_empty());
+
     html! {
         @if !lists.is_empty() {
             section {
@@ -199,14 +165,68 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     }
 }
 
+/// Lists the items that `describe` returns for each grade, each after a link to the student.
+fn per_student<I: IntoIterator<Item = Markup>>(class: &ClassGrades, rows: &Rows<'_>, describe: impl Fn(&Grade) -> I) -> Vec<Markup> {
+    let mut lines = Vec::new();
+    for grade in &class.grades {
+        for item in describe(grade) {
+            lines.push(html! { (student_link(rows, &grade.student.id)) ": " (item) });
+        }
+    }
+    lines
+}
+
+fn technical_problem(grade: &Grade) -> Option<Markup> {
+    let why = grade.exercises.iter().find_map(|exercise| exercise.trouble.as_deref());
+    (grade.standing == Standing::Trouble).then(|| html! { (why.unwrap_or_default()) })
+}
+
+fn why_unreadable(grade: &Grade) -> Option<Markup> {
+    (grade.standing == Standing::Unreadable).then(|| grade.notes.first().map(note).unwrap_or_default())
+}
+
+fn other_variant(grade: &Grade, rows: &Rows<'_>) -> Option<Markup> {
+    if grade.fits.is_empty() {
+        return None;
+    }
+    let owners = grade.fits.iter().take(5).map(|id| student_link(rows, id));
+    Some(html! { "the answers use values from the version of the exercises that was given to " (commas(owners)) })
+}
+
+fn similar(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Markup> {
+    let similar = class.alike.iter().map(|alike| {
+        let [first, second] = &alike.students;
+        html! {
+            (student_link(rows, first)) " and " (student_link(rows, second)) ": " (alike.percent) "% overlap between their sheets (unusual text counts more than common text)"
+            details { summary { "the most unusual lines that both students wrote" } pre { @for line in &alike.lines { (line) "\n" } } }
+        }
+    });
+    similar.collect()
+}
+
+fn stuck(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Markup> {
+    let stuck = class.stuck.iter().map(|stuck| {
+        let exercise = class.assignment.exercises.iter().find(|exercise| exercise.id == stuck.exercise);
+        let title = exercise.map_or(&stuck.exercise, |exercise| &exercise.title);
+        html! { (student_link(rows, &stuck.student)) ": " (title) ", " (stuck.attempts) " times" }
+    });
+    stuck.collect()
+}
+
+fn lateness(grade: &Grade) -> Option<Markup> {
+    let late = grade.late.as_ref()?;
+    Some(html! { (late.shown()) ", " @if late.closed { "not accepted" } @else { (late.percent) "%" } })
+}
+
+fn problems(grade: &Grade) -> Vec<Markup> {
+    if grade.standing == Standing::Unreadable { Vec::new() } else { grade.notes.iter().map(note).collect() }
+}
+
 fn grid(class: &ClassGrades) -> Markup {
     let exercises = &class.assignment.exercises;
-    let solved_by = |column: usize| {
-        let solved = |grade: &&Grade| grade.exercises.get(column).is_some_and(|graded| graded.status == Status::Pass);
-        class.grades.iter().filter(solved).count()
-    };
     let key =
         [("solved", "✓"), ("partly", "◐"), ("unsolved", "✗"), ("unanswered", "–"), ("trouble", "!"), ("skipped", "○")];
+
     html! {
         section {
             h2 { "Students and exercises" }
@@ -229,7 +249,7 @@ fn grid(class: &ClassGrades) -> Markup {
                     tfoot { tr {
                         th scope="row" { "solved by" }
                         td {}
-                        @for column in 0..exercises.len() { td { (solved_by(column)) } }
+                        @for column in 0..exercises.len() { td { (solved_by(class, column)) } }
                     } }
                 }
             }
@@ -237,8 +257,15 @@ fn grid(class: &ClassGrades) -> Markup {
     }
 }
 
+/// Returns the number of students who solved the exercise in `column`.
+fn solved_by(class: &ClassGrades, column: usize) -> usize {
+    let solved = |grade: &&Grade| grade.exercises.get(column).is_some_and(|graded| graded.status == Status::Pass);
+    class.grades.iter().filter(solved).count()
+}
+
 fn grid_row(row: usize, grade: &Grade) -> Markup {
-    let (name, result) = (grade.student.shown(), result(grade));
+    let name = grade.student.shown();
+    let result = result(grade);
     let points = match grade.standing {
         Standing::Graded => grade.points.unwrap_or_default().to_string(),
         Standing::Trouble => "!".to_owned(),
@@ -246,6 +273,7 @@ fn grid_row(row: usize, grade: &Grade) -> Markup {
         Standing::Missing => "–".to_owned(),
     };
     let sort = grade.points.map_or(-1, |points| i64::from(points.in_hundredths()));
+
     html! {
         tr {
             th scope="row" data-sort=(name) { a href={ "#s" (row) } { (name) } }
@@ -266,6 +294,7 @@ fn cell(row: usize, column: usize, exercise: &ExerciseGrade) -> Markup {
     let title = format!("{}: {}", exercise.title, badge.word);
     // An unanswered exercise has no section of its own to link to.
     let link = if exercise.answered { format!("#s{row}e{column}") } else { format!("#s{row}") };
+
     html! {
         td class=(badge.word) data-sort=(sort) {
             a href=(link) title=(title) aria-label={ (title) (points) } { (badge.sign) (points) }
@@ -277,6 +306,7 @@ fn common_mistakes(class: &ClassGrades) -> Markup {
     let rows = rows(class);
     let all = mistakes(class);
     let title = |at: usize| class.assignment.exercises.get(at).map_or("", |exercise| exercise.title.as_str());
+
     html! {
         @if !all.is_empty() {
             section {
@@ -342,17 +372,13 @@ fn exercise_details(row: usize, column: usize, exercise: &ExerciseGrade) -> Mark
 }
 
 fn commands(all: &[Ran]) -> Markup {
-    let transcript = all.iter().take(crate::limits::SHOWN_COMMANDS).map(|ran| {
-        let end = match &ran.end {
-            End::Exit(0) => String::new(),
-            End::Exit(code) => format!("\n[exit code {code}]"),
-            End::TimedOut(seconds) => format!("\n[timed out after {seconds} s]"),
-            End::Flooded(_) => "\n[stopped: too much output]".to_owned(),
-            End::Stopped(why) => format!("\n[stopped: {why}]"),
-        };
-        let output = cut(ran.output.trim_end(), MAX_OUTPUT_CHARS);
-        let output = if output.is_empty() { output } else { format!("\n{output}") };
-        format!("{}$ {}{output}{end}\n", ran.node, cut(&ran.command, MAX_OUTPUT_CHARS))
-    });
-    html! { @if !all.is_empty() { pre { (transcript.collect::<String>()) } } }
+    let shown: String = all.iter().take(crate::limits::SHOWN_COMMANDS).map(transcript).collect();
+    html! { @if !all.is_empty() { pre { (shown) } } }
+}
+
+fn transcript(ran: &Ran) -> String {
+    let end = ending(&ran.end).map(|end| format!("\n{end}")).unwrap_or_default();
+    let output = cut(ran.output.trim_end(), MAX_OUTPUT_CHARS);
+    let output = if output.is_empty() { output } else { format!("\n{output}") };
+    format!("{}$ {}{output}{end}\n", ran.node, cut(&ran.command, MAX_OUTPUT_CHARS))
 }

@@ -11,7 +11,7 @@ use super::results::list;
 use super::student::brief;
 use super::{Results, summary};
 use crate::assignment::Assignment;
-use crate::course::{Enrolled, Gradebook, Label, System, blackboard_id};
+use crate::course::{Enrolled, Gradebook, Label, MoodleColumns, System, blackboard_id};
 use crate::csv::row;
 use crate::grade::{Grade, Standing};
 use crate::text::words;
@@ -29,6 +29,36 @@ pub struct GradeFile {
     pub advice: String,
     changes: Changes,
 }
+
+/// Why a gradebook has no place for the grades. The message says what to do.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExportError {
+    /// None of the worksheet's students is in the roster.
+    #[error(
+        "none of its students is in the roster. Check that it's this assignment's; with anonymous submissions whose \
+         sheets name no students, save the worksheet as the roster"
+     )]
+     NoKnownStudent,
+     /// Moodle grades the assignment on a scale, or not at all.
+     #[error("the worksheet has no maximum grade; set the grade type in Moodle to Point, and download it again")]
+     NoMaximum,
+     /// The worksheet is another assignment's.
+     #[error("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster")]
+     OtherParticipants,
+     /// No column, or more than one, has the assignment's title.
+     #[error(
+         "no single column is called `{title}`. Create the assignment in the course system and export the grades again, or name its column \
+          under [roster], as `grade = \"HEADER\"`. The columns for grades are `{}`",
+          .headers.join("`, `")
+      )]
+      NoColumn {
+          /// The title that was looked for.
+          title: String,
+          /// The headers of the columns for grades.
+          headers: Vec<String>,
+      },
+  }
 
 /// What a file to upload does to each student's grade.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,9 +89,9 @@ impl Results {
 pub struct Export<'a> {
     assignment: &'a Assignment,
     results: &'a Results,
-    book: &'a Gradebook,
+    pub(crate) book: &'a Gradebook,
     /// The gradebook's rows, each with its student's grade.
-    rows: Vec<(&'a Enrolled, Option<&'a Grade>)>,
+    pub(crate) rows: Vec<(&'a Enrolled, Option<&'a Grade>)>,
     /// Whether a student who seems to have no submission may have a share in one of the files.
     has_unassigned_work: bool,
     decisions: Decisions,
@@ -93,14 +123,10 @@ impl<'a> Export<'a> {
     /// Returns the file to upload, or `None` if the gradebook isn't from Moodle, Canvas or Blackboard.
     ///
     /// # Errors
-    /// Fails if the gradebook has no place for the grades. The message says what to do.
-    pub fn grades(&self) -> Result<Option<GradeFile>, String> {
+    /// Fails if the gradebook has no place for the grades.
+    pub fn grade_file(&self) -> Result<Option<GradeFile>, ExportError> {
         match self.book.system() {
-            Some(System::Moodle) if self.rows.iter().all(|(_, grade)| grade.is_none()) => Err(
-                "none of its students is in the roster. Check that it's this assignment's; with anonymous submissions whose \
-                 sheets name no students, save the worksheet as the roster"
-                    .into(),
-            ),
+            Some(System::Moodle) if self.rows.iter().all(|(_, grade)| grade.is_none()) => Err(ExportError::NoKnownStudent),
             Some(System::Moodle) => self.moodle().map(Some),
             Some(System::Canvas) => self.canvas().map(Some),
             Some(System::Blackboard) => self.blackboard().map(Some),
@@ -113,7 +139,8 @@ impl<'a> Export<'a> {
     fn points(&self, grade: &Grade, shows_work: bool) -> Option<Points> {
         let has_extension = self.assignment.exceptions.extension_of(&grade.student.id).is_some();
         let is_doubtful = self.has_unassigned_work || shows_work || has_extension;
-        grade.points.filter(|_| !(grade.standing == Standing::Missing && grade.submission.is_empty() && is_doubtful))
+        let submitted_nothing = grade.standing == Standing::Missing && grade.submission.is_empty();
+        if submitted_nothing && is_doubtful { None } else { grade.points }
     }
 
     /// Returns the new content of a student's cell in `column`, or `None` to leave it as it is.
@@ -126,24 +153,25 @@ impl<'a> Export<'a> {
         changes: &mut Changes,
     ) -> Option<String> {
         let id = &grade.student.id;
+        if self.results.is_withheld(id) {
+            return None;
+        }
+
         let current = column.map_or("", |at| row.cells[at].as_str());
         let state = self.book.state(row, self.assignment.due.as_ref());
         let is_empty = ["", "-"].contains(&current);
-        let points = self.points(grade, state.has_work || !is_empty).filter(|_| !self.results.is_withheld(id))?;
+        let points = self.points(grade, state.has_work || !is_empty)?;
         let scaled = self.scaled(grade, points, maximum);
 
         // Blackboard writes `Needs Grading` for an attempt, in the teacher's language. A letter grade is shorter.
         let is_status =
             self.book.system() == Some(System::Blackboard) && !current.contains(char::is_numeric) && current.len() > 2;
-        let mut given = self.given_to(id);
-        let most = self.results.class.assignment.most;
-        let earlier = given.unscaled.take().map(|points| {
-            number(maximum).unwrap_or(most).share(points.in_hundredths().into(), most.in_hundredths().into())
-        });
-        given.grades.extend(earlier);
+        let mut given = self.given_on_scale(id, maximum);
         let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
 
-        if state.is_locked || !(is_empty || is_status || is_ours || self.decisions.overwrite) {
+        // A grade that a person entered stays, and is reported if it differs.
+        let may_replace = is_empty || is_status || is_ours || self.decisions.overwrite;
+        if state.is_locked || !may_replace {
             if amount(current) != Some(scaled) {
                 let current = if state.is_locked { "locked".into() } else { crate::files::shown(current) };
                 changes.kept.insert(id.clone(), format!("{id} ({current}; swarmlab gives {scaled})"));
@@ -158,6 +186,17 @@ impl<'a> Export<'a> {
 
     fn given_to(&self, student: &str) -> Given {
         self.results.given.as_ref().and_then(|given| given.get(student)).cloned().unwrap_or_default()
+    }
+
+    /// Like [`Self::given_to`], but converts an earlier release's unscaled points to a grade out of `maximum`.
+    fn given_on_scale(&self, student: &str, maximum: &str) -> Given {
+        let mut given = self.given_to(student);
+        if let Some(points) = given.unscaled.take() {
+            let most = self.results.class.assignment.most;
+            let maximum = number(maximum).unwrap_or(most);
+            given.grades.insert(maximum.share(points.in_hundredths().into(), most.in_hundredths().into()));
+        }
+        given
     }
 
     /// Returns a student's new comment, which includes what a person has written in `current`.
@@ -220,43 +259,36 @@ impl<'a> Export<'a> {
         .into_string()
     }
 
-    fn moodle(&self) -> Result<GradeFile, String> {
-        let columns = self.book.moodle().and_then(|columns| Some((columns, columns.grade?)));
-        let (columns, column) = columns.ok_or(
-            "the worksheet has no maximum grade; set the grade type in Moodle to Point, and download it again",
-        )?;
-        let has_same_number = |(row, grade): &(&Enrolled, Option<&Grade>)| {
-            let grade = grade.filter(|grade| row.group.is_none() && self.results.is_own(&grade.student.id))?;
-            let label = Label::parse(&grade.submission)
-                .filter(|label| label.system == System::Moodle && !label.number.is_empty())?;
-            Some(row.number == Some(label.number))
+    fn moodle(&self) -> Result<GradeFile, ExportError> {
+        let Some(MoodleColumns { grade: Some(column), feedback, .. }) = self.book.moodle() else {
+            return Err(ExportError::NoMaximum);
         };
-        if !self.book.has_group_submissions() && self.rows.iter().filter_map(has_same_number).max() == Some(false) {
-            return Err("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster".into());
+        if !self.book.has_group_submissions() && self.has_other_participants() {
+            return Err(ExportError::OtherParticipants);
         }
-        let mut changes = Changes::default();
+
         let has_hidden_credit = self.book.is_anonymous() && self.has_credit_without_row();
-        let (mut text, mut maximum) = (row(self.book.header.iter().map(String::as_str)), "");
+        let mut changes = Changes::default();
+        let mut text = row(self.book.header.iter().map(String::as_str));
+        let mut maximum = "";
         for (enrolled, grade) in &self.rows {
             let mut cells = enrolled.cells.clone();
             maximum = &enrolled.cells[column + 1];
+
             if let Some(grade) = grade {
                 let cell = self.cell(enrolled, grade, Some(column), maximum, &mut changes);
                 let needs_reason = grade.standing == Standing::Unreadable
                     && cells[column].is_empty()
                     && !self.results.is_withheld(&grade.student.id);
-                if let Some(at) = columns.feedback.filter(|_| cell.is_some() || needs_reason) {
-                    cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
-                }
-                if let Some(cell) = cell {
-                    cells[column] = cell;
-                }
-            } else if self.book.is_anonymous() && !has_hidden_credit && cells[column].is_empty() {
-                let state = self.book.state(enrolled, self.assignment.due.as_ref());
-                if state.is_overdue && !state.has_work && !state.has_extension && state.cutoff.is_none() {
+                    if let Some(at) = feedback && (cell.is_some() || needs_reason) {
+                        cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
+                    }
+                    if let Some(cell) = cell {
+                        cells[column] = cell;
+                    }
+                } else if !has_hidden_credit && cells[column].is_empty() && self.is_anonymous_and_overdue(enrolled) {
                     cells[column] = "0".into();
                 }
-            }
             text.push_str(&row(cells.iter().map(String::as_str)));
         }
 
@@ -268,63 +300,87 @@ impl<'a> Export<'a> {
         Ok(GradeFile { name: "moodle.csv", text: format!("\u{feff}{text}"), advice, changes })
     }
 
+    /// Returns whether some submissions have participant numbers, but none has its student's number in the worksheet.
+    fn has_other_participants(&self) -> bool {
+        let mut has_mismatch = false;
+        for (row, grade) in &self.rows {
+            let Some(grade) = grade else { continue };
+            let Some(label) = Label::parse(&grade.submission) else { continue };
+            let is_personal = row.group.is_none() && self.results.is_own(&grade.student.id);
+            if !is_personal || label.system != System::Moodle || label.number.is_empty() {
+                continue;
+            }
+
+            if row.number == Some(label.number) {
+                return false;
+            }
+            has_mismatch = true;
+        }
+        has_mismatch
+    }
+
+    /// Returns whether a row is an anonymous participant's who has submitted nothing, and has been given no more time.
+    fn is_anonymous_and_overdue(&self, enrolled: &Enrolled) -> bool {
+        if !self.book.is_anonymous() {
+            return false;
+        }
+        let state = self.book.state(enrolled, self.assignment.due.as_ref());
+        state.is_overdue && !state.has_work && !state.has_extension && state.cutoff.is_none()
+    }
+
     /// Returns the assignment's column among `candidates`, which pair positions with titles.
-    fn column(&self, candidates: &[(usize, &str)]) -> Result<Option<usize>, String> {
-        let titled = |title: &str| {
-            candidates
-                .iter()
-                .filter(|(at, own)| [own, self.book.header[*at].as_str()].iter().any(|own| words(own) == words(title)))
-                .collect::<Vec<_>>()
-        };
+    fn column(&self, candidates: &[(usize, &str)]) -> Result<Option<usize>, ExportError> {
         let named = self.assignment.exceptions.roster.columns.get("grade");
-        let found = match named {
-            Some(title) => titled(title),
-            None => [&self.assignment.title, &self.assignment.id]
-                .into_iter()
-                .map(|title| titled(title))
-                .find(|found| !found.is_empty())
-                .unwrap_or_default(),
-        };
+        let mut found = self.columns_titled(named.unwrap_or(&self.assignment.title), candidates);
+        if found.is_empty() && named.is_none() {
+            found = self.columns_titled(&self.assignment.id, candidates);
+        }
+
+        // Without a match, the only column will do if it has no grades yet.
         let is_empty =
             |at: usize| self.rows.iter().all(|(row, _)| !row.cells[at].contains(|c: char| c.is_ascii_digit()));
         match (&found[..], candidates) {
-            ([(at, _)], _) => Ok(Some(*at)),
+            ([at], _) => Ok(Some(*at)),
             ([], [(only, _)]) if named.is_none() && is_empty(*only) => Ok(Some(*only)),
             ([], _) if named.is_none() => Ok(None),
-            _ => Err(self.choose(candidates)),
+            _ => Err(self.no_column(candidates)),
         }
     }
 
-    fn choose(&self, candidates: &[(usize, &str)]) -> String {
-        let headers: Vec<&str> = candidates.iter().map(|(at, _)| self.book.header[*at].as_str()).collect();
-        format!(
-            "no single column is called `{}`. Create the assignment in the course system and export the grades again, or name its column \
-             under [roster], as `grade = \"HEADER\"`. The columns for grades are `{}`",
-            self.assignment.exceptions.roster.columns.get("grade").unwrap_or(&self.assignment.title),
-            headers.join("`, `")
-        )
+    /// Returns the positions of the candidates whose title, or whole header, is `title`.
+    fn columns_titled(&self, title: &str, candidates: &[(usize, &str)]) -> Vec<usize> {
+        let wanted = words(title);
+        let matching = candidates.iter().filter(|(at, own)| words(own) == wanted || words(&self.book.header[*at]) == wanted);
+        matching.map(|(at, _)| *at).collect()
     }
 
-    fn canvas(&self) -> Result<GradeFile, String> {
+    fn no_column(&self, candidates: &[(usize, &str)]) -> ExportError {
+        let title = self.assignment.exceptions.roster.columns.get("grade").unwrap_or(&self.assignment.title);
+        let headers = candidates.iter().map(|(at, _)| self.book.header[*at].clone()).collect();
+        ExportError::NoColumn { title: title.clone(), headers }
+    }
+
+    fn canvas(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
         // The importer needs the columns up to `Section`. Leaving out the other assignments keeps their grades as they are.
         let kept = header.iter().position(|cell| cell.eq_ignore_ascii_case("section")).map_or(0, |at| at + 1);
-        let title = |at: usize| {
-            let (title, id) = header[at].strip_suffix(')')?.rsplit_once(" (")?;
-            id.parse::<u64>().ok().map(|_| (at, title))
-        };
-        let column = self.column(&(kept..header.len()).filter_map(title).collect::<Vec<_>>())?;
+        let candidates: Vec<_> = (kept..header.len()).filter_map(|at| Some((at, canvas_title(&header[at])?))).collect();
+        let column = self.column(&candidates)?;
+
+        // Without a column, the import creates the assignment with this heading and maximum.
         let heading = column.map_or(&self.assignment.title, |at| &header[at]);
         let most = self.results.class.assignment.most.to_string();
         let maximum = column.map_or(most.as_str(), |at| self.book.points_possible.get(at).map_or("", String::as_str));
+
         let line = |cells: &[String], last: &str| row(cells.iter().take(kept).map(String::as_str).chain([last]));
         let mut text = line(header, heading);
-        let mut changes = Changes::default();
         if column.is_none() {
             let mut cells = vec![String::new(); kept];
             cells[0] = "Points Possible".into();
             text.push_str(&line(&cells, maximum));
         }
+
+        let mut changes = Changes::default();
         for (enrolled, grade) in &self.rows {
             // An empty cell would erase a grade, and `EX` excuses a student.
             let is_excused = column.is_some_and(|at| ["EX", "N/A"].contains(&enrolled.cells[at].as_str()));
@@ -333,29 +389,31 @@ impl<'a> Export<'a> {
                 text.push_str(&line(&enrolled.cells, &cell));
             }
         }
+
         let target = if column.is_some() { "fills the column" } else { "creates the assignment" };
         let advice = format!("import it in the Gradebook; it {target} `{heading}`{}", self.scale_note(maximum));
         Ok(GradeFile { name: "canvas.csv", text, advice, changes })
     }
 
-    fn blackboard(&self) -> Result<GradeFile, String> {
+    fn blackboard(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
-        let title = |at: usize| {
-            blackboard_id(&header[at]).map(|_| (at, header[at].rsplit_once(" [").map_or("", |(title, _)| title)))
-        };
-        let candidates: Vec<(usize, &str)> = (0..header.len()).filter_map(title).collect();
+        let candidates: Vec<_> = (0..header.len()).filter_map(|at| Some((at, blackboard_title(&header[at])?))).collect();
         // Blackboard would create a new column as text, worth no points.
-        let column = self.column(&candidates)?.ok_or_else(|| self.choose(&candidates))?;
-        let kept = candidates.first().map_or(0, |(at, _)| *at);
+        let column = self.column(&candidates)?.ok_or_else(|| self.no_column(&candidates))?;
         let points = header[column].rsplit_once('[').map_or("", |(_, points)| points);
         let maximum = points.split([' ', ']']).find(|word| number(word).is_some()).unwrap_or_default();
+
         // A download of one column may have four more: notes, their format, feedback and its format.
         let has_feedback = header.len() == column + 5 && candidates.last().is_some_and(|(last, _)| *last == column);
-        let chosen: Vec<usize> = (0..kept).chain(column..=column + if has_feedback { 4 } else { 0 }).collect();
+        let last = if has_feedback { column + 4 } else { column };
+        let student_columns = candidates.first().map_or(0, |(at, _)| *at);
+        let chosen: Vec<usize> = (0..student_columns).chain(column..=last).collect();
         let line = |cells: &[String]| row(chosen.iter().map(|at| cells[*at].as_str()));
+
         let mut text = format!("\u{feff}{}", line(header));
         let mut changes = Changes::default();
-        for (enrolled, grade) in self.rows.iter().filter_map(|(enrolled, grade)| Some((enrolled, (*grade)?))) {
+        for (enrolled, grade) in &self.rows {
+            let Some(grade) = grade else { continue };
             let Some(cell) = self.cell(enrolled, grade, Some(column), maximum, &mut changes) else { continue };
             let mut cells = enrolled.cells.clone();
             cells[column] = cell;
@@ -365,6 +423,7 @@ impl<'a> Export<'a> {
             }
             text.push_str(&line(&cells));
         }
+
         let advice = format!(
             "upload it in the Grade Center; it fills the column `{}`{}",
             header[column],
@@ -372,14 +431,18 @@ impl<'a> Export<'a> {
         );
         Ok(GradeFile { name: "blackboard.csv", text, advice, changes })
     }
+}
 
-    /// Returns the number that identifies each student in Moodle, by id.
-    pub fn participants(&self) -> BTreeMap<&'a str, &'a str> {
-        let number = |(row, grade): &(&'a Enrolled, Option<&'a Grade>)| {
-            Some(((*grade)?.student.id.as_str(), row.number.as_deref()?))
-        };
-        self.rows.iter().filter(|_| self.book.moodle().is_some()).filter_map(number).collect()
-    }
+/// Returns the title in the header of one of Canvas's assignments, such as `Quiz (4711)`.
+fn canvas_title(header: &str) -> Option<&str> {
+    let (title, id) = header.strip_suffix(')')?.rsplit_once(" (")?;
+    id.parse::<u64>().is_ok().then_some(title)
+}
+
+/// Returns the title in the header of one of Blackboard's columns for grades.
+fn blackboard_title(header: &str) -> Option<&str> {
+    blackboard_id(header)?;
+    Some(header.rsplit_once(" [").map_or("", |(title, _)| title))
 }
 
 /// Parses a maximum, which is never zero.
@@ -420,6 +483,7 @@ pub fn feedback_file(
     if let Some(number) = participant.or(in_moodle) {
         return Some((format!("{}/feedback.html", moodle_folder(grade.student.shown(), number)), page.into()));
     }
+
     match label.map(|label| label.system) {
         // Canvas shows the file under the name of the student's own file, so it must have the same type.
         Some(System::Canvas) if is_own && name.to_lowercase().ends_with(".zip") => {

@@ -9,7 +9,6 @@
 //! bits. Guessing it is slow, because each guess requires a request to the server.
 
 use core::fmt;
-use core::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -63,12 +62,22 @@ impl fmt::Display for Code {
     }
 }
 
-impl FromStr for Code {
-    type Err = String;
+/// Why a class code can't be parsed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CodeError {
+    #[error("the character `{}` is not valid in a class code", .0.escape_default())]
+    Character(char),
+    #[error("a class code has {LENGTH} letters and digits, but this one has {0}")]
+    TooShort(usize),
+    #[error("a class code has {LENGTH} letters and digits, but this one has more")]
+    TooLong,
+}
 
+impl Code {
     /// Parses a code leniently. It accepts lowercase, `O` for `0`, `I` or `L` for `1`, and missing dashes.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (mut number, mut count) = (0u128, 0);
+    pub(crate) fn parse(text: &str) -> Result<Self, CodeError> {
+        let mut number = 0u128;
+        let mut count = 0;
         for typed in text.chars().filter(|c| !matches!(c, '-' | ' ')) {
             let digit = match typed.to_ascii_uppercase() {
                 'O' => '0',
@@ -76,28 +85,22 @@ impl FromStr for Code {
                 other => other,
             };
             let value = DIGITS.iter().position(|known| char::from(*known) == digit);
-            let value = value
-                .ok_or_else(|| format!("the character `{}` is not valid in a class code", typed.escape_default()))?;
+            let value = value.ok_or(CodeError::Character(typed))?;
+
             count += 1;
             if count > LENGTH {
-                break;
+                return Err(CodeError::TooLong);
             }
             number = (number << 5) | value as u128;
         }
-        if count != LENGTH {
-            return Err(format!(
-                "a class code has {LENGTH} letters and digits, but this one has {}",
-                describe_count(count)
-            ));
+        if count < LENGTH {
+            return Err(CodeError::TooShort(count));
         }
+
         let secret = number & ((1 << SECRET_BITS) - 1);
         // The casts are lossless, because the parts are 60 and 40 bits wide.
         Ok(Self { certificate: (number >> SECRET_BITS) as u64, secret: secret as u64 })
     }
-}
-
-fn describe_count(count: usize) -> String {
-    if count > LENGTH { "more".to_owned() } else { count.to_string() }
 }
 
 /// The address and code that a student types, such as `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`.
@@ -116,31 +119,35 @@ impl fmt::Display for Invitation {
     }
 }
 
-impl FromStr for Invitation {
-    type Err = String;
+const EXAMPLE: &str = "ask your teacher for the address, which looks like `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`";
 
-    fn from_str(text: &str) -> Result<Self, String> {
+/// Why an invitation can't be parsed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvitationError {
+    #[error("the class address is incomplete: {EXAMPLE}")]
+    Incomplete,
+    #[error("the host name or IP address before the `/` is missing or invalid: {EXAMPLE}")]
+    Host,
+    #[error("{0}: {EXAMPLE}")]
+    Code(#[from] CodeError),
+}
+
+impl Invitation {
+    /// Parses an invitation. It may be written as a URL, and without the default port.
+    pub(crate) fn parse(text: &str) -> Result<Self, InvitationError> {
         let bare = text.trim().trim_start_matches("https://").trim_start_matches("http://");
-        let example = "ask your teacher for the address, which looks like `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`";
-        let (address, code) =
-            bare.split_once('/').ok_or_else(|| format!("the class address is incomplete: {example}"))?;
+        let (address, code) = bare.split_once('/').ok_or(InvitationError::Incomplete)?;
+
         let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | ':' | '-' | '[' | ']' | '%');
         if address.is_empty() || address.len() > limits::ADDRESS || !address.chars().all(known) {
-            return Err(format!("the host name or IP address before the `/` is missing or invalid: {example}"));
+            return Err(InvitationError::Host);
         }
-        let code = code.trim_end_matches('/').parse().map_err(|why| format!("{why}: {example}"))?;
+        let code = Code::parse(code.trim_end_matches('/'))?;
+
         // An IPv6 address contains colons even without a port.
         let has_port = address.rsplit_once(':').is_some_and(|(host, _)| !host.contains(':') || host.ends_with(']'));
         let address = if has_port { address.to_owned() } else { format!("{address}:{PORT}") };
         Ok(Self { address, code })
-    }
-}
-
-impl TryFrom<String> for Invitation {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
     }
 }
 

@@ -69,11 +69,13 @@ fn call(student: &Student, majority_step: usize, now: i64) -> Option<Call<'_>> {
     if let Some(since) = student.hand_since() {
         return Some(Call { student, why: Why::Hand, since });
     }
+
     let Position::At(at) = student.position else { return None };
     let mark = student.here();
     if student.presence != Presence::Here || mark.is != StepStatus::Open {
         return None;
     }
+
     let why = match mark.tries {
         STUCK_TRIES.. => Why::Tried(mark.tries),
         _ if now - student.since >= STUCK_SECONDS && at < majority_step => Why::Long,

@@ -90,6 +90,24 @@ pub enum Presence {
     Gone,
 }
 
+/// Why a student's message is rejected.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Rejection {
+    /// A real client wouldn't have sent it.
+    #[error("the student's progress update was rejected: it has an invalid student id, an invalid chapter id or too many steps")]
+    Malformed,
+    /// The student has left the class.
+    #[error("this student has left the class")]
+    Left,
+    /// Nothing is left of the name after [`clean`].
+    #[error("this name has no visible characters; choose another one")]
+    InvisibleName,
+    /// The class has its maximum of students, and all are connected.
+    #[error("the class is full: it has {} students", limits::STUDENTS)]
+    Full,
+}
+
 impl Student {
     /// Returns when the student raised their hand, if it's up and the teacher hasn't helped yet.
     pub fn hand_since(&self) -> Option<i64> {
@@ -108,6 +126,33 @@ impl Student {
     pub fn solved(&self) -> usize {
         self.marks.values().filter(|mark| mark.is == StepStatus::Solved).count()
     }
+
+    /// Takes over the progress that the student's machine reports.
+    fn update(&mut self, plan: &Plan, state: &State, now: i64) {
+        let of_chapter = plan.steps.iter().enumerate().filter(|(_, plan_step)| plan_step.chapter == state.chapter);
+        for (at, plan_step) in of_chapter {
+            match state.steps.get(&plan_step.step).filter(|mark| **mark != Mark::default()) {
+                Some(mark) => {
+                    let tries = mark.tries.min(limits::COUNT);
+                    let hints = mark.hints.min(limits::COUNT);
+                    self.marks.insert(at, Mark { tries, hints, ..*mark });
+                }
+                None => drop(self.marks.remove(&at)),
+            }
+        }
+
+        let position = position(plan, state, &self.marks);
+        if position != self.position {
+            self.position = position;
+            self.since = now;
+        }
+
+        if state.hand > self.hand {
+            self.raised_at = now;
+        }
+        self.hand = state.hand;
+        self.presence = Presence::Here;
+    }
 }
 
 impl Room {
@@ -122,14 +167,15 @@ impl Room {
     }
 
     /// Processes a message from a student's machine. Rejects messages that a real client wouldn't send.
-    pub fn handle_message(&mut self, message: &ClientMessage, now: i64) -> Result<Reply, String> {
+    pub fn receive(&mut self, message: &ClientMessage, now: i64) -> Result<Reply, Rejection> {
         match message {
             ClientMessage::Here(state) => return self.update_student(state, now),
             ClientMessage::Gone { student } => {
                 self.version += 1;
-                let version = self.version;
                 if let Some(entry) = self.students.iter_mut().find(|entry| entry.id == *student) {
-                    (entry.presence, entry.last_seen, entry.changed) = (Presence::Gone, now, version);
+                    entry.presence = Presence::Gone;
+                    entry.last_seen = now;
+                    entry.changed = self.version;
                 }
             }
             ClientMessage::Leave { student } => {
@@ -144,64 +190,41 @@ impl Room {
         Ok(Reply::default())
     }
 
-    /// The former name of [`Room::handle_message`].
-    #[deprecated(since = "0.2.0", note = "renamed to `handle_message`")]
-    pub fn hear(&mut self, message: &ClientMessage, now: i64) -> Result<Reply, String> {
-        self.handle_message(message, now)
-    }
-
-    fn update_student(&mut self, state: &State, now: i64) -> Result<Reply, String> {
+    fn update_student(&mut self, state: &State, now: i64) -> Result<Reply, Rejection> {
         if !is_id(&state.student) || !is_id(&state.chapter) || state.steps.len() > limits::STEPS {
-            return Err("the student's progress update was rejected: it has an invalid student id, an invalid chapter id or too many steps".to_owned());
+            return Err(Rejection::Malformed);
         }
         if self.left.contains(&state.student) {
-            return Err("this student has left the class".to_owned());
+            return Err(Rejection::Left);
         }
-        let name = clean(&state.name).ok_or("this name has no visible characters; choose another one")?;
+        let name = clean(&state.name).ok_or(Rejection::InvisibleName)?;
+
         let index = match self.students.iter().position(|student| student.id == state.student) {
             Some(index) => index,
             None => self.add_student(&state.student, now)?,
         };
-        let version = self.version + 1;
-        let plan = &self.plan;
-        let Some(student) = self.students.get_mut(index) else { return Err("the class is full".to_owned()) };
+        let student = &mut self.students[index];
         let before = student.clone();
-        for (at, plan_step) in plan.steps.iter().enumerate().filter(|(_, plan_step)| plan_step.chapter == state.chapter)
-        {
-            match state.steps.get(&plan_step.step).filter(|mark| **mark != Mark::default()) {
-                Some(mark) => {
-                    let (tries, hints) = (mark.tries.min(limits::COUNT), mark.hints.min(limits::COUNT));
-                    student.marks.insert(at, Mark { tries, hints, ..*mark });
-                }
-                None => drop(student.marks.remove(&at)),
-            }
-        }
-        student.position = position(plan, state, &student.marks);
         student.name = name;
-        if student.position != before.position {
-            student.since = now;
-        }
-        if state.hand > student.hand {
-            student.raised_at = now;
-        }
-        student.hand = state.hand;
-        student.presence = Presence::Here;
+        student.update(&self.plan, state, now);
+
+        // A mere heartbeat doesn't change the teacher's page.
         if *student != before {
-            student.changed = version;
-            self.version = version;
+            self.version += 1;
+            student.changed = self.version;
         }
         student.last_seen = now;
         Ok(Reply { helped: student.helped })
     }
 
     /// Adds a student. If the room is full, the student who has been absent longest is removed.
-    fn add_student(&mut self, id: &str, now: i64) -> Result<usize, String> {
+    fn add_student(&mut self, id: &str, now: i64) -> Result<usize, Rejection> {
         if self.students.len() >= limits::STUDENTS {
             let absent = self.students.iter().enumerate().filter(|(_, student)| student.presence != Presence::Here);
             let oldest = absent.min_by_key(|(_, student)| student.last_seen).map(|(at, _)| at);
-            let full = || format!("the class is full: it has {} students", limits::STUDENTS);
-            self.students.remove(oldest.ok_or_else(full)?);
+            self.students.remove(oldest.ok_or(Rejection::Full)?);
         }
+
         self.joined += 1;
         self.students.push(Student {
             id: id.to_owned(),
@@ -222,9 +245,10 @@ impl Room {
 
     /// Records that the teacher has helped this student. Returns whether the student exists.
     pub fn helped(&mut self, number: u32) -> bool {
-        let version = self.version + 1;
         let Some(student) = self.students.iter_mut().find(|student| student.number == number) else { return false };
-        (student.helped, student.changed, self.version) = (student.hand, version, version);
+        self.version += 1;
+        student.helped = student.hand;
+        student.changed = self.version;
         true
     }
 
@@ -232,17 +256,13 @@ impl Room {
     /// that those students aren't shown as connected.
     pub fn mark_silent(&mut self, now: i64) {
         let version = self.version + 1;
-        let silent =
-            |student: &&mut Student| student.presence == Presence::Here && now - student.last_seen > SILENT_AFTER;
-        for student in self.students.iter_mut().filter(silent) {
-            (student.presence, student.changed, self.version) = (Presence::Silent, version, version);
+        for student in &mut self.students {
+            if student.presence == Presence::Here && now - student.last_seen > SILENT_AFTER {
+                student.presence = Presence::Silent;
+                student.changed = version;
+                self.version = version;
+            }
         }
-    }
-
-    /// The former name of [`Room::mark_silent`].
-    #[deprecated(since = "0.2.0", note = "renamed to `mark_silent`")]
-    pub fn look(&mut self, now: i64) {
-        self.mark_silent(now);
     }
 
     /// Returns all students sorted by name, and then by the order in which they joined.
@@ -255,13 +275,15 @@ impl Room {
     /// Returns the display names by student number. A second Ada is shown as `Ada (2)`.
     pub fn names(&self) -> BTreeMap<u32, String> {
         let mut seen: BTreeMap<String, usize> = BTreeMap::new();
-        let mut name = |student: &Student| {
+        let mut names = BTreeMap::new();
+        // `self.students` is in joining order, so the first student with a given name keeps it without a suffix.
+        for student in &self.students {
             let count = seen.entry(student.name.to_lowercase()).or_default();
             *count += 1;
-            if *count == 1 { student.name.clone() } else { format!("{} ({count})", student.name) }
-        };
-        // `self.students` is in joining order, so the first student with a given name keeps it without a suffix.
-        self.students.iter().map(|student| (student.number, name(student))).collect()
+            let name = if *count == 1 { student.name.clone() } else { format!("{} ({count})", student.name) };
+            names.insert(student.number, name);
+        }
+        names
     }
 
     /// Returns a counter that increases with every change.

@@ -9,14 +9,19 @@ const MAX_COMBINING_MARKS: usize = 2;
 /// Returns a single-line, length-limited name without invisible or bidirectional characters, or `None` if nothing is
 /// left.
 pub fn clean(typed: &str) -> Option<String> {
-    let (mut name, mut count, mut marks) = (String::new(), 0, 0);
+    let mut name = String::new();
+    let mut count = 0;
+    let mut marks = 0;
+
     // Ignore the rest of the input, so that a huge name costs no more than a normal one.
     for c in typed.chars().take(limits::NAME * 8) {
         let c = if c.is_whitespace() || c.is_control() { ' ' } else { c };
         marks = if is_mark(c) { marks + 1 } else { 0 };
-        if is_hidden(c) || marks > MAX_COMBINING_MARKS || (c == ' ' && (name.is_empty() || name.ends_with(' '))) {
+        let is_extra_space = c == ' ' && (name.is_empty() || name.ends_with(' '));
+        if is_hidden(c) || marks > MAX_COMBINING_MARKS || is_extra_space {
             continue;
         }
+
         if count == limits::NAME {
             name.truncate(name.trim_end().len());
             name.push('…');
@@ -25,6 +30,7 @@ pub fn clean(typed: &str) -> Option<String> {
         name.push(c);
         count += 1;
     }
+
     name.truncate(name.trim_end().len());
     name.chars().any(|c| !is_mark(c) && !c.is_whitespace()).then_some(name)
 }

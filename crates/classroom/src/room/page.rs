@@ -3,7 +3,7 @@
 //! The page is complete when it loads, and then polls for [changes](Room::changes) every two seconds. Anything shown by
 //! colour is also shown by a symbol and a word.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 use serde_json::{Value, json};
@@ -76,6 +76,7 @@ impl Room {
     pub fn changes(&self, since: u64, now: i64) -> Value {
         let names = self.names();
         let all = self.students();
+
         // If the page's version is higher than the room's, the page was loaded from an earlier class, so send
         // everything.
         let since = if since > self.version() { 0 } else { since };
@@ -83,6 +84,7 @@ impl Room {
         let rows: Vec<Value> =
             changed.map(|student| json!([student.number, render(row(self, &names, student))])).collect();
         let hands = self.calls(now).into_iter().filter(|call| call.why == Why::Hand);
+
         json!({
             "version": self.version(),
             "parts": {
@@ -98,26 +100,45 @@ impl Room {
     /// Returns the room's state as JSON, for scripts.
     pub fn document(&self, now: i64) -> Value {
         let names = self.names();
-        let calls: BTreeMap<u32, Call<'_>> =
-            self.calls(now).into_iter().map(|call| (call.student.number, call)).collect();
-        let student = |entry: &Student| {
-            let marks =
-                entry.marks.iter().filter_map(|(at, mark)| Some((self.plan.steps.get(*at)?.step.clone(), json!(mark))));
-            json!({
-                "number": entry.number, "name": names.get(&entry.number),
-                "presence": format!("{:?}", entry.presence).to_lowercase(),
-                "at": match &entry.position { Position::At(at) => self.plan.steps.get(*at).map(|plan_step| plan_step.step.clone()), _ => None },
-                "seconds": now - entry.since, "solved": entry.solved(), "hand": entry.hand_since().is_some(),
-                "needs_help": calls.contains_key(&entry.number), "steps": marks.collect::<serde_json::Map<_, _>>(),
-            })
-        };
-        let steps = self.plan.steps.iter().zip(self.crowd()).map(|(plan_step, crowd)| {
-            json!({ "chapter": plan_step.chapter, "id": plan_step.step, "title": plan_step.name(), "here": crowd.here, "solved": crowd.solved })
+        let needs_help: BTreeSet<u32> = self.calls(now).iter().map(|call| call.student.number).collect();
+        let students = self.students().into_iter().map(|student| {
+            self.student_document(student, names.get(&student.number), needs_help.contains(&student.number), now)
         });
+
+        let steps = self.plan.steps.iter().zip(self.crowd()).map(|(plan_step, crowd)| {
+            json!({
+                "chapter": plan_step.chapter,
+                "id": plan_step.step,
+                "title": plan_step.name(),
+                "here": crowd.here,
+                "solved": crowd.solved,
+            })
+        });
+
         json!({
-            "format_version": 1, "title": self.plan.title, "here": self.present(),
-            "students": self.students().into_iter().map(student).collect::<Vec<_>>(),
+            "format_version": 1,
+            "title": self.plan.title,
+            "here": self.present(),
+            "students": students.collect::<Vec<_>>(),
             "steps": steps.collect::<Vec<_>>(),
+        })
+    }
+
+    fn student_document(&self, student: &Student, name: Option<&String>, needs_help: bool, now: i64) -> Value {
+        let step_id = |at: usize| self.plan.steps.get(at).map(|plan_step| plan_step.step.clone());
+        let marks = student.marks.iter().filter_map(|(at, mark)| Some((step_id(*at)?, json!(mark))));
+        let current = if let Position::At(at) = student.position { step_id(at) } else { None };
+
+        json!({
+            "number": student.number,
+            "name": name,
+            "presence": format!("{:?}", student.presence).to_lowercase(),
+            "at": current,
+            "seconds": now - student.since,
+            "solved": student.solved(),
+            "hand": student.hand_since().is_some(),
+            "needs_help": needs_help,
+            "steps": marks.collect::<serde_json::Map<_, _>>(),
         })
     }
 }
@@ -205,18 +226,12 @@ fn help(room: &Room, now: i64) -> Markup {
 fn help_item(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -> Markup {
     let number = call.student.number;
     let name = names.get(&number).map_or("", String::as_str);
-    let mark = call.student.here();
-    let times = |count: u32, singular: &str, plural: &str| match count {
-        0 => None,
-        1 => Some(singular.to_owned()),
-        count => Some(plural.replace('#', &count.to_string())),
-    };
-    let tried = times(mark.tries, "tried once", "tried # times");
-    let details: Vec<String> = tried.into_iter().chain(times(mark.hints, "a hint", "# hints")).collect();
+    let details = efforts(call.student.here());
     let (class, why) = match call.why {
         Why::Hand => ("hand", "hand up for "),
         Why::Tried(_) | Why::Long => ("stuck", "on this step for "),
     };
+
     html! {
         li class=(class) {
             b { (name) } " " span.why { (why) (format_duration(now - call.since)) } " "
@@ -236,6 +251,22 @@ fn help_item(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i
             }
         }
     }
+}
+
+/// Describes a student's failed checks and hints on one step.
+fn efforts(mark: Mark) -> Vec<String> {
+    let mut phrases = Vec::new();
+    match mark.tries {
+        0 => {}
+        1 => phrases.push("tried once".to_owned()),
+        tries => phrases.push(format!("tried {tries} times")),
+    }
+    match mark.hints {
+        0 => {}
+        1 => phrases.push("a hint".to_owned()),
+        hints => phrases.push(format!("{hints} hints")),
+    }
+    phrases
 }
 
 /// Formats a duration coarsely, to be read at a glance.
@@ -259,6 +290,7 @@ fn row(room: &Room, names: &BTreeMap<u32, String>, student: &Student) -> Markup 
         (_, Presence::Silent) => Some(("quiet", "silent")),
         (_, Presence::Gone) => Some(("quiet", "gone")),
     };
+
     html! {
         tr id={ "r" (student.number) } data-place=(position) {
             th scope="row" {

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use lab::Diagnostic;
 use serde::{Deserialize, Serialize};
 
-use super::owners::Owners;
+use super::owners::{Naming, Owners};
 use super::parse::{Parsed, RawSubmission, Submission, parse};
 use crate::assignment::sheet::Sheet;
 use crate::assignment::{Assignment, Edition, Keep, Stamp};
@@ -112,6 +112,19 @@ impl FileRecord {
         }
     }
 
+    /// Records that the work of `id` belongs to nobody in the roster, or to one of several `candidates`.
+    fn mark_unmatched(&mut self, id: &str, candidates: &[usize], roster: &Roster) {
+        if candidates.is_empty() {
+            self.status = FileStatus::Unmatched;
+            self.reason = format!("`{}` is not in the roster", shown(id));
+        } else {
+            self.status = FileStatus::Ambiguous;
+            self.reason = "its name doesn't identify one student, and the sheet doesn't settle it".into();
+        }
+        self.students = candidates.iter().map(|at| roster.students[*at].id.clone()).collect();
+        self.needs_attention = true;
+    }
+
     /// Returns the status as people write it.
     pub fn word(&self) -> &'static str {
         match self.status {
@@ -175,8 +188,9 @@ pub fn collect(
 ) -> Vec<Submission> {
     let directory = Directory::new(roster.clone());
     let uploads = uploads.into_iter().map(|raw| {
-        let (name, named) = (raw.name.clone(), directory.identify(&raw.name));
-        Upload::new(raw, name, named)
+        let path = raw.name.clone();
+        let named = directory.identify(&raw.name);
+        Upload::new(raw, path, named)
     });
     Intake::read(assignment, edition, &directory, uploads, &BTreeMap::new(), true).submissions
 }
@@ -195,56 +209,23 @@ impl Intake {
         let mut files: Vec<FileRecord> = Vec::new();
         let mut attempts: Vec<(Submission, Origin)> = Vec::new();
         for upload in uploads {
-            let mut parsed = parse(assignment, edition, upload.raw);
-            let (name, size) = (&parsed.submission.name, assignment.exceptions.group_size);
-            let top = name.split('/').next().unwrap_or(name);
-            let is_exact =
-                [top, top.split('.').next().unwrap_or(top)].iter().any(|name| directory.find(name) != Match::Nobody);
-            let is_guess =
-                !upload.is_assigned && !is_exact && Label::parse(top).is_none() && upload.named.one().is_some();
-            let mut owners = Owners::find(directory, name, (upload.named, is_guess), parsed.claim.as_deref(), size);
-            // The sheet's id settles a name that the course system lists with another email address.
-            let is_settled = |other: &String| {
-                let has_id = |at: usize| {
-                    parsed
-                        .claim
-                        .as_ref()
-                        .is_some_and(|claim| directory.roster().students[at].id.eq_ignore_ascii_case(claim))
-                };
-                directory.search(other).one().is_some_and(|at| owners.authors.contains(&at) && has_id(at))
-            };
-            if let Some(other) =
-                upload.unknown.iter().find(|other| !is_settled(other)).filter(|_| !owners.authors.is_empty())
-            {
-                owners.problems.push(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
-            }
-            owners.note_other_sheets(directory, &parsed.other_sheets, is_guess);
-            owners.is_doubtful = !keep_strays && !owners.authors.is_empty() && (upload.is_doubtful || owners.by_claim);
-            if upload.is_contested {
-                owners.candidates = std::mem::take(&mut owners.authors);
-            }
-            if directory.is_anonymous && owners.first.is_none() {
-                owners.trust_variant(parsed.claim.as_deref(), !assignment.choices.is_empty());
-            }
-            if let Some(recipient) = &parsed.stamp.variant {
-                owners.use_handout_of(directory, recipient);
-            }
-            if !upload.is_assigned {
-                owners.check_for_unknown_group(directory, top);
-            }
+            let Upload { raw, path, named, is_assigned, is_doubtful, is_contested, unknown, received } = upload;
+            let mut parsed = parse(assignment, edition, raw);
+            let naming = Naming { named, is_assigned, is_doubtful, is_contested, unknown };
+            let mut owners = Owners::of(assignment, directory, &parsed, naming);
+            owners.is_doubtful &= !keep_strays;
+
             let listed = owners.authors.iter().filter_map(|at| times.get(at).copied()).max();
-            parsed.submission.submitted = parsed.submission.submitted.or(listed).or(upload.received);
-            let mut record = FileRecord::ignored(&upload.path, "it contains no answers, and its name is no student's");
-            if keep_strays
-                || parsed.is_work
-                || !owners.authors.is_empty()
-                || !owners.candidates.is_empty()
-                || Label::parse(name).is_some()
-            {
+            parsed.submission.submitted = parsed.submission.submitted.or(listed).or(received);
+
+            let mut record = FileRecord::ignored(&path, "it contains no answers, and its name is no student's");
+            let has_student = !owners.authors.is_empty() || !owners.candidates.is_empty();
+            if keep_strays || parsed.is_work || has_student || Label::parse(&parsed.submission.name).is_some() {
                 attempts.extend(share(directory, parsed, owners, files.len(), &mut record, keep_strays));
             }
             files.push(record);
         }
+
         // From here on, the order of the uploads can't matter.
         attempts.sort_by(|(_, one), (_, other)| files[one.file].path.cmp(&files[other.file].path));
         drop_doubtful(&mut attempts, &mut files);
@@ -254,29 +235,35 @@ impl Intake {
         drop_unconfirmed(&mut attempts, &mut files);
         drop_blank(&mut attempts, &mut files);
         merge_copies(&mut attempts);
-        let students = &directory.roster().students;
-        let ranks: BTreeMap<&str, usize> =
-            students.iter().enumerate().map(|(at, student)| (student.id.as_str(), at)).collect();
-        attempts.sort_by_cached_key(|(one, _)| {
-            (
-                ranks.get(one.student.id.as_str()).copied().unwrap_or(usize::MAX),
-                one.student.id.clone(),
-                one.submitted,
-                natural(&one.name),
-            )
-        });
-        let assignment_digest = assignment.fingerprint();
-        for of_student in attempts.chunk_by_mut(|one, other| one.0.student.id == other.0.student.id) {
-            note_shared_id(of_student);
-            number_attempts(assignment, of_student.iter_mut().map(|(submission, _)| submission));
-            for (submission, origin) in of_student {
-                submission.fingerprint =
-                    digest::hex(&[&assignment_digest, &submission.student.id, &origin.digest].map(String::as_bytes));
-                account_for(submission, &mut files[origin.file]);
-            }
-        }
+
+        sort_by_student(&mut attempts, directory.roster());
+        settle_attempts(assignment, &mut attempts, &mut files);
+
         let (submissions, origins) = attempts.into_iter().unzip();
         Self { submissions, origins, files }
+    }
+}
+
+/// Sorts the attempts in roster order, and each student's by time and name.
+fn sort_by_student(attempts: &mut [(Submission, Origin)], roster: &Roster) {
+    let ranks: BTreeMap<&str, usize> = roster.students.iter().map(|student| student.id.as_str()).zip(0..).collect();
+    attempts.sort_by_cached_key(|(one, _)| {
+        let rank = ranks.get(one.student.id.as_str()).copied().unwrap_or(usize::MAX);
+        (rank, one.student.id.clone(), one.submitted, natural(&one.name))
+    });
+}
+
+/// Decides which of the sorted attempts count, and records the outcome for each file.
+fn settle_attempts(assignment: &Assignment, attempts: &mut [(Submission, Origin)], files: &mut [FileRecord]) {
+    let assignment_digest = assignment.fingerprint();
+    for of_student in attempts.chunk_by_mut(|(one, _), (other, _)| one.student.id == other.student.id) {
+        note_shared_id(of_student);
+        number_attempts(assignment, of_student.iter_mut().map(|(submission, _)| submission));
+        for (submission, origin) in of_student {
+            submission.fingerprint =
+                digest::hex(&[&assignment_digest, &submission.student.id, &origin.digest].map(String::as_bytes));
+            account_for(submission, &mut files[origin.file]);
+        }
     }
 }
 
@@ -297,19 +284,15 @@ fn share(
     keep_strays: bool,
 ) -> Vec<(Submission, Origin)> {
     let Parsed { mut submission, claim, stamp, digest, .. } = parsed;
-    let (name, students) = (submission.name.clone(), &directory.roster().students);
-    let id = |at: &usize| students[*at].id.clone();
-    submission.notes.extend(owners.note);
-    if submission.notes.len() > limits::NOTES {
-        let what = format!("{} more problems", submission.notes.len() - limits::NOTES);
-        submission.notes.truncate(limits::NOTES);
-        submission.notes.push(Diagnostic::new(
-            &name,
-            1,
-            what,
-            "the problems above to be fixed first; the rest are then shown",
-        ));
-    }
+    submission.notes.extend(owners.note.clone());
+    limit_notes(&mut submission);
+
+    record.status = FileStatus::NotCounted;
+    record.needs_attention = !owners.problems.is_empty();
+    record.may_be_shared = owners.may_be_shared;
+    record.reason.clear();
+    owners.problems.iter().chain(&owners.remarks).for_each(|reason| record.add_reason(reason));
+
     let by_claim = owners.by_claim && claim.is_some();
     let origin = Origin {
         file,
@@ -321,55 +304,76 @@ fn share(
         is_doubtful: owners.is_doubtful,
         named_by: None,
     };
-    (record.status, record.needs_attention) = (FileStatus::NotCounted, !owners.problems.is_empty());
-    record.may_be_shared = owners.may_be_shared;
-    record.reason.clear();
-    owners.problems.iter().chain(&owners.remarks).for_each(|reason| record.add_reason(reason));
-    let Some(author) = owners.authors.first() else {
-        let stem = name.split('.').next().filter(|stem| !stem.is_empty()).unwrap_or(&name).to_owned();
-        let stem = Label::parse(&name).map_or(stem, |label| label.stem);
-        let own = text::cut(claim.as_deref().unwrap_or(&stem), limits::NAME_CHARS).replace(char::is_control, "?");
-        // The unknown student must not be taken for one in the roster.
-        let own = if directory.find(&own).one().is_some() { format!("{own} ({})", shown(&name)) } else { own };
-        if students.is_empty() {
-            record.students = vec![own.clone()];
-        } else {
-            (record.status, record.reason) = match owners.candidates.is_empty() {
-                true => (FileStatus::Unmatched, format!("`{}` is not in the roster", shown(&own))),
-                false => (
-                    FileStatus::Ambiguous,
-                    "its name doesn't identify one student, and the sheet doesn't settle it".into(),
-                ),
-            };
-            (record.students, record.needs_attention) = (owners.candidates.iter().map(id).collect(), true);
-            let expected = "an id from the roster; correct the id in the sheet, or add the student to the roster";
-            submission.notes.push(Diagnostic::new(&name, 1, &record.reason, expected));
-            if submission.sheet.is_none() && !keep_strays {
-                return Vec::new();
-            }
+    if !owners.authors.is_empty() {
+        return share_with_group(directory, &submission, &owners, &origin, record);
+    }
+
+    // Work without a known author is graded under an id of its own.
+    let id = stand_in_id(directory, &submission.name, claim.as_deref());
+    if directory.roster().students.is_empty() {
+        record.students = vec![id.clone()];
+    } else {
+        record.mark_unmatched(&id, &owners.candidates, directory.roster());
+        let expected = "an id from the roster; correct the id in the sheet, or add the student to the roster";
+        submission.notes.push(Diagnostic::new(&submission.name, 1, &record.reason, expected));
+        if submission.sheet.is_none() && !keep_strays {
+            return Vec::new();
         }
-        submission.student = Student::unknown(&own);
-        return vec![(submission, Origin { variant: own, ..origin })];
-    };
+    }
+    submission.student = Student::unknown(&id);
+    vec![(submission, Origin { variant: id, ..origin })]
+}
+
+/// Copies a submission for its authors, their teammates and the partners on its sheet. It must have an author.
+fn share_with_group(directory: &Directory, submission: &Submission, owners: &Owners, origin: &Origin, record: &mut FileRecord) -> Vec<(Submission, Origin)> {
+    let students = &directory.roster().students;
+    let author = owners.authors[0];
     let team: BTreeSet<usize> = owners.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
-    let variant = owners.variant.unwrap_or_else(|| id(&owners.first.unwrap_or(*author)));
-    record.students = team.iter().chain(&owners.partners).map(id).collect();
-    let attempt = |at: &usize| {
+    let variant = owners.variant.as_ref().unwrap_or(&students[owners.first.unwrap_or(author)].id);
+
+    let mut attempts = Vec::new();
+    for &member in team.iter().chain(&owners.partners) {
         let origin = Origin {
             variant: variant.clone(),
-            is_own: owners.authors.contains(at),
-            by_claim: by_claim && at == author,
-            named_by: (!team.contains(at)).then(|| id(author)),
+            is_own: owners.authors.contains(&member),
+            by_claim: origin.by_claim && member == author,
+            named_by: (!team.contains(&member)).then(|| students[author].id.clone()),
             ..origin.clone()
         };
-        (Submission { student: students[*at].clone(), ..submission.clone() }, origin)
+        record.students.push(students[member].id.clone());
+        attempts.push((Submission { student: students[member].clone(), ..submission.clone() }, origin));
+    }
+    attempts
+}
+
+/// Replaces the notes beyond [`limits::NOTES`] with their number.
+fn limit_notes(submission: &mut Submission) {
+    if submission.notes.len() > limits::NOTES {
+        let what = format!("{} more problems", submission.notes.len() - limits::NOTES);
+        submission.notes.truncate(limits::NOTES);
+        submission.notes.push(Diagnostic::new(
+            &submission.name,
+            1,
+            what,
+            "the problems above to be fixed first; the rest are then shown",
+        ));
+    }
+}
+
+/// Returns an id for a student who isn't in the roster, from the sheet's `Student` line or else the submission's name.
+fn stand_in_id(directory: &Directory, name: &str, claim: Option<&str>) -> String {
+    let stem = match Label::parse(name) {
+        Some(label) => label.stem,
+        None => name.split('.').next().filter(|stem| !stem.is_empty()).unwrap_or(name).to_owned(),
     };
-    team.iter().chain(&owners.partners).map(attempt).collect()
+    let id = text::cut(claim.unwrap_or(&stem), limits::NAME_CHARS).replace(char::is_control, "?");
+
+    // The unknown student must not be taken for one in the roster.
+    if directory.find(&id).one().is_some() { format!("{id} ({})", shown(name)) } else { id }
 }
 
 /// Leaves it to the teacher whether work that anyone could have signed competes with a student's own upload.
 fn drop_doubtful(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
-    let has_answers = |submission: &Submission| submission.sheet.as_ref().is_some_and(|sheet| !sheet.is_blank());
     let certain = attempts.iter().filter(|(one, origin)| origin.is_own && !origin.is_doubtful && has_answers(one));
     let has_own: BTreeSet<String> = certain.map(|(one, _)| one.student.id.clone()).collect();
 
@@ -385,6 +389,10 @@ fn drop_doubtful(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileReco
         }
     }
     attempts.retain(|(_, origin)| !dropped.contains(&origin.file));
+}
+
+fn has_answers(submission: &Submission) -> bool {
+    submission.sheet.as_ref().is_some_and(|sheet| !sheet.is_blank())
 }
 
 /// Reports anonymous participants who answer the same variant, because one sheet may be a copy.
@@ -405,6 +413,7 @@ fn drop_blank(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]
     let is_blank = |submission: &Submission| submission.sheet.as_ref().is_some_and(Sheet::is_blank);
     let has_work: BTreeSet<String> =
         attempts.iter().filter(|(one, _)| !is_blank(one)).map(|(one, _)| one.student.id.clone()).collect();
+
     attempts.retain(|(submission, origin)| {
         let is_dropped = is_blank(submission) && has_work.contains(&submission.student.id);
         if is_dropped {
@@ -418,30 +427,35 @@ fn drop_blank(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]
 /// Drops the attempts from a partner whom the student's own sheets don't name in return, so that nobody can replace another
 /// student's work or use up their attempts.
 fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
-    let (mut has_own, mut names) = (BTreeSet::new(), BTreeSet::new());
+    let mut has_own = BTreeSet::new();
+    let mut who_names_whom = BTreeSet::new();
     for (submission, origin) in attempts.iter() {
         let id = &submission.student.id;
-        if origin.is_own {
-            has_own.extend(submission.sheet.as_ref().filter(|sheet| !sheet.is_blank()).map(|_| id.clone()));
+        if origin.is_own && has_answers(submission) {
+            has_own.insert(id.clone());
         }
-        names.extend(origin.named_by.clone().map(|author| (author, id.clone())));
+        if let Some(author) = &origin.named_by {
+            who_names_whom.insert((author.clone(), id.clone()));
+        }
     }
+
+    // The author of each file that answers the variant of a dropped partner.
     let mut authors = BTreeMap::new();
     attempts.retain(|(submission, origin)| {
-        let (id, record) = (&submission.student.id, &mut files[origin.file]);
-        if origin
-            .named_by
-            .as_ref()
-            .is_some_and(|author| has_own.contains(id) && !names.contains(&(id.clone(), author.clone())))
-        {
-            record.students.retain(|student| student != id);
-            record.add_reason(&format!("it also names `{id}`, who handed in work of their own"));
-            if origin.variant == *id {
-                authors.extend(origin.named_by.clone().map(|author| (origin.file, author)));
-            }
-            return false;
+        let id = &submission.student.id;
+        let Some(author) = &origin.named_by else { return true };
+        let is_mutual = who_names_whom.contains(&(id.clone(), author.clone()));
+        if is_mutual || !has_own.contains(id) {
+            return true;
         }
-        true
+
+        let record = &mut files[origin.file];
+        record.students.retain(|student| student != id);
+        record.add_reason(&format!("it also names `{id}`, who handed in work of their own"));
+        if origin.variant == *id {
+            authors.insert(origin.file, author.clone());
+        }
+        false
     });
 
     // Naming a classmate first must not make a copy of their variant correct.
@@ -455,7 +469,8 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
 /// Counts work that several members of a group handed in only once for each, with the time of the earliest copy.
 fn merge_copies(attempts: &mut Vec<(Submission, Origin)>) {
     let key = |submission: &Submission, origin: &Origin| (submission.student.id.clone(), origin.digest.clone());
-    let (mut seen, mut earliest) = (BTreeSet::new(), BTreeMap::new());
+    let mut seen = BTreeSet::new();
+    let mut earliest = BTreeMap::new();
     for (submission, origin) in attempts.iter() {
         if origin.is_own {
             seen.insert(key(submission, origin));
@@ -463,6 +478,7 @@ fn merge_copies(attempts: &mut Vec<(Submission, Origin)>) {
             earliest.entry(key(submission, origin)).and_modify(|first| *first = time.min(*first)).or_insert(time);
         }
     }
+
     attempts.retain_mut(|(submission, origin)| {
         let key = key(submission, origin);
         submission.submitted = submission.submitted.map(|own| earliest.get(&key).map_or(own, |first| own.min(*first)));
@@ -490,13 +506,17 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
         let late = assignment.lateness_of(&submission.student.id, submission.submitted);
         let max_attempts = assignment.attempts.unwrap_or(u32::MAX);
         submission.counts = submission.attempt <= max_attempts && !late.as_ref().is_some_and(|late| late.closed);
+        if submission.counts {
+            continue;
+        }
+
         let what = match late {
-            _ if submission.counts => continue,
             Some(late) if late.closed => format!("submitted {} late, after submissions had closed", late.shown()),
             _ => format!("this is attempt {}, but the assignment allows only {max_attempts}", submission.attempt),
         };
         submission.notes.push(Diagnostic::new(&submission.name, 1, what, NOT_GRADED));
     }
+
     if assignment.keep == Keep::Last {
         let last = readable.iter().rposition(|submission| submission.counts);
         for (at, submission) in readable.iter_mut().enumerate() {
@@ -512,11 +532,12 @@ fn account_for(submission: &Submission, record: &mut FileRecord) {
     if record.status != FileStatus::NotCounted {
         return;
     }
+    if submission.counts {
+        record.status = FileStatus::Graded;
+        return;
+    }
+
     let reason = match (&submission.sheet, submission.notes.last()) {
-        _ if submission.counts => {
-            record.status = FileStatus::Graded;
-            return;
-        }
         (None, _) => {
             record.status = FileStatus::Unreadable;
             submission.notes.first().map_or("", |note| &note.found)

@@ -2,6 +2,8 @@
 
 use lab::Diagnostic;
 
+use super::parse::Parsed;
+use crate::assignment::Assignment;
 use crate::course::{Directory, Label, Match, System};
 use crate::files::shown;
 use crate::text::words;
@@ -34,84 +36,167 @@ pub(super) struct Owners {
     pub note: Option<Diagnostic>,
 }
 
-impl Owners {
-    /// `named` is what the name of the submission `file` says, and `claim` is the sheet's `Student` line.
-    /// `is_guess` means that the name merely contains a student's name or id.
-    pub fn find(
-        directory: &Directory,
-        file: &str,
-        (named, is_guess): (Match, bool),
-        claim: Option<&str>,
-        group_size: usize,
-    ) -> Self {
-        let claims = claim.map(|claim| directory.find_all(claim)).unwrap_or_default();
-        let mut owners = Self::default();
-        let (mut claimed, mut unknown) = (Vec::new(), Vec::new());
-        for (name, found) in &claims {
-            let settled = match (found, &named) {
+/// What the download says about a submission's students. The fields are those of [`Upload`](super::Upload).
+pub(super) struct Naming {
+    pub named: Match,
+    pub is_assigned: bool,
+    pub is_doubtful: bool,
+    pub is_contested: bool,
+    pub unknown: Vec<String>,
+}
+
+/// The names on a sheet's `Student` line.
+#[derive(Default)]
+struct Claimed {
+    /// The students that were identified, in order.
+    students: Vec<usize>,
+    /// The names that don't identify one student.
+    unknown: Vec<String>,
+    /// The students that the last ambiguous name could mean.
+    namesakes: Vec<usize>,
+}
+
+impl Claimed {
+    /// Looks up each name. `named`, which is what the submission's name says, tells namesakes apart.
+    fn read(directory: &Directory, claim: &str, named: &Match) -> Self {
+        let mut claimed = Self::default();
+        for (name, found) in directory.find_all(claim) {
+            let settled = match (&found, named) {
                 (Match::Ambiguous(namesakes), Match::Found(authors)) => {
                     authors.iter().find(|at| namesakes.contains(at)).copied()
                 }
                 _ => found.one(),
             };
-            match (settled, found) {
-                (Some(at), _) if !claimed.contains(&at) => claimed.push(at),
-                (Some(_), _) => {}
-                (None, Match::Ambiguous(namesakes)) => {
-                    owners.candidates.clone_from(namesakes);
-                    unknown.push(name);
+
+            match settled {
+                Some(at) if claimed.students.contains(&at) => {}
+                Some(at) => claimed.students.push(at),
+                None => {
+                    claimed.unknown.push(name);
+                    if let Match::Ambiguous(namesakes) = found {
+                        claimed.namesakes = namesakes;
+                    }
                 }
-                (None, _) => unknown.push(name),
             }
         }
+        claimed
+    }
+}
+
+impl Owners {
+    /// Finds the students of a submission, and whose variant it answers.
+    pub fn of(assignment: &Assignment, directory: &Directory, parsed: &Parsed, naming: Naming) -> Self {
+        let name = &parsed.submission.name;
+        let top = name.split('/').next().unwrap_or(name);
+        let is_guess = !naming.is_assigned && naming.named.one().is_some() && is_free_text(directory, top);
+        let claim = parsed.claim.as_deref();
+        let claimed = claim.map(|claim| Claimed::read(directory, claim, &naming.named)).unwrap_or_default();
+
+        let mut owners = Self::with_authors(naming.named, &claimed);
+        if !owners.authors.is_empty() {
+            owners.add_partners(directory, name, &claimed, is_guess, assignment.exceptions.group_size);
+            owners.note_unlisted(directory, &naming.unknown, claim);
+            owners.is_doubtful = naming.is_doubtful || owners.by_claim;
+        }
+        owners.note_other_sheets(directory, &parsed.other_sheets, is_guess);
+        if naming.is_contested {
+            owners.candidates = std::mem::take(&mut owners.authors);
+        }
+
+        // Choose the variant.
+        if directory.is_anonymous && owners.first.is_none() {
+            owners.trust_variant(claim, !assignment.choices.is_empty());
+        }
+        if let Some(recipient) = &parsed.stamp.variant {
+            owners.use_handout_of(directory, recipient);
+        }
+
+        if !naming.is_assigned {
+            owners.check_for_unknown_group(directory, top);
+        }
+        owners
+    }
+
+    /// Takes the authors from the submission's name. The sheet only decides what that name leaves open.
+    fn with_authors(named: Match, claimed: &Claimed) -> Self {
+        let mut owners = Self { candidates: claimed.namesakes.clone(), ..Self::default() };
         match named {
             Match::Found(authors) => owners.authors = authors,
             Match::Ambiguous(namesakes) => {
-                owners.authors = claimed.iter().filter(|at| namesakes.contains(at)).copied().collect();
+                owners.authors = claimed.students.iter().filter(|at| namesakes.contains(at)).copied().collect();
                 owners.candidates = namesakes;
             }
-            Match::Nobody => (owners.authors, owners.by_claim) = (claimed.iter().take(1).copied().collect(), true),
+            Match::Nobody => {
+                owners.authors.extend(claimed.students.first());
+                owners.by_claim = true;
+            }
         }
-        let Some(&author) = owners.authors.first() else { return owners };
-        let team: Vec<usize> = owners.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
-        let id = |at: usize| directory.roster().students.get(at).map_or("", |student| &student.id);
-        if let Some(&other) = claimed.first().filter(|_| !claimed.iter().any(|at| team.contains(at))) {
-            let what = format!(
-                "the submission is named after the student `{}`, but its sheet has the student id `{}`",
-                id(author),
-                id(other)
-            );
-            let expected = "the sheet's student id to match the file or folder name; the grade goes to the student that the file or \
-                            folder is named after";
-            let reasons = if is_guess { &mut owners.problems } else { &mut owners.remarks };
-            reasons.push(what.clone());
-            owners.is_foreign = true;
-            owners.note = Some(Diagnostic::new(file, 1, what, expected));
-            return owners;
-        }
-        owners.partners = claimed.iter().filter(|at| !team.contains(at)).copied().collect();
-        if !owners.partners.is_empty() && claimed.len() > group_size {
-            owners.partners.clear();
-            owners
-                .problems
-                .push(format!("the sheet names {} students, but `group_size` is {group_size}", claimed.len()));
-        } else if let Some(name) = unknown.first().filter(|_| !claimed.is_empty() || is_guess) {
-            owners.problems.push(format!("the sheet names `{}`, which doesn't identify one student", shown(name)));
-        }
-        owners.first = claimed.first().copied().filter(|at| team.contains(at) || owners.partners.contains(at));
-        owners.note = owners
-            .problems
-            .first()
-            .map(|problem| Diagnostic::new(file, 1, problem, "the ids of your group's members, separated by commas"));
         owners
     }
+
+    /// Credits the other students on the sheet of the submission `file`. `is_guess` means that its name merely contains
+    /// the author's name or id.
+    fn add_partners(&mut self, directory: &Directory, file: &str, claimed: &Claimed, is_guess: bool, group_size: usize) {
+        let Claimed { students, unknown, .. } = claimed;
+        let team: Vec<usize> = self.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
+        let names_team = students.iter().any(|at| team.contains(at));
+        if !names_team && let Some(&other) = students.first() {
+            self.mark_foreign(directory, file, other, is_guess);
+            return;
+        }
+
+        self.partners = students.iter().filter(|at| !team.contains(at)).copied().collect();
+        if !self.partners.is_empty() && students.len() > group_size {
+            self.partners.clear();
+            self.problems.push(format!("the sheet names {} students, but `group_size` is {group_size}", students.len()));
+        } else if (names_team || is_guess) && let Some(name) = unknown.first() {
+            self.problems.push(format!("the sheet names `{}`, which doesn't identify one student", shown(name)));
+        }
+
+        self.first = students.first().copied().filter(|at| team.contains(at) || self.partners.contains(at));
+        if let Some(problem) = self.problems.first() {
+            self.note = Some(Diagnostic::new(file, 1, problem, "the ids of your group's members, separated by commas"));
+        }
+    }
+
+    /// Records that the sheet names the student `other`, and nobody from the author's team.
+    fn mark_foreign(&mut self, directory: &Directory, file: &str, other: usize, is_guess: bool) {
+        let id = |at: usize| directory.roster().students.get(at).map_or("", |student| &student.id);
+        let what = format!(
+            "the submission is named after the student `{}`, but its sheet has the student id `{}`",
+            id(self.authors[0]),
+            id(other)
+        );
+        let expected = "the sheet's student id to match the file or folder name; the grade goes to the student that the file or \
+                        folder is named after";
+
+                        let reasons = if is_guess { &mut self.problems } else { &mut self.remarks };
+                        reasons.push(what.clone());
+                        self.is_foreign = true;
+                        self.note = Some(Diagnostic::new(file, 1, what, expected));
+                    }
+
+                    /// Reports the first student that the course system lists for the submission, but the roster doesn't have.
+                    fn note_unlisted(&mut self, directory: &Directory, unknown: &[String], claim: Option<&str>) {
+                        for other in unknown {
+                            // The sheet's id settles a name that the course system lists with another email address.
+                            if let Some(at) = directory.search(other).one() && self.authors.contains(&at)
+                            && claim.is_some_and(|claim| directory.roster().students[at].id.eq_ignore_ascii_case(claim)) {
+                                continue;
+                            }
+
+                            self.problems.push(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
+                            return;
+                        }
+                    }
 
     /// Accounts for the sheets that aren't graded, each with its path and `Student` line. If the upload's owner is uncertain, a
     /// classmate's sheet may mean that it holds the work of several students. If the graded sheet is a classmate's, the
     /// author's own may be the one that counts.
-    pub fn note_other_sheets(&mut self, directory: &Directory, sheets: &[(String, Option<String>)], is_guess: bool) {
+    fn note_other_sheets(&mut self, directory: &Directory, sheets: &[(String, Option<String>)], is_guess: bool) {
         let team = self.authors.iter().flat_map(|author| directory.teammates(*author));
         let group: Vec<usize> = team.chain(self.partners.iter().copied()).collect();
+
         for (path, claim) in sheets {
             let remark = format!("it has a second sheet, `{}`, which is not graded", shown(path));
             let author = claim.as_ref().and_then(|claim| directory.find(claim).one()).or(directory.search(path).one());
@@ -126,7 +211,7 @@ impl Owners {
     }
 
     /// Selects the variant that the sheet records, if `recipient` is one of the students that it counts for.
-    pub fn use_handout_of(&mut self, directory: &Directory, recipient: &str) {
+    fn use_handout_of(&mut self, directory: &Directory, recipient: &str) {
         let Some(at) = directory.find(recipient).one() else { return };
         if self.authors.iter().any(|author| directory.teammates(*author).contains(&at)) {
             // The values were drawn for this id, even if the roster now lists the student under another.
@@ -137,7 +222,7 @@ impl Owners {
     }
 
     /// Takes the variant from the sheet, because an anonymous roster lacks the id that the handout was made for.
-    pub fn trust_variant(&mut self, claim: Option<&str>, has_variants: bool) {
+    fn trust_variant(&mut self, claim: Option<&str>, has_variants: bool) {
         let mut ids = claim.unwrap_or_default().split([',', ';']).map(|id| id.trim_matches([' ', '`']));
         self.variant = ids.next().filter(|id| has_variants && !id.is_empty()).map(str::to_owned);
 
@@ -151,17 +236,19 @@ impl Owners {
 
     /// Reports a problem if Canvas named the submission `file` after a group whose other members are unknown. Canvas lists a
     /// group's work once, with the number of one member.
-    pub fn check_for_unknown_group(&mut self, directory: &Directory, file: &str) {
+    fn check_for_unknown_group(&mut self, directory: &Directory, file: &str) {
         let label = Label::parse(file).filter(|label| label.system == System::Canvas && !label.owner.is_empty());
-        let (Some(Label { owner, .. }), &[author], []) = (label, &self.authors[..], &self.partners[..]) else { return };
-        let (name, lower) = (&directory.roster().students[author].name, owner.to_lowercase());
-        // Canvas may drop the letters that aren't ASCII.
-        let spellings = [words(name), words(&name.replace(|c: char| !c.is_ascii(), ""))].concat();
-        let is_name = directory.find(&owner) != Match::Nobody
-            || spellings.iter().any(|word| word.len() > 1 && (lower.starts_with(word) || lower.ends_with(word)));
-        if is_name || self.by_claim || directory.teammates(author).len() > 1 {
+        let Some(Label { owner, .. }) = label else { return };
+        let [author] = self.authors[..] else { return };
+        if !self.partners.is_empty() || self.by_claim || directory.teammates(author).len() > 1 {
             return;
         }
+
+        let name = &directory.roster().students[author].name;
+        if directory.find(&owner) != Match::Nobody || resembles(&owner, name) {
+            return;
+        }
+
         let advice = "list its members under `groups` or [owners]";
         // The file may have a romanized form of the name, which can't be compared.
         if (name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()) {
@@ -174,4 +261,18 @@ impl Owners {
             self.problems.push(format!("`{}` seems to be a group; {advice}", shown(&owner)));
         }
     }
+}
+
+/// Returns whether a file's name is neither a course system's label nor exactly a student's id, address or name.
+fn is_free_text(directory: &Directory, name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or(name);
+    Label::parse(name).is_none() && [name, stem].iter().all(|text| directory.find(text) == Match::Nobody)
+}
+
+/// Returns whether the `owner` in one of Canvas's file names starts or ends with a word of `name`.
+fn resembles(owner: &str, name: &str) -> bool {
+    let owner = owner.to_lowercase();
+    // Canvas may drop the letters that aren't ASCII.
+    let spellings = [words(name), words(&name.replace(|c: char| !c.is_ascii(), ""))].concat();
+    spellings.iter().any(|word| word.len() > 1 && (owner.starts_with(word) || owner.ends_with(word)))
 }

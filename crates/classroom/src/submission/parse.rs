@@ -94,97 +94,128 @@ pub(crate) struct Parsed {
 /// Unpacks and parses one submission.
 pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmission) -> Parsed {
     let RawSubmission { name, submitted, content } = upload;
-    let is_packed = |path: &str| {
-        [".zip", ".gz", ".tgz", ".tar", ".rar", ".7z", ".xz"].iter().any(|end| path.to_lowercase().ends_with(end))
-    };
-    let has_archive = match &content {
-        Content::File(_) => is_packed(&name),
-        Content::Folder(entries) => entries.iter().any(|(path, _)| is_packed(path)),
-    };
-    let (files, mut notes) = open(&name, content);
+    let has_archive = has_archive(&name, &content);
+    let (files, notes) = open(&name, content);
     let is_damaged = has_archive && !notes.is_empty();
-    let mut sheet = None;
+
+    let mut submission = Submission::new(name, submitted, notes);
     let mut stamp = Stamp::default();
-    let mut sheet_path = name.clone();
-    let mut attachments = Files::new();
     let chosen = find_sheet(&files, assignment, edition);
-    match chosen.clone() {
+    match &chosen {
+        Some(path) => stamp = submission.read_sheet(&files, path, assignment, edition),
         None => {
             let expected = format!(
                 "a `{}` file that contains the answers (it can be inside a folder or a .zip archive)",
                 sheet::FILE
             );
-            notes.push(Diagnostic::new(&name, 1, "no answer sheet found", expected));
-        }
-        Some(path) => {
-            if files.len() > 1 || !name.ends_with(&path) {
-                sheet_path = format!("{name}/{path}");
-            }
-            match text::decode(&sheet_path, files.get(&path).unwrap_or_default()) {
-                Ok(text) => {
-                    let (read, found) = Sheet::read(&sheet_path, &text, assignment, edition);
-                    notes.extend(found);
-                    stamp = Stamp::read(&text);
-                    let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-                    attachments = files.below(folder);
-                    let file_name = path.rsplit('/').next().unwrap_or_default();
-                    // Leave out files that came with the handout, because they aren't the student's work.
-                    attachments
-                        .keep(|path| path != file_name && path != "assignment.toml" && !path.starts_with("exercises/"));
-                    sheet = Some(read);
-                }
-                Err(error) => {
-                    notes.push(error);
-                    // The ids are usually still legible. Without them, a partner would get a zero.
-                    let start = files.get(&path).unwrap_or_default().chunks(HEADER_BYTES).next().unwrap_or_default();
-                    sheet = Some(Sheet::read_head(&String::from_utf8_lossy(start), assignment));
-                }
-            }
+            submission.notes.push(Diagnostic::new(&submission.name, 1, "no answer sheet found", expected));
         }
     }
-    let claim = sheet.as_ref().and_then(|sheet| sheet.student.clone());
-    let is_work = sheet.as_ref().is_some_and(|sheet| !sheet.is_blank()) || claim.is_some() || is_damaged;
-    // A blank sheet earns a zero only if nothing suggests that the answers are elsewhere.
-    if sheet.as_ref().is_some_and(|sheet| sheet.is_blank() && !sheet.answers.is_empty()) {
-        if let Some((path, _)) =
-            files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content))
-        {
-            let found =
-                format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
-            notes.push(Diagnostic::new(&sheet_path, 1, found, "the commands in the sheet's code blocks"));
-        }
-        sheet = sheet.filter(|_| notes.is_empty());
-    }
-    // A sheet for another assignment answers different questions, and one without any block wasn't understood.
-    let fits =
-        |sheet: &Sheet| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id) && !sheet.answers.is_empty();
+
+    // Even a sheet that can't be graded shows whose work this is.
+    let sheet = submission.sheet.as_ref();
+    let claim = sheet.and_then(|sheet| sheet.student.clone());
+    let is_work = sheet.is_some_and(|sheet| !sheet.is_blank()) || claim.is_some() || is_damaged;
+    submission.drop_unusable_sheet(&files, assignment);
+
+    let other_sheets = other_sheets(&files, chosen.as_deref(), assignment);
     let parts: Vec<&[u8]> = files.iter().flat_map(|(path, content)| [path.as_bytes(), content]).collect();
-    let submission = Submission {
-        name,
-        student: Student::default(),
-        submitted,
-        attempt: 0,
-        counts: false,
-        sheet_path,
-        sheet: sheet.filter(fits),
-        files: attachments,
-        notes,
-        fingerprint: String::new(),
-    };
-    let others = files.iter().filter(|(path, content)| Some(*path) != chosen.as_deref() && is_sheet(path, content));
-    let signed = |(path, content): (&str, &[u8])| {
-        let text = text::decode(path, content).unwrap_or_default();
-        (path.to_owned(), Sheet::read_head(&text, assignment).student)
-    };
-    Parsed {
-        submission,
-        claim,
-        stamp,
-        is_work,
-        other_sheets: others.map(signed).collect(),
-        digest: digest::hex(&parts),
-    }
+    Parsed { submission, claim, stamp, is_work, other_sheets, digest: digest::hex(&parts) }
 }
+
+impl Submission {
+    /// Creates a submission that has no student and no sheet yet.
+    fn new(name: String, submitted: Option<Timestamp>, notes: Vec<Diagnostic>) -> Self {
+        Self {
+            sheet_path: name.clone(),
+            name,
+            student: Student::default(),
+            submitted,
+            attempt: 0,
+            counts: false,
+            sheet: None,
+            files: Files::new(),
+            notes,
+            fingerprint: String::new(),
+        }
+    }
+
+    /// Reads the sheet at `path`, attaches the files beside it, and returns what it records about its handout.
+    fn read_sheet(&mut self, files: &Files, path: &str, assignment: &Assignment, edition: &Edition) -> Stamp {
+        if files.len() > 1 || !self.name.ends_with(path) {
+            self.sheet_path = format!("{}/{path}", self.name);
+        }
+
+        let bytes = files.get(path).unwrap_or_default();
+        let text = match text::decode(&self.sheet_path, bytes) {
+            Ok(text) => text,
+            Err(error) => {
+                self.notes.push(error);
+                // The ids are usually still legible. Without them, a partner would get a zero.
+                let start = &bytes[..bytes.len().min(HEADER_BYTES)];
+                self.sheet = Some(Sheet::read_head(&String::from_utf8_lossy(start), assignment));
+                return Stamp::default();
+            }
+        };
+
+        let (sheet, found) = Sheet::read(&self.sheet_path, &text, assignment, edition);
+        self.sheet = Some(sheet);
+        self.notes.extend(found);
+
+        // Leave out files that came with the handout, because they aren't the student's work.
+        let (folder, file_name) = path.rsplit_once('/').unwrap_or(("", path));
+        self.files = files.below(folder);
+        self.files.keep(|path| path != file_name && path != "assignment.toml" && !path.starts_with("exercises/"));
+
+        Stamp::read(&text)
+    }
+
+    /// Drops a sheet that would get an undeserved zero, so that the submission counts as unreadable.
+    fn drop_unusable_sheet(&mut self, files: &Files, assignment: &Assignment) {
+        let Some(sheet) = &self.sheet else { return };
+
+        // A sheet for another assignment answers different questions, and one without any block wasn't understood.
+        let has_blocks = !sheet.answers.is_empty();
+        let mut is_usable = has_blocks && sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id);
+
+        // A blank sheet earns a zero only if nothing suggests that the answers are elsewhere.
+        if has_blocks && sheet.is_blank() {
+            let elsewhere = files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content));
+            if let Some((path, _)) = elsewhere {
+                let found =
+                    format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
+                    self.notes.push(Diagnostic::new(&self.sheet_path, 1, found, "the commands in the sheet's code blocks"));
+                }
+                is_usable &= self.notes.is_empty();
+            }
+
+            if !is_usable {
+                self.sheet = None;
+            }
+        }
+    }
+
+    /// Returns whether a submission is or contains an archive, judging by file names.
+    fn has_archive(name: &str, content: &Content) -> bool {
+        match content {
+            Content::File(_) => is_packed(name),
+            Content::Folder(entries) => entries.iter().any(|(path, _)| is_packed(path)),
+        }
+    }
+
+    fn is_packed(path: &str) -> bool {
+        [".zip", ".gz", ".tgz", ".tar", ".rar", ".7z", ".xz"].iter().any(|end| path.to_lowercase().ends_with(end))
+    }
+
+    /// Returns the path and `Student` line of each sheet other than `chosen`.
+    fn other_sheets(files: &Files, chosen: Option<&str>, assignment: &Assignment) -> Vec<(String, Option<String>)> {
+        let mut others = Vec::new();
+        for (path, content) in files.iter().filter(|(path, content)| Some(*path) != chosen && is_sheet(path, content)) {
+            let text = text::decode(path, content).unwrap_or_default();
+            others.push((path.to_owned(), Sheet::read_head(&text, assignment).student));
+        }
+        others
+    }
 
 /// Returns the `Student` line of a submission's sheet.
 pub fn claim_of(assignment: &Assignment, edition: &Edition, upload: RawSubmission) -> Option<String> {
@@ -207,30 +238,9 @@ pub fn is_sheet(path: &str, content: &[u8]) -> bool {
 fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
     let (mut files, mut notes) = match content {
         Content::File(bytes) => unpack(name, &bytes),
-        Content::Folder(mut entries) => {
-            // Photos must not use up the size limit before the sheet and its scripts are added.
-            entries.sort_by_key(|(_, entry)| matches!(entry, Entry::File(bytes) if bytes.len() > SMALL_BYTES));
-            let (mut files, mut notes) = (Files::new(), Vec::new());
-            let has_sheet =
-                entries.iter().any(|(path, entry)| matches!(entry, Entry::File(bytes) if is_sheet(path, bytes)));
-            for (path, entry) in entries.into_iter().take(limits::ENTRIES) {
-                match entry {
-                    // Apply the per-file size limit to the files inside an archive, not to the archive itself.
-                    Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
-                        let (inner, diagnostics) = unpack(&format!("{name}/{path}"), &bytes);
-                        notes.extend(diagnostics);
-                        for (path, content) in inner.iter() {
-                            notes.extend(files.add(name, path, content.to_vec()).err());
-                        }
-                    }
-                    Entry::File(bytes) => notes.extend(files.add(name, &path, bytes).err()),
-                    Entry::Link => notes.push(not_regular_file(name, &path, "a link")),
-                    Entry::NoFile => notes.push(not_regular_file(name, &path, "not a readable file")),
-                }
-            }
-            (files, notes)
-        }
+        Content::Folder(entries) => open_folder(name, entries),
     };
+
     // A course management system may have put the student's archive inside another archive.
     for _ in 0..limits::NESTED {
         let packed = files.iter().filter(|(_, content)| is_archive(content)).map(|(path, _)| path.to_owned());
@@ -239,11 +249,8 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
             break;
         }
         for path in packed {
-            let (inner, diagnostics) = unpack(&format!("{name}/{path}"), &files.take(&path).unwrap_or_default());
-            notes.extend(diagnostics);
-            for (path, content) in inner.iter() {
-                notes.extend(files.add(name, path, content.to_vec()).err());
-            }
+            let bytes = files.take(&path).unwrap_or_default();
+            notes.extend(unpack_into(&mut files, name, &path, &bytes));
         }
     }
 
@@ -253,6 +260,38 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
     }
     (files, notes)
 }
+
+/// Collects the files of a submitted folder. Its archives are unpacked only if it has no sheet.
+fn open_folder(name: &str, mut entries: Vec<(String, Entry)>) -> (Files, Vec<Diagnostic>) {
+    // Photos must not use up the size limit before the sheet and its scripts are added.
+    entries.sort_by_key(|(_, entry)| matches!(entry, Entry::File(bytes) if bytes.len() > SMALL_BYTES));
+    let has_sheet =
+        entries.iter().any(|(path, entry)| matches!(entry, Entry::File(bytes) if is_sheet(path, bytes)));
+
+        let mut files = Files::new();
+        let mut notes = Vec::new();
+        for (path, entry) in entries.into_iter().take(limits::ENTRIES) {
+            match entry {
+                // Apply the per-file size limit to the files inside an archive, not to the archive itself.
+                Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
+                    notes.extend(unpack_into(&mut files, name, &path, &bytes));
+                }
+                Entry::File(bytes) => notes.extend(files.add(name, &path, bytes).err()),
+                Entry::Link => notes.push(not_regular_file(name, &path, "a link")),
+                Entry::NoFile => notes.push(not_regular_file(name, &path, "not a readable file")),
+            }
+        }
+        (files, notes)
+    }
+
+    /// Adds the content of the archive at `path` in the submission `name` to `files`, and returns the problems.
+    fn unpack_into(files: &mut Files, name: &str, path: &str, bytes: &[u8]) -> Vec<Diagnostic> {
+        let (inner, mut notes) = unpack(&format!("{name}/{path}"), bytes);
+        for (path, content) in inner.iter() {
+            notes.extend(files.add(name, path, content.to_vec()).err());
+        }
+        notes
+    }
 
 fn is_markdown(path: &str) -> bool {
     let path = path.to_lowercase();
@@ -283,11 +322,13 @@ fn find_sheet(files: &Files, assignment: &Assignment, edition: &Edition) -> Opti
             || is_sheet(path, content)
             || (path.to_lowercase().ends_with(".txt") && read(path, content).student.is_some())
     };
+
     let mut texts: Vec<_> = files.iter().filter(is_candidate).collect();
     texts.sort_by_cached_key(|(path, content)| {
         let named = path.rsplit('/').next().is_some_and(|name| name.to_lowercase() == sheet::FILE);
         let has_blocks = is_sheet(path, content);
-        (!has_blocks || read(path, content).is_blank(), !has_blocks, !named, path.matches('/').count(), *path)
+        let has_commands = has_blocks && !read(path, content).is_blank();
+        (!has_commands, !has_blocks, !named, path.matches('/').count(), *path)
     });
     texts.first().map(|(path, _)| (*path).to_owned())
 }

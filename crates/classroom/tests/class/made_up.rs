@@ -38,12 +38,7 @@ pub fn submissions(assignment: &Assignment, uploads: Vec<RawSubmission>) -> Vec<
 pub fn replay(exercise: &Exercise, submission: &Submission, checks: &str) -> Replay {
     let commands =
         submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id)).cloned().unwrap_or_default();
-    let status = |letter| match letter {
-        'p' => Status::Pass,
-        'f' => Status::Fail,
-        'e' => Status::Error,
-        _ => Status::Skip,
-    };
+
     let checks = exercise.checks.iter().zip(checks.chars()).map(|(weighed, letter)| {
         let seen = if letter == 'p' { "as expected" } else { "only `none`, <b>sadly</b>" };
         let result = CheckResult {
@@ -54,7 +49,27 @@ pub fn replay(exercise: &Exercise, submission: &Submission, checks: &str) -> Rep
         };
         CheckReport::new(&weighed.check, result)
     });
-    let ran = |command: lab::Command| Ran {
+
+    Replay {
+        exercise: exercise.id.clone(),
+        commands: commands.into_iter().map(ran).collect(),
+        checks: checks.collect(),
+        trouble: None,
+    }
+}
+
+fn status(letter: char) -> Status {
+    match letter {
+        'p' => Status::Pass,
+        'f' => Status::Fail,
+        'e' => Status::Error,
+        _ => Status::Skip,
+    }
+}
+
+/// Fakes a command's result. It times out if it contains `never`, and fails if it contains `wrong`.
+fn ran(command: lab::Command) -> Ran {
+    Ran {
         line: command.source_line,
         node: command.node,
         end: if command.line.contains("never") {
@@ -64,12 +79,6 @@ pub fn replay(exercise: &Exercise, submission: &Submission, checks: &str) -> Rep
         },
         output: format!("{}: <done>", command.line),
         command: command.line,
-    };
-    Replay {
-        exercise: exercise.id.clone(),
-        commands: commands.into_iter().map(ran).collect(),
-        checks: checks.collect(),
-        trouble: None,
     }
 }
 
@@ -98,6 +107,7 @@ pub fn graded_class() -> ClassGrades {
         upload("di.rar", "2026-10-05T20:00:00Z", "Rar!".into()),
         upload("<img src=x>.md", "2026-10-05T20:00:00Z", "```console {step=open}\n$ a\n```\n".into()),
     ];
+
     let all = submissions(&assignment, uploads);
     let grades = all.iter().filter(|one| one.counts).map(|one| {
         let checks: &[&str] = match one.student.id.as_str() {
@@ -107,6 +117,7 @@ pub fn graded_class() -> ClassGrades {
         };
         grade(&assignment, one, checks)
     });
+
     let mut class =
         ClassGrades::new(&assignment, &assignment.edition_of("").unwrap(), &super::roster(), &all, grades.collect());
     class.alike.push(Alike { students: ["ada".into(), "cy".into()], percent: 80, lines: vec![NASTY.into()] });

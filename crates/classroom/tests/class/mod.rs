@@ -38,9 +38,8 @@ pub fn book() -> Vec<Source> {
 pub fn folder(from: &str, to: &str) -> Files {
     let mut files = Files::new();
     for (path, text) in FOLDER {
-        files
-            .add("folder", path, if from.is_empty() { (*text).to_owned() } else { text.replace(from, to) }.into_bytes())
-            .unwrap();
+        let text = if from.is_empty() { (*text).to_owned() } else { text.replace(from, to) };
+        files.add("folder", path, text.into_bytes()).unwrap();
     }
     files
 }

@@ -107,21 +107,18 @@ pub fn folder() -> Files {
 pub fn parcel(student: &Student, assignment: &Assignment) -> Option<RawSubmission> {
     let edition = assignment.edition_of(&student.id).unwrap();
     let values = assignment.values(student.of.as_ref().unwrap_or(&student.id));
-    let typed = |lines: &Option<String>| {
-        // Split into commands, keeping backslash continuations together.
-        let lines = variant::fill(lines.as_deref().unwrap_or_default(), &values).replace("\\\n", "\\\u{0}");
-        let lines = lines.lines().map(|line| Typed { node: "manager1".into(), line: line.replace('\u{0}', "\n") });
-        lines.collect::<Vec<_>>()
-    };
     let answers =
         [("once", &student.once), ("mailer", &student.mailer), ("coupons", &student.coupons), ("shop", &student.shop)];
-    let answers = answers.into_iter().map(|(id, lines)| (id.to_owned(), typed(lines))).collect();
+    let answers = answers.into_iter().map(|(id, lines)| (id.to_owned(), typed(lines.as_deref().unwrap_or_default(), &values))).collect();
     let text = sheet::write(assignment, &edition, Some(&student.id), &answers, &student.hints);
+
     let mut files = Files::new();
     files.add("", "sheet.md", text.clone().into_bytes()).unwrap();
     for (path, text) in &student.files {
         files.add("", path, variant::fill(text, &values).into_bytes()).unwrap();
     }
+
+    // Package or damage the files as the fixture says.
     let all =
         |files: &Files| files.iter().map(|(path, content)| (path.to_owned(), Entry::File(content.to_vec()))).collect();
     let (end, content) = match student.form.as_str() {
@@ -147,8 +144,15 @@ pub fn parcel(student: &Student, assignment: &Assignment) -> Option<RawSubmissio
         "nothing" => return None,
         other => panic!("{}: as = {other:?}", student.id),
     };
+
     let submitted = student.submitted.as_deref().unwrap_or("2026-10-05T12:00:00Z");
     Some(RawSubmission { name: format!("{}{end}", student.id), submitted: due::moment(submitted), content })
+}
+
+/// Fills in an answer and splits it into commands, keeping backslash continuations together.
+fn typed(answer: &str, values: &variant::Values) -> Vec<Typed> {
+    let lines = variant::fill(answer, values).replace("\\\n", "\\\u{0}");
+    lines.lines().map(|line| Typed { node: "manager1".into(), line: line.replace('\u{0}', "\n") }).collect()
 }
 
 /// Parses the assignment in [`folder`]. `book` must contain chapter 3.

@@ -42,6 +42,34 @@ struct Found {
     text: String,
 }
 
+impl Found {
+    /// Returns the index of the line after its last one.
+    fn end(&self) -> usize {
+        self.line_index + self.text.split('\n').count()
+    }
+}
+
+/// Whether a line without a prompt may be the output of a command above it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Output {
+    /// The line follows no command.
+    None,
+    /// It follows a command whose output doesn't look like commands.
+    Plain,
+    /// It follows a command that may print lines that look like commands.
+    Ambiguous,
+}
+
+/// The state of reading a block from top to bottom.
+struct Reading {
+    /// See [`Block::is_bare`].
+    is_bare: bool,
+    commands: Vec<Found>,
+    /// The node that the next command runs on.
+    node: String,
+    output: Output,
+}
+
 impl Block<'_> {
     /// Returns the block's lines in the standard `node$ command` form. `below` gets the other lines that follow each command,
     /// by the command's line number.
@@ -49,22 +77,23 @@ impl Block<'_> {
         let before = notes.len();
         let commands = self.commands(notes);
         let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
-        if let Some(line_index) =
-            self.lines.iter().position(is_filled).filter(|_| commands.is_empty() && notes.len() == before)
-        {
+        if commands.is_empty() && notes.len() == before && let Some(line_index) = self.lines.iter().position(is_filled) {
             self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
         }
 
+
+        // Keep what stands between each command and the next, without empty prompts.
         let ends = commands.iter().skip(1).map(|next| next.line_index).chain([self.lines.len()]);
         for (command, end) in commands.iter().zip(ends) {
-            let start = command.line_index + command.text.split('\n').count();
-            let lines = self.lines.get(start..end).unwrap_or_default().iter();
+            let lines = self.lines.get(command.end()..end).unwrap_or_default().iter();
             let lines: Vec<&str> = lines.map(|line| if self.prompt(line).is_some() { "" } else { line }).collect();
             if lines.iter().any(|line| !line.trim().is_empty()) {
                 below.insert(self.first_line + command.line_index, lines.join("\n"));
             }
         }
 
+
+        // Write each command on its original lines, and leave all other lines empty.
         let mut out = vec![String::new(); self.lines.len()];
         for Found { line_index, node, text } in commands {
             for (number, (line, part)) in out.iter_mut().skip(line_index).zip(text.split('\n')).enumerate() {
@@ -83,93 +112,28 @@ impl Block<'_> {
         prompt::any(line.trim_start_matches(is_invisible), self.nodes)
     }
 
+    /// Finds the commands among the block's lines.
     fn commands(&self, notes: &mut Vec<Diagnostic>) -> Vec<Found> {
-        let bare = self.is_bare();
-        let mut commands: Vec<Found> = Vec::new();
-        let mut node = self.default_node.to_owned();
-        // `in_output`: the current line follows a command, so it may be that command's output. `ambiguous`: that output
-        // might contain lines that look like commands.
-        let (mut in_output, mut ambiguous) = (false, false);
+        let is_bare = self.is_bare();
+        let mut reading = Reading { is_bare, commands: Vec::new(), node: self.default_node.to_owned(), output: Output::None };
+
         let mut next = 0;
         while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
             let line_index = next;
             next += 1;
-            let text = line.trim();
-            let first = if let Some(mut prompt) = self.prompt(line) {
-                // A line may have two prompts, if the student pasted a terminal line after the prompt that the answer
-                // sheet provides.
-                let is_ours = |inner: &Prompt<'_>| inner.host.as_ref().is_none_or(|host| self.is_node(host));
-                // A second `$` only counts as a prompt if a space follows it. Otherwise it starts a variable name.
-                let is_apart = |inner: &Prompt<'_>| {
-                    prompt
-                        .command
-                        .trim_end()
-                        .strip_suffix(inner.command.trim_end())
-                        .is_some_and(|before| before.ends_with(char::is_whitespace))
-                };
-                let inner = self.prompt(prompt.command).filter(is_ours).filter(is_apart);
-                if let Some(inner) = inner.filter(|inner| prompt::is_command(inner.command)) {
-                    prompt = Prompt { host: inner.host.or(prompt.host), command: inner.command };
-                }
-                (in_output, ambiguous) = (false, false);
-                match prompt.host {
-                    Some(host) if self.is_node(&host) => node = host,
-                    Some(_) if prompt.command.starts_with("swarmlab ") => {}
-                    Some(host) => {
-                        let what = format!("`{}` is not a node of this lab, so this line is not run", cut(&host, 40));
-                        let note = self.diagnostic(line_index, &what, &format!("one of {}", self.nodes.join(", ")));
-                        notes.push(note.did_you_mean(&host, self.nodes.iter().map(String::as_str)));
-                        (in_output, ambiguous) = (true, true);
-                        continue;
-                    }
-                    None => self.default_node.clone_into(&mut node),
-                }
-                prompt.command
-            } else if text.starts_with("^C") || text.ends_with("^C") {
-                if let Some(last) = commands.last_mut().filter(|_| in_output) {
-                    interrupt(last);
-                }
-                continue;
-            } else if text.starts_with('#') {
-                if prompt::runs_docker(text.trim_start_matches('#')) && !ambiguous {
-                    self.note(
-                        notes,
-                        line_index,
-                        "the command on this line is not run, because the leading `#` makes the line a comment",
-                        &self.expected_prompt(),
-                    );
-                }
-                continue;
-            } else if in_output && line.starts_with(' ') && text.starts_with("docker swarm join --token") {
-                // Skip this line: it isn't a command, but output of `docker swarm init` or `docker swarm join-token`.
-                continue;
-            } else if bare || !ambiguous && prompt::is_command(text) {
-                text
-            } else {
-                let follows_command =
-                    commands.last().is_some_and(|last| last.line_index + last.text.split('\n').count() == line_index);
-                if ambiguous && prompt::calls_docker(text) {
-                    let what = "this line has no prompt, so it is read as output of the command above and is not run";
-                    self.note(notes, line_index, what, &self.expected_prompt());
-                } else if !ambiguous && follows_command && text.starts_with("--") && !text.starts_with("---") {
-                    let what = "this line seems to continue the command above, but is read as output and is not run";
-                    self.note(notes, line_index, what, "a `\\` at the end of the line above");
-                } else if !ambiguous && prompt::hides_command(text) {
-                    self.note(
-                        notes,
-                        line_index,
-                        "the prompt on this line is not recognised, so the command is not run",
-                        &self.expected_prompt(),
-                    );
-                }
-                continue;
+
+            let first = match self.prompt(line) {
+                Some(prompt) => self.read_prompted(prompt, line_index, &mut reading, notes),
+                None => self.read_unprompted(line, line_index, &mut reading, notes),
             };
+            let Some(first) = first else { continue };
             let whole = self.whole_command(first, &mut next, notes);
             if whole.trim().is_empty() {
                 continue;
             }
+
             let text = self.clean(&whole, line_index, notes);
-            if bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';']) {
+            if is_bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';']) {
                 self.note(
                     notes,
                     line_index,
@@ -177,10 +141,109 @@ impl Block<'_> {
                     &self.expected_prompt(),
                 );
             }
-            (in_output, ambiguous) = (true, !bare && prompt::may_print_commands(&text));
-            commands.extend(self.place(Found { line_index, node: node.clone(), text }, &mut node));
+
+            reading.output = if !is_bare && prompt::may_print_commands(&text) { Output::Ambiguous } else { Output::Plain };
+            let found = Found { line_index, node: reading.node.clone(), text };
+            reading.commands.extend(self.place(found, &mut reading.node));
         }
-        commands
+        reading.commands
+    }
+
+    /// Switches to the prompt's node and returns the command after the prompt, or `None` if the node is unknown.
+    fn read_prompted<'l>(&self, prompt: Prompt<'l>, line_index: usize, reading: &mut Reading, notes: &mut Vec<Diagnostic>) -> Option<&'l str> {
+        let prompt = self.merge_second_prompt(prompt);
+        match prompt.host {
+            Some(host) if self.is_node(&host) => reading.node = host,
+            // The student's own machine may have any name.
+            Some(_) if prompt.command.starts_with("swarmlab ") => {}
+            Some(host) => {
+                let what = format!("`{}` is not a node of this lab, so this line is not run", cut(&host, 40));
+                let note = self.diagnostic(line_index, &what, &format!("one of {}", self.nodes.join(", ")));
+                notes.push(note.did_you_mean(&host, self.nodes.iter().map(String::as_str)));
+                reading.output = Output::Ambiguous;
+                return None;
+            }
+            None => self.default_node.clone_into(&mut reading.node),
+        }
+
+        reading.output = Output::None;
+        Some(prompt.command)
+    }
+
+    /// A line has two prompts if the student pasted a terminal line after the prompt that the answer sheet provides.
+    fn merge_second_prompt<'l>(&self, outer: Prompt<'l>) -> Prompt<'l> {
+        let Some(inner) = self.prompt(outer.command) else { return outer };
+        let is_ours = inner.host.as_ref().is_none_or(|host| self.is_node(host));
+
+        // A second `$` only counts as a prompt if a space follows it. Otherwise it starts a variable name.
+        let before_command = outer.command.trim_end().strip_suffix(inner.command.trim_end());
+        let is_apart = before_command.is_some_and(|before| before.ends_with(char::is_whitespace));
+
+        if is_ours && is_apart && prompt::is_command(inner.command) {
+            return Prompt { host: inner.host.or(outer.host), command: inner.command };
+        }
+        outer
+    }
+
+    /// Returns the command on a line without a prompt, or `None` if the line is output or a comment.
+    fn read_unprompted<'l>(&self, line: &'l str, line_index: usize, reading: &mut Reading, notes: &mut Vec<Diagnostic>) -> Option<&'l str> {
+        let text = line.trim();
+        let in_output = reading.output != Output::None;
+        let ambiguous = reading.output == Output::Ambiguous;
+
+        if text.starts_with("^C") || text.ends_with("^C") {
+            if in_output && let Some(last) = reading.commands.last_mut() {
+                interrupt(last);
+            }
+            return None;
+        }
+
+        if text.starts_with('#') {
+            if prompt::runs_docker(text.trim_start_matches('#')) && !ambiguous {
+                self.note(
+                    notes,
+                    line_index,
+                    "the command on this line is not run, because the leading `#` makes the line a comment",
+                    &self.expected_prompt(),
+                );
+            }
+            return None;
+        }
+
+        // This isn't a command, but output of `docker swarm init` or `docker swarm join-token`.
+        if in_output && line.starts_with(' ') && text.starts_with("docker swarm join --token") {
+            return None;
+        }
+
+        if reading.is_bare || (!ambiguous && prompt::is_command(text)) {
+            return Some(text);
+        }
+        self.note_doubtful_output(text, line_index, reading, notes);
+        None
+    }
+
+    /// Reports a line that is read as output, if the student may have meant it as a command.
+    fn note_doubtful_output(&self, text: &str, line_index: usize, reading: &Reading, notes: &mut Vec<Diagnostic>) {
+        if reading.output == Output::Ambiguous {
+            if prompt::calls_docker(text) {
+                let what = "this line has no prompt, so it is read as output of the command above and is not run";
+                self.note(notes, line_index, what, &self.expected_prompt());
+            }
+            return;
+        }
+
+        let follows_command = reading.commands.last().is_some_and(|last| last.end() == line_index);
+        if follows_command && text.starts_with("--") && !text.starts_with("---") {
+            let what = "this line seems to continue the command above, but is read as output and is not run";
+            self.note(notes, line_index, what, "a `\\` at the end of the line above");
+        } else if prompt::hides_command(text) {
+            self.note(
+                notes,
+                line_index,
+                "the prompt on this line is not recognised, so the command is not run",
+                &self.expected_prompt(),
+            );
+        }
     }
 
     /// Returns the whole command, including its continuation lines from `next` onwards.
@@ -190,15 +253,19 @@ impl Block<'_> {
         // The number of lines that definitely belong to the command. If a loop or quote is never closed, only these
         // lines are used, so that one typo doesn't swallow later commands.
         let mut confirmed_len = 1;
+
         while let Some(line) = self.lines.get(*next + lines.len() - 1) {
-            let marked = line.strip_prefix("> ").or((*line == ">").then_some(""));
-            let is_prompt =
-                prompt::standard(line).is_some() || !script.in_here_document() && self.prompt(line).is_some();
-            let unmarked = script.is_open() && !is_prompt && lines.len() < confirmed_len + MAX_CONTINUATION;
-            let Some(mut more) = marked.or(unmarked.then_some(*line)) else { break };
-            if marked.is_none() && !script.in_here_document() && more.trim_end().ends_with('\\') {
-                more = more.trim_end();
-            }
+            // A line continues the command if it starts with `>`, or if the shell would ask for more.
+            let marked = if *line == ">" { Some("") } else { line.strip_prefix("> ") };
+            let is_prompt = prompt::standard(line).is_some() || (!script.in_here_document() && self.prompt(line).is_some());
+            let is_needed = script.is_open() && !is_prompt && lines.len() < confirmed_len + MAX_CONTINUATION;
+            let more = match marked {
+                Some(more) => more,
+                None if !is_needed => break,
+                None if !script.in_here_document() && line.trim_end().ends_with('\\') => line.trim_end(),
+                None => line,
+            };
+
             let confirmed = confirmed_len == lines.len() && (marked.is_some() || script.takes_next_line());
             script.feed(more);
             lines.push(more);
@@ -206,11 +273,13 @@ impl Block<'_> {
                 confirmed_len = lines.len();
             }
         }
+
         if script.in_here_document() || lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty()) {
             let expected =
                 "the rest of the command, such as a closing quote, `done`, `fi`, or the line that ends a here-document";
             self.note(notes, *next - 1, "this command is incomplete", expected);
         }
+
         lines.truncate(confirmed_len);
         *next += confirmed_len - 1;
         lines.join("\n")
@@ -220,34 +289,32 @@ impl Block<'_> {
     /// have meant the text as written, it's left unchanged and a diagnostic is added to `notes`.
     fn clean(&self, text: &str, line_index: usize, notes: &mut Vec<Diagnostic>) -> String {
         let script = Script::of(text);
-        let (mut out, mut line, mut skip_to, mut noted) = (String::new(), line_index, 0, false);
+        let mut out = String::new();
+        let mut line = line_index;
+        let mut skip_to = 0;
+        let mut noted = false;
+
         for (offset, c) in text.char_indices() {
             line += usize::from(c == '\n');
-            let (syntax, rest) = (script.is_syntax(offset), text.get(offset..).unwrap_or_default());
-            let odd_blank = c.is_whitespace() && !c.is_ascii();
-            let starts = |word: &str| {
-                rest.strip_prefix(word).is_some_and(|after| after.starts_with(char::is_whitespace)) && starts_call(&out)
-            };
-            match c {
-                _ if offset < skip_to => {}
+            if offset < skip_to {
+                continue;
+            }
+
+            let is_syntax = script.is_syntax(offset);
+            let rest = &text[offset..];
+            if is_syntax && calls_program(&out, rest, "sudo") && let Some(command) = after_sudo(rest) {
                 // Remove `sudo`: every command already runs as the root user.
-                's' if syntax && starts("sudo") && after_sudo(rest).is_some() => {
-                    skip_to = text.len() - after_sudo(rest).map_or(0, str::len);
-                }
-                'D' if syntax && starts("Docker") => out.push('d'),
-                _ if syntax && odd_blank => out.push(' '),
-                _ if syntax && is_invisible(c) => {}
+                skip_to = text.len() - command.len();
+                continue;
+            }
+
+            match c {
+                'D' if is_syntax && calls_program(&out, rest, "Docker") => out.push('d'),
+                _ if is_syntax && is_special_space(c) => out.push(' '),
+                _ if is_syntax && is_invisible(c) => {}
                 _ => {
-                    if !noted && syntax && TYPOGRAPHIC.contains(c) {
-                        let what = format!(
-                            "the command contains `{c}`, a character that the shell doesn't understand (a word processor probably inserted it)"
-                        );
-                        self.note(notes, line, &what, "plain quotes, hyphens and spaces");
-                        noted = true;
-                    } else if !noted && odd_blank {
-                        let what =
-                            format!("the text contains a non-breaking or other special space (U+{:04X})", u32::from(c));
-                        self.note(notes, line, &what, "a plain space, unless the special space is intentional");
+                    if !noted && let Some(note) = self.suspicious_character(c, is_syntax, line) {
+                        notes.push(note);
                         noted = true;
                     }
                     out.push(c);
@@ -257,6 +324,22 @@ impl Block<'_> {
         out
     }
 
+    /// Returns a note about a character that the student probably didn't mean to type.
+    fn suspicious_character(&self, c: char, is_syntax: bool, line_index: usize) -> Option<Diagnostic> {
+        if is_syntax && TYPOGRAPHIC.contains(c) {
+            let what = format!(
+                "the command contains `{c}`, a character that the shell doesn't understand (a word processor probably inserted it)"
+            );
+            return Some(self.diagnostic(line_index, &what, "plain quotes, hyphens and spaces"));
+        }
+        if is_special_space(c) {
+            let what =
+                format!("the text contains a non-breaking or other special space (U+{:04X})", u32::from(c));
+                return Some(self.diagnostic(line_index, &what, "a plain space, unless the special space is intentional"));
+            }
+            None
+        }
+
     /// Decides which machine a command runs on. For example, `swarmlab fault` must run on the student's own machine.
     /// For a plain `swarmlab shell NODE`, this only updates `node` and returns `None`.
     fn place(&self, found: Found, node: &mut String) -> Option<Found> {
@@ -264,6 +347,7 @@ impl Block<'_> {
         let [call] = calls.as_slice() else { return Some(found) };
         let moved =
             |node: &str, text: String| Some(Found { line_index: found.line_index, node: node.to_owned(), text });
+
         match call.argv().as_slice() {
             argv @ ["swarmlab", "fault" | "backup", ..] => moved(LAB_NODE, argv.join(" ")),
             ["swarmlab", "shell", name] if self.is_node(name) => {
@@ -313,6 +397,15 @@ fn interrupt(command: &mut Found) {
 /// Returns whether `c` is a zero-width character, which web pages and word processors leave in copied text.
 fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' | '\u{ad}')
+}
+
+fn is_special_space(c: char) -> bool {
+    c.is_whitespace() && !c.is_ascii()
+}
+
+/// Returns whether `rest`, which follows the text `before`, starts with a call of `program`.
+fn calls_program(before: &str, rest: &str, program: &str) -> bool {
+    rest.strip_prefix(program).is_some_and(|after| after.starts_with(char::is_whitespace)) && starts_call(before)
 }
 
 /// Returns whether a shell would read the word that follows the text `before` as a program name.

@@ -103,11 +103,17 @@ impl Facts {
             Some(code) => parts.push(format!("exit {code} {}", stamp_of(command))),
             None => {}
         }
-        parts.extend((self.pause.as_secs() > 0).then(|| format!("{} s later", self.pause.as_secs())));
-        parts.extend(self.converged.then(|| CONVERGED.to_owned()));
+        if self.pause.as_secs() > 0 {
+            parts.push(format!("{} s later", self.pause.as_secs()));
+        }
+        if self.converged {
+            parts.push(CONVERGED.to_owned());
+        }
 
         let mut lines = vec![command.to_owned()];
-        lines.extend((!parts.is_empty()).then(|| parts.join(", ")));
+        if !parts.is_empty() {
+            lines.push(parts.join(", "));
+        }
         for (word, meaning) in &self.meanings {
             let line = format!("{word} is {}", meaning.as_deref().unwrap_or(PLAIN_TEXT));
             lines.push(line.replace(char::is_control, "?"));

@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab::{Answer, Command, Diagnostic};
 
-use super::stamp::head_key;
+use super::stamp::{head_key, head_lines};
 use super::{Assignment, Edition};
 use crate::text::cut;
 use block::Block;
@@ -82,44 +82,49 @@ impl Sheet {
         if let Err(newer) = check_format(path, text) {
             return (Self::read_head(text, assignment), vec![newer]);
         }
+
         let (answers, answer_notes) = Self::read_answers(path, text, edition);
         found.extend(answer_notes);
         let mut sheet = Self::read_head(text, assignment);
-        let mut report = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
-        if let Some(other) = sheet.assignment.as_ref().filter(|id| **id != assignment.id) {
-            let what = format!("this sheet is for a different assignment, `{}`", cut(other, 60));
-            report(line_of(text, "assignment"), what, &format!("a sheet for the assignment `{}`", assignment.id));
+        sheet.check_head(path, text, assignment, &mut found);
+
+        if answers.is_empty() {
+            found.push(no_answers(path, text, assignment));
+        } else {
+            for line in stray_commands(text, assignment, edition) {
+                let what = "this command is outside the exercise blocks, so it is not run";
+                let expected = "every command to be in a code block that has `{step=...}` on its opening line";
+                found.push(Diagnostic::new(path, line, what, expected));
+            }
         }
-        let other = sheet.edition.as_ref().filter(|edition| !assignment.knows_edition(edition));
-        if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
+
+        sheet.add_answers(path, answers, assignment, &mut found);
+        if super::Stamp::read(text).handed_out_by.is_some() {
+            sheet.answers.values_mut().flatten().for_each(facts::attach_earlier_release);
+        }
+
+        found.sort_by_key(|diagnostic| diagnostic.line);
+        (sheet, found)
+    }
+
+    /// Reports a header that names another assignment, or an unknown edition of this one.
+    fn check_head(&self, path: &str, text: &str, assignment: &Assignment, found: &mut Vec<Diagnostic>) {
+        if let Some(other) = self.assignment.as_ref().filter(|id| **id != assignment.id) {
+            let what = format!("this sheet is for a different assignment, `{}`", cut(other, 60));
+            let expected = format!("a sheet for the assignment `{}`", assignment.id);
+            found.push(Diagnostic::new(path, line_of(text, "assignment"), what, expected));
+        } else if let Some(other) = self.edition.as_ref().filter(|edition| !assignment.knows_edition(edition)) {
             let what = format!(
                 "this sheet is for a different edition of the assignment (`{}`), so the exercises may not match",
                 cut(other, 60)
             );
-            report(
-                line_of(text, "edition"),
-                what,
-                &format!("a sheet for the edition that is being graded (`{}`)", assignment.edition),
-            );
+            let expected = format!("a sheet for the edition that is being graded (`{}`)", assignment.edition);
+            found.push(Diagnostic::new(path, line_of(text, "edition"), what, expected));
         }
-        if answers.is_empty() {
-            let fence = text.lines().position(|line| line.starts_with("```"));
-            let what = match fence {
-                Some(_) => "this code block has no exercise id",
-                None => "the sheet contains no answers",
-            };
-            let first = assignment.exercises().next().unwrap_or_default();
-            report(
-                fence.map_or(1, |at| at + 1),
-                what.to_owned(),
-                &format!("a code block for each exercise, with an opening line such as ```console {{step={first}}}"),
-            );
-        } else {
-            for line in stray_commands(text, assignment, edition) {
-                let what = "this command is outside the exercise blocks, so it is not run".to_owned();
-                report(line, what, "every command to be in a code block that has `{step=...}` on its opening line");
-            }
-        }
+    }
+
+    /// Stores the answers by exercise, and reports unknown exercises and duplicates.
+    fn add_answers(&mut self, path: &str, answers: Vec<Answer>, assignment: &Assignment, found: &mut Vec<Diagnostic>) {
         let known: Vec<&str> = assignment.exercises().collect();
         for answer in answers {
             if !known.contains(&answer.step.as_str()) {
@@ -129,7 +134,8 @@ impl Sheet {
                 found.push(diagnostic.did_you_mean(&answer.step, known.iter().copied()));
                 continue;
             }
-            if let Some(before) = sheet.answers.get_mut(&answer.step) {
+
+            if let Some(before) = self.answers.get_mut(&answer.step) {
                 if !before.is_empty() && !answer.commands.is_empty() {
                     let what = format!("duplicate answer to `{}`", answer.step);
                     let expected =
@@ -138,15 +144,9 @@ impl Sheet {
                 }
                 before.extend(answer.commands);
             } else {
-                sheet.answers.insert(answer.step, answer.commands);
+                self.answers.insert(answer.step, answer.commands);
             }
         }
-        if super::Stamp::read(text).handed_out_by.is_some() {
-            sheet.answers.values_mut().flatten().for_each(facts::attach_earlier_release);
-        }
-
-        found.sort_by_key(|diagnostic| diagnostic.line);
-        (sheet, found)
     }
 
     /// Parses the answer blocks. All fences in `text` must be closed.
@@ -154,6 +154,8 @@ impl Sheet {
         let mut found = Vec::new();
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         let mut below = BTreeMap::new();
+
+        // Rewrite each block in the standard form, in place, so that line numbers stay the same.
         visit_blocks(path, text, edition, |_, block| {
             let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
             if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
@@ -165,12 +167,13 @@ impl Sheet {
                     "commands only on the lines below the opening line",
                 ));
             }
-            for (line, normal) in
-                lines.iter_mut().skip(block.first_line - 1).zip(block.normalize(&mut below, &mut found))
-            {
+
+            let normalized = block.normalize(&mut below, &mut found);
+            for (line, normal) in lines.iter_mut().skip(block.first_line - 1).zip(normalized) {
                 *line = normal;
             }
         });
+
         // Normalization has given every command a prompt, so no default node is needed.
         let (mut answers, diagnostics) = lab::answers(path, &lines.join("\n"), &|_| String::new());
         found.extend(diagnostics);
@@ -185,42 +188,18 @@ impl Sheet {
 
     /// Parses the header above the first exercise. Lines such as `- Student: ada` may have Markdown formatting.
     pub(crate) fn read_head(text: &str, assignment: &Assignment) -> Self {
-        let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
-        let plain = |value: &str| {
-            Some(value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned())
-                .filter(|value| !value.is_empty())
-        };
-        // A group may write `Students:`, or one line for each member.
-        let student = |line| {
-            let (key, value) = head_key(line)?;
-            key.strip_prefix("student")?.chars().all(|c| c.is_ascii_digit() || "(s) ".contains(c)).then_some(value)
-        };
-        let introduction = assignment.text.trim().lines().next().map(str::trim);
-        let students = head
-            .clone()
-            .filter(|line| !line.trim().is_empty())
-            .take_while(|line| Some(line.trim()) != introduction)
-            .map(student)
-            .skip_while(Option::is_none)
-            .map_while(|value| value);
-        let student = plain(&students.filter_map(plain).collect::<Vec<_>>().join("; "));
-        let mut sheet = Self { student, ..Self::default() };
-        for line in head {
-            let Some((key, value)) = head_key(line) else { continue };
-            let value = plain(value);
-            // Keep the first value of each header field. The teacher's introduction follows the header and may contain
-            // lines that look like header fields.
-            let first = |field: &mut Option<String>| *field = field.take().or_else(|| value.clone());
+        let mut sheet = Self { student: listed_students(text, assignment), ..Self::default() };
+
+        // Keep the first value of each header field. The teacher's introduction follows the header and may contain
+        // lines that look like header fields.
+        for (key, value) in head_lines(text).filter_map(head_key) {
+            let value = unformatted(value);
             match key.as_str() {
-                "assignment" => first(&mut sheet.assignment),
-                "edition" => first(&mut sheet.edition),
-                "student" => first(&mut sheet.student),
+                "assignment" if sheet.assignment.is_none() => sheet.assignment = value,
+                "edition" if sheet.edition.is_none() => sheet.edition = value,
+                "student" if sheet.student.is_none() => sheet.student = value,
                 "hints" if sheet.hints.is_empty() => {
-                    let pairs = value.iter().flat_map(|value| value.split(','));
-                    let pairs = pairs.filter_map(|pair| pair.trim().rsplit_once(' '));
-                    let hint =
-                        |(id, count): (&str, &str)| Some((id.trim_matches(['`', ' ']).to_owned(), count.parse().ok()?));
-                    sheet.hints = pairs.filter_map(hint).collect();
+                    sheet.hints = value.unwrap_or_default().split(',').filter_map(hint_count).collect();
                 }
                 _ => {}
             }
@@ -240,6 +219,46 @@ impl Sheet {
     }
 }
 
+/// Returns the diagnostic for a sheet in which no answer block was found.
+fn no_answers(path: &str, text: &str, assignment: &Assignment) -> Diagnostic {
+    let fence = text.lines().position(|line| line.starts_with("```"));
+    let what = match fence {
+        Some(_) => "this code block has no exercise id",
+        None => "the sheet contains no answers",
+    };
+    let first = assignment.exercises().next().unwrap_or_default();
+    let expected = format!("a code block for each exercise, with an opening line such as ```console {{step={first}}}");
+    Diagnostic::new(path, fence.map_or(1, |at| at + 1), what, expected)
+}
+
+/// Joins the values of the first run of `Student` lines above the teacher's introduction.
+fn listed_students(text: &str, assignment: &Assignment) -> Option<String> {
+    let introduction = assignment.text.trim().lines().next().map(str::trim);
+    let filled = head_lines(text).filter(|line| !line.trim().is_empty());
+    let fields = filled.take_while(|line| Some(line.trim()) != introduction);
+
+    let students = fields.skip_while(|line| student_field(line).is_none()).map_while(student_field);
+    unformatted(&students.filter_map(unformatted).collect::<Vec<_>>().join("; "))
+}
+
+/// Returns the value of a `Student` line. A group may write `Students:`, or one numbered line for each member.
+fn student_field(line: &str) -> Option<&str> {
+    let (key, value) = head_key(line)?;
+    key.strip_prefix("student")?.chars().all(|c| c.is_ascii_digit() || "(s) ".contains(c)).then_some(value)
+}
+
+/// Strips the Markdown formatting around a header's value. Returns `None` if nothing is left.
+fn unformatted(value: &str) -> Option<String> {
+    let plain = value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c));
+    (!plain.is_empty()).then(|| plain.to_owned())
+}
+
+/// Parses one entry of the `Hints` line: an exercise's id and a number.
+fn hint_count(entry: &str) -> Option<(String, u32)> {
+    let (id, count) = entry.trim().rsplit_once(' ')?;
+    Some((id.trim_matches(['`', ' ']).to_owned(), count.parse().ok()?))
+}
+
 /// Calls `visit` with the exercise's id and the content of each block.
 fn visit_blocks(path: &str, text: &str, edition: &Edition, mut visit: impl FnMut(&str, &Block<'_>)) {
     let lines: Vec<&str> = text.lines().collect();
@@ -248,6 +267,7 @@ fn visit_blocks(path: &str, text: &str, edition: &Edition, mut visit: impl FnMut
         let fence = opening.get(..opening.len() - opening.trim_start_matches(['`', '~']).len()).unwrap_or_default();
         let closes = |line: &&str| line.starts_with(fence) && line.trim_end().trim_matches(['`', '~']).is_empty();
         let Some(inner) = rest.iter().position(closes).and_then(|end| rest.get(..end)) else { continue };
+
         let exercise = edition.exercises.iter().find(|exercise| exercise.id == answer.step);
         let nodes = exercise.map(|exercise| exercise.lab.cluster.nodes()).unwrap_or_default();
         let node = exercise.map_or_else(|| "manager1".to_owned(), |exercise| exercise.node());
@@ -262,11 +282,12 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
     let nodes: Vec<String> = edition.exercises.iter().flat_map(|exercise| exercise.lab.cluster.nodes()).collect();
     let tasks = edition.exercises.iter().map(|exercise| &exercise.step().task).chain([&assignment.text]);
     let examples: BTreeSet<&str> = tasks.flat_map(|task| task.lines()).map(str::trim).collect();
+
+    let mut strays = Vec::new();
+    let mut section_has_stray = false;
     // The opening fence of the current exercise block, if any.
     let mut open: Option<&str> = None;
-    let mut noted = false;
-    let mut is_stray = |line| {
-        let line: &str = str::trim(line);
+    for (line, number) in text.lines().map(str::trim).zip(1..) {
         let info = line.trim_start_matches(['`', '~']);
         let fence = line.strip_suffix(info).filter(|fence| fence.len() >= 3);
         match (open, fence) {
@@ -274,52 +295,59 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
             (Some(first), Some(last)) if info.is_empty() && last.starts_with(first) => open = None,
             _ => {}
         }
-        noted &= !line.starts_with("## ");
+        if line.starts_with("## ") {
+            section_has_stray = false;
+        }
+
         let prompted = prompt::any(line, &nodes).is_some_and(|prompt| !prompt.command.is_empty());
-        let is_command = prompted || prompt::runs_docker(line.trim_matches('`')) && !line.ends_with('.');
-        let stray = open.is_none() && !noted && is_command && !examples.contains(line);
-        noted |= stray;
-        stray
-    };
-    text.lines().zip(1..).filter(|(line, _)| is_stray(*line)).map(|(_, number)| number).collect()
+        let is_command = prompted || (prompt::runs_docker(line.trim_matches('`')) && !line.ends_with('.'));
+        if open.is_none() && !section_has_stray && is_command && !examples.contains(line) {
+            strays.push(number);
+            section_has_stray = true;
+        }
+    }
+    strays
 }
 
 /// Inserts missing closing fences, so that an unclosed block doesn't swallow the next answer. Line numbers are
 /// preserved.
 fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
+    /// A code block that hasn't been closed yet, by line indexes.
+    struct Open {
+        start: usize,
+        first_blank: Option<usize>,
+    }
+
     let mut found = Vec::new();
     let mut lines: Vec<&str> = text.lines().collect();
-    // If a code block is open: the index of its first line, and the index of its first blank line, if any.
-    let mut open: Option<(usize, Option<usize>)> = None;
-    for index in 0..=lines.len() {
-        let line = lines.get(index).copied();
-        let begins = line.is_some_and(|line| line.starts_with("```") && line.contains("{step="));
-        match (open, line) {
-            (Some((start, gap)), line) if begins || line.is_none() => {
-                found.push(Diagnostic::new(
-                    path,
-                    start + 1,
-                    "this code block is not closed",
-                    "a closing ``` line after its last command",
-                ));
-                match (gap, line) {
-                    (Some(gap), Some(_)) => lines[gap] = "```",
-                    (_, None) => lines.push("```"),
-                    // The next block starts before any blank line, so there is no spare line to turn into a closing
-                    // fence.
-                    (None, Some(_)) => {}
+    let mut open: Option<Open> = None;
+    for (index, line) in text.lines().enumerate() {
+        let is_fence = line.starts_with("```");
+        if is_fence && line.contains("{step=") {
+            if let Some(previous) = open {
+                found.push(unclosed(path, previous.start));
+                // Only a blank line can become the closing fence without moving the others.
+                if let Some(blank) = previous.first_blank {
+                    lines[blank] = "```";
                 }
-                open = begins.then_some((index, None));
             }
-            (Some((start, None)), Some("")) => open = Some((start, Some(index))),
-            (Some(_), Some(line)) if line.trim_end().trim_start_matches('`').is_empty() && line.starts_with("```") => {
-                open = None
-            }
-            (None, Some(_)) if begins => open = Some((index, None)),
-            _ => {}
+            open = Some(Open { start: index, first_blank: None });
+        } else if is_fence && line.trim_end().trim_start_matches('`').is_empty() {
+            open = None;
+        } else if line.is_empty() && let Some(block) = &mut open {
+            block.first_blank.get_or_insert(index);
         }
     }
+
+    if let Some(last) = open {
+        found.push(unclosed(path, last.start));
+        lines.push("```");
+    }
     if found.is_empty() { (text.to_owned(), found) } else { (lines.join("\n") + "\n", found) }
+}
+
+fn unclosed(path: &str, line_index: usize) -> Diagnostic {
+    Diagnostic::new(path, line_index + 1, "this code block is not closed", "a closing ``` line after its last command")
 }
 
 /// Generates an answer sheet with the student's commands and hint counts. To get a blank sheet for a handout, pass no
@@ -343,6 +371,7 @@ pub fn write(
     if let Some(line) = hints_line(hints) {
         out.push_str(&format!("{line}\n"));
     }
+
     if let Some(due) = &assignment.due {
         out.push_str(&format!("\n**Due {}.**\n", due.shown()));
         out.extend(assignment.late.as_ref().and_then(|rule| rule.describe()).map(|rule| format!("{rule}\n")));
@@ -350,15 +379,18 @@ pub fn write(
     if !assignment.text.is_empty() {
         out.push_str(&format!("\n{}\n", assignment.text.trim()));
     }
+
     // `Stamp` recognizes the sheets of earlier releases by their wording of this paragraph, so don't return to it.
     out.push_str(
         "\nIn each exercise's block, write the commands that solve it. Start each command with its node's prompt, as in a\n\
          terminal. You can leave their output in. Put any files that your commands need next to this sheet.\n",
     );
+
     for (number, exercise) in edition.exercises.iter().enumerate() {
         let unit = if exercise.points.in_hundredths() == 100 { "point" } else { "points" };
         out.push_str(&format!("\n## {}. {} ({} {unit})\n\n", number + 1, exercise.title, exercise.points));
         out.push_str(&format!("{}\n\n", exercise.step().task.trim()));
+
         let lines: Vec<String> = match answers.get(&exercise.id) {
             Some(typed) if !typed.is_empty() => typed.iter().map(prompted).collect(),
             _ => vec![format!("{}$ ", exercise.node())],

@@ -86,25 +86,33 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     if let Some(prompt) = standard(line) {
         return Some(prompt);
     }
+
     let line = line.trim();
     let is_node = |name: &str| name == LAB_NODE || nodes.iter().any(|node| node == name);
     let Some((before, command)) = line.split_once(['$', '#', '%', '>', '❯']) else {
+        // Without a prompt character, only `manager1: docker ps` is a prompt.
         let (host, command) = line.split_once(':')?;
         let host = host.to_lowercase();
         return (is_node(&host) && is_command(command)).then(|| Prompt { host: Some(host), command: command.trim() });
     };
-    let (before, command) = (before.trim_end(), command.trim());
+
+    let before = before.trim_end();
+    let command = command.trim();
     if before.is_empty() {
         // A leading `#` could be the root user's prompt, but a line such as `# docker ...` is more often a comment.
         let prompt = !line.starts_with('#') && is_command(command) || line == "$";
         return prompt.then_some(Prompt { host: None, command });
     }
+
+    // Take `[user@host:directory]` apart. Everything but the host is optional.
     let inner = before.trim_start_matches(['[', '(']).trim_end_matches([']', ')']);
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
     let user = inner.split_once('@').filter(|(user, _)| is_name(user));
     let place = user.map_or(inner, |(_, place)| place);
     let (host, directory) = place.split_once([':', ' ']).unwrap_or((place, ""));
-    let (host, directory) = (host.to_lowercase(), directory.trim());
+    let host = host.to_lowercase();
+    let directory = directory.trim();
+
     let is_path = directory.is_empty() || directory.starts_with(['~', '/']) || before.starts_with('[');
     let prompt = is_name(&host) && is_path && !directory.contains(' ') && (is_node(&host) || user.is_some());
     prompt.then_some(Prompt { host: Some(host), command })
@@ -158,19 +166,20 @@ pub(super) fn hides_command(line: &str) -> bool {
 
 /// Returns whether the output of a command can contain lines that look like commands.
 pub(super) fn may_print_commands(command: &str) -> bool {
-    let prints = |call: &Call| {
-        let argv = call.argv();
-        let has = |words: &[&str]| argv.iter().any(|word| words.contains(word));
-        match call.program() {
-            "docker" => {
-                let attached = has(&["run", "exec"]) && !has(&["-d", "--detach"]);
-                attached || has(&["logs", "--help", "help", "--format", "--pretty"])
-            }
-            "sed" => !argv.iter().any(|word| word.starts_with("-i")),
-            "export" => argv.len() == 1,
-            program => PRINTERS.contains(&program) || argv.first().is_some_and(|path| path.contains('/')),
-        }
-    };
     let to_lab = command.starts_with("swarmlab fault") || command.starts_with("swarmlab backup");
-    !to_lab && shell::calls(command).iter().any(|call| !call.piped && call.outputs.is_empty() && prints(call))
+    !to_lab && shell::calls(command).iter().any(|call| !call.piped && call.outputs.is_empty() && prints_any_text(call))
+}
+
+fn prints_any_text(call: &Call) -> bool {
+    let argv = call.argv();
+    let has = |words: &[&str]| argv.iter().any(|word| words.contains(word));
+    match call.program() {
+        "docker" => {
+            let attached = has(&["run", "exec"]) && !has(&["-d", "--detach"]);
+            attached || has(&["logs", "--help", "help", "--format", "--pretty"])
+        }
+        "sed" => !argv.iter().any(|word| word.starts_with("-i")),
+        "export" => argv.len() == 1,
+        program => PRINTERS.contains(&program) || argv.first().is_some_and(|path| path.contains('/')),
+    }
 }

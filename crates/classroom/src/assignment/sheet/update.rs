@@ -1,9 +1,19 @@
 //! Updates the answers in an existing sheet, preserving everything else that the student wrote.
 
+use core::ops::Range;
 use std::collections::BTreeMap;
 
 use super::{Sheet, Typed, close_fences, fenced, head_key, hints_line, prompted, release_line, visit_blocks};
 use crate::assignment::Edition;
+
+/// Where an answer block is in the sheet.
+struct Located {
+    exercise: String,
+    /// The indexes of the lines between its fences.
+    lines: Range<usize>,
+    /// Whether it has text but no prompts, so that a command with a prompt can't be appended.
+    is_bare: bool,
+}
 
 /// Returns the answer sheet `text` with its answers, student id and hint counts updated.
 ///
@@ -17,45 +27,68 @@ pub fn update(
     hints: &BTreeMap<String, u32>,
 ) -> String {
     let (text, _) = close_fences("", text);
-    let (old, _) = Sheet::read_answers("", &text, edition);
-    let mut blocks = Vec::new();
-    visit_blocks("", &text, edition, |id, block| {
-        blocks.push((id.to_owned(), block.first_line - 1..block.first_line - 1 + block.lines.len(), block.is_bare()));
-    });
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-    let mut missing = answers.clone();
-    missing.retain(|_, typed| !typed.is_empty());
+    let blocks = locate_blocks(&text, edition);
+    let (old, _) = Sheet::read_answers("", &text, edition);
+
     // Work backwards, so that the line ranges of earlier blocks stay valid.
-    for (at, (id, range, _)) in blocks.iter().enumerate().rev() {
+    for (at, block) in blocks.iter().enumerate().rev() {
+        let id = &block.exercise;
         let Some(typed) = answers.get(id) else { continue };
-        missing.remove(id);
         let before = old.iter().filter(|answer| answer.step == *id).flat_map(|answer| &answer.commands);
         let before: Vec<Typed> = before.map(Typed::from).collect();
-        let is_last = blocks.iter().skip(at + 1).all(|(other, ..)| other != id);
-        let added = typed.strip_prefix(before.as_slice()).filter(|_| !before.is_empty());
-        let all_prompted = blocks.iter().all(|(other, range, bare)| other != id || !bare || range.is_empty());
-        let body: Vec<String> = match added {
-            Some([]) => continue,
-            Some(_) if all_prompted && !is_last => continue,
-            Some(added) if all_prompted => {
-                lines.get(range.clone()).unwrap_or_default().iter().cloned().chain(added.iter().map(prompted)).collect()
-            }
-            _ if is_last => typed.iter().map(prompted).collect(),
-            _ => Vec::new(),
-        };
-        lines.splice(range.start - 1..=range.end, [fenced(id, &body.join("\n"))]);
+        if let Some(body) = new_body(&blocks, at, &lines, &before, typed) {
+            lines.splice(block.lines.start - 1..=block.lines.end, [fenced(id, &body.join("\n"))]);
+        }
     }
+
+    // Append a section for each answer that has no block.
     for exercise in &edition.exercises {
-        let Some(typed) = missing.get(&exercise.id) else { continue };
-        let body: Vec<String> = typed.iter().map(prompted).collect();
-        lines.push(format!("\n## {}\n\n{}", exercise.title, fenced(&exercise.id, &body.join("\n"))));
+        let Some(typed) = answers.get(&exercise.id) else { continue };
+        if !typed.is_empty() && blocks.iter().all(|block| block.exercise != exercise.id) {
+            let body: Vec<String> = typed.iter().map(prompted).collect();
+            lines.push(format!("\n## {}\n\n{}", exercise.title, fenced(&exercise.id, &body.join("\n"))));
+        }
     }
+
     set_head(&mut lines, "student", &format!("- Student: `{student}`"));
     set_release(&mut lines);
     if let Some(line) = hints_line(hints) {
         set_head(&mut lines, "hints", &line);
     }
     lines.join("\n") + "\n"
+}
+
+fn locate_blocks(text: &str, edition: &Edition) -> Vec<Located> {
+    let mut blocks = Vec::new();
+    visit_blocks("", text, edition, |id, block| {
+        let start = block.first_line - 1;
+        let is_bare = block.is_bare() && !block.lines.is_empty();
+        blocks.push(Located { exercise: id.to_owned(), lines: start..start + block.lines.len(), is_bare });
+    });
+    blocks
+}
+
+/// Returns the new lines of `blocks[at]` when its exercise's answer changes from `before` to `typed`, or `None` to leave
+/// them. If the exercise has several blocks, new commands go into the last.
+fn new_body(blocks: &[Located], at: usize, lines: &[String], before: &[Typed], typed: &[Typed]) -> Option<Vec<String>> {
+    let block = &blocks[at];
+    let is_last = blocks[at + 1..].iter().all(|other| other.exercise != block.exercise);
+    let can_append = !blocks.iter().any(|other| other.exercise == block.exercise && other.is_bare);
+    let added = if before.is_empty() { None } else { typed.strip_prefix(before) };
+
+    match added {
+        Some([]) => None,
+        Some(_) if can_append && !is_last => None,
+        Some(added) if can_append => {
+            let mut body = lines.get(block.lines.clone()).unwrap_or_default().to_vec();
+            body.extend(added.iter().map(prompted));
+            Some(body)
+        }
+        // The whole answer is replaced.
+        _ if is_last => Some(typed.iter().map(prompted).collect()),
+        _ => Some(Vec::new()),
+    }
 }
 
 /// Records this release in the header. A new line goes above the students, whose lines must stay together.
