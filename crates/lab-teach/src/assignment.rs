@@ -30,28 +30,35 @@ pub fn create(
             "{name} already exists and isn't empty; choose another name or remove it"
         )));
     }
+
     let mut lab_ids = Vec::new();
     for chapter in chapters {
         lab_ids.push(content.lab(chapter.trim())?.1.id);
     }
     let book = lab_runner::assignment::book(content)?;
     let sources: Vec<_> = lab_ids.iter().filter_map(|id| book.iter().find(|source| source.id == *id)).collect();
-    let mut random = [0u8; 32];
-    File::open("/dev/urandom")
-        .and_then(|mut file| file.read_exact(&mut random))
-        .map_err(CliError::io("cannot read /dev/urandom"))?;
+
     let zone = time_zone.map(str::to_owned).unwrap_or_else(local_time_zone);
     let week = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * 7);
     let in_a_week = week.to_string().chars().take(10).collect::<String>();
     let due = due.unwrap_or(&in_a_week);
+
+    let random = random_secret()?;
     let files = classroom::assignment::create(&New { id: &id, chapters: &sources, due, time_zone: &zone, random })
         .map_err(|found| CliError::diagnostics(&found))?;
     grader::write_files(&files, &folder)?;
+
     // Report an invalid date or time zone now, not after everyone has submitted.
-    let read = Class::read(&folder, content);
-    let class = read.inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
-    Ok(class)
+    Class::read(&folder, content).inspect_err(|_| drop(fs::remove_dir_all(&folder)))
 }
+
+fn random_secret() -> Result<[u8; 32], CliError> {
+    let mut random = [0u8; 32];
+    File::open("/dev/urandom")
+        .and_then(|mut file| file.read_exact(&mut random))
+        .map_err(CliError::io("cannot read /dev/urandom"))?;
+        Ok(random)
+    }
 
 /// Returns the IANA name of this machine's time zone, or `UTC` if it's unknown.
 fn local_time_zone() -> String {
@@ -68,23 +75,8 @@ fn local_time_zone() -> String {
 /// The assignment is frozen before the first handout, so that no handout exists without its frozen copy.
 pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Result<usize, CliError> {
     let assignment = &class.assignment;
-    let students: Vec<Option<&Student>> = match student {
-        Some(id) => {
-            let found = class.roster.find(id);
-            let known: Vec<&str> = class.roster.students.iter().map(|student| student.id.as_str()).collect();
-            let missing =
-                || CliError::usage(format!("no student `{id}` in roster.csv{}", roster_suggestion(id, &known)));
-            vec![Some(found.ok_or_else(missing)?)]
-        }
-        None if assignment.choices.is_empty() => vec![None],
-        None if class.roster.students.is_empty() => {
-            return Err(CliError::usage(
-                "each student gets their own version of this assignment, but roster.csv lists no students; \
-                 add the students to roster.csv first",
-            ));
-        }
-        None => class.roster.students.iter().map(Some).collect(),
-    };
+    let students = recipients(class, student)?;
+
     for (position, recipient) in students.iter().enumerate() {
         let id = recipient.map(|student| student.id.as_str());
         let edition = assignment.edition_of(id.unwrap_or_default()).map_err(|found| CliError::diagnostics(&found))?;
@@ -98,6 +90,7 @@ pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Resul
                 limits::FILE_BYTES >> 20
             )));
         }
+
         if position == 0 {
             freeze::save(class)?;
         }
@@ -111,12 +104,36 @@ pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Resul
     Ok(students.len())
 }
 
+/// Returns the students who get a handout of their own. `None` stands for one handout for everyone.
+fn recipients<'c>(class: &'c Class, student: Option<&str>) -> Result<Vec<Option<&'c Student>>, CliError> {
+    if let Some(id) = student {
+        let Some(found) = class.roster.find(id) else {
+            let known: Vec<&str> = class.roster.students.iter().map(|student| student.id.as_str()).collect();
+            return Err(CliError::usage(format!("no student `{id}` in roster.csv{}", roster_suggestion(id, &known))));
+        };
+        return Ok(vec![Some(found)]);
+    }
+
+    if class.assignment.choices.is_empty() {
+        return Ok(vec![None]);
+    }
+    if class.roster.students.is_empty() {
+        return Err(CliError::usage(
+            "each student gets their own version of this assignment, but roster.csv lists no students; \
+             add the students to roster.csv first",
+        ));
+    }
+    Ok(class.roster.students.iter().map(Some).collect())
+}
+
 /// Packs the personal handouts in `out` as Moodle's feedback files, and returns the archive's path. Returns `None` if all
 /// students get the same handout, or if no worksheet has a number for each of them.
 pub fn pack_for_moodle(class: &Class, out: &Path) -> Result<Option<PathBuf>, CliError> {
     let worksheet = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some());
-    let usable = worksheet.filter(|(book, links)| !book.has_group_submissions() && links.iter().any(Option::is_some));
-    let Some((book, links)) = usable.filter(|_| !class.assignment.choices.is_empty()) else { return Ok(None) };
+    let Some((book, links)) = worksheet else { return Ok(None) };
+    if class.assignment.choices.is_empty() || book.has_group_submissions() || links.iter().all(Option::is_none) {
+        return Ok(None);
+    }
 
     let io = CliError::io("cannot pack the handouts");
     let mut files = Vec::new();

@@ -50,6 +50,7 @@ impl Revision {
                 dir.display()
             )));
         }
+
         let tasks = Tasks::open(dir, content)?;
         let (previous, basis) = tasks.as_set(&BTreeSet::new())?;
 
@@ -69,11 +70,14 @@ impl Revision {
             }
         };
 
+
+        // Tasks that were handed out are superseded, so that their sheets stay valid.
         let mut replaced = None;
         if matches!(basis, Basis::Frozen | Basis::Release(_)) {
             next.supersede(&previous);
-            replaced =
-                (!next.has_tasks_of(&previous)).then(|| (previous.edition.clone(), next.changes_since(&previous)));
+            if !next.has_tasks_of(&previous) {
+                replaced = Some((previous.edition.clone(), next.changes_since(&previous)));
+            }
         } else if !matches!(adopt, Adopt::Release(_)) {
             next.name_edition();
         }

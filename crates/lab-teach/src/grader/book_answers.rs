@@ -23,6 +23,7 @@ pub fn trials<'e>(source: &Source, lab: &Lab, exercises: &'e [Exercise], selecti
     let mut trials = Vec::new();
     for exercise in exercises {
         let Some(listed) = listed.get(&exercise.step) else { continue };
+
         // By default, skip the solution of an exercise that has no other example answers. Verifying the exercise's
         // checks already runs the solution.
         let mut answers = if listed.answers.is_empty() && !selection.lone_solutions {
@@ -33,6 +34,7 @@ pub fn trials<'e>(source: &Source, lab: &Lab, exercises: &'e [Exercise], selecti
         if selection.mutants {
             answers.extend(listed.mutants(exercise.step(), &lab.cluster.nodes()));
         }
+
         answers.retain(|answer| {
             selection.only.is_none_or(|text| answer.kind.name().contains(text) || answer.name.contains(text))
         });

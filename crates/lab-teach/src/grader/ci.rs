@@ -39,101 +39,137 @@ pub fn generate(
     release: &str,
     out: &Path,
 ) -> Result<String, CliError> {
-    let io = CliError::io("cannot write the autograder");
     let program = fs::read("/proc/self/exe").map_err(CliError::io("cannot read the swarmlab binary"))?;
     let assignment = folder::read(&class.folder)?;
-    // A roster or the frozen copy may exceed the size that `Files` allows.
-    let mut extra_files = Vec::new();
-    if *basis != Basis::Draft {
-        extra_files.push((FROZEN.to_owned(), class.assignment.frozen().into_bytes()));
-    }
-    for (book, _) in &class.gradebooks {
-        let name = class.assignment.exceptions.roster.file.clone().unwrap_or_else(|| book.file.clone());
-        if Path::new(&name).file_name() != Some(name.as_ref()) {
-            return Err(CliError::usage(format!(
-                "an autograder needs the roster in the assignment's own folder; copy {name} there"
-            )));
-        }
-        extra_files
-            .push((name.clone(), fs::read(class.folder.join(&name)).map_err(CliError::io("cannot read the roster"))?));
-    }
-    let archive = format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
-    let url = if release.is_empty() { String::new() } else { format!("{release}/{archive}") };
-    let numbers = (1..=shards).map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
-    let images: Vec<String> =
-        class.assignment.images.iter().map(|image| format!("'{}'", image.replace('\'', r"'\''"))).collect();
-    let mut files = Files::new();
-    let mut add = |path: &str, template: &str| {
-        let text =
-            template.replace("@SHARDS@", &shards.to_string()).replace("@NUMBERS@", &numbers).replace("@URL@", &url);
-        let text = text.replace("@IMAGES@", &images.join(" "));
-        files
-            .add("", path, text.replace("@ARCHIVE@", &archive).into_bytes())
-            .map_err(|error| CliError::usage(error.to_string()))
+    let extra_files = extra_files(class, basis)?;
+    let autograder = Autograder { class, program, assignment, extra_files, shards, release };
+
+    let (path, template, instructions) = match system {
+        System::Gradescope => return autograder.pack_for_gradescope(out),
+        System::Github => (
+            ".github/workflows/grade.yml",
+            if shards > 1 { include_str!("ci/github-shards.yml") } else { include_str!("ci/github.yml") },
+            "push this folder to a private GitHub repository, then configure the settings described in .github/workflows/grade.yml",
+        ),
+        System::Gitlab => (
+            ".gitlab-ci.yml",
+            if shards > 1 { include_str!("ci/gitlab-shards.yml") } else { include_str!("ci/gitlab.yml") },
+            "push this folder to a private GitLab project, then set the variables described in .gitlab-ci.yml",
+        ),
+        System::Kubernetes => (
+            "jobs.yaml",
+            include_str!("ci/kubernetes.yaml"),
+            "add the submissions to this folder, then follow the steps at the top of jobs.yaml",
+        ),
     };
-    let instructions = match (system, shards) {
-        (System::Gradescope, 2..) => {
-            return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
+    autograder.write_folder(path, template, out)?;
+
+    let mut text = format!("{}: {instructions}", out.display());
+    if system != System::Kubernetes && release.is_empty() {
+        text += ". The job downloads this build of swarmlab, so also set SWARMLAB_URL to the address of ";
+        text += &archive_name();
+    }
+    Ok(text)
+}
+
+/// What the autograders for all systems are made of.
+struct Autograder<'a> {
+    class: &'a Class,
+    /// The swarmlab binary.
+    program: Vec<u8>,
+    assignment: Files,
+    /// See [`extra_files`].
+    extra_files: Vec<(String, Vec<u8>)>,
+    shards: u8,
+    release: &'a str,
+}
+
+impl Autograder<'_> {
+    /// Fills in templates, each given with the path of its file.
+    fn fill(&self, templates: &[(&str, &str)]) -> Result<Files, CliError> {
+        let archive = archive_name();
+        let url = if self.release.is_empty() { String::new() } else { format!("{}/{archive}", self.release) };
+        let numbers: Vec<String> = (1..=self.shards).map(|number| number.to_string()).collect();
+        let images: Vec<String> =
+            self.class.assignment.images.iter().map(|image| format!("'{}'", image.replace('\'', r"'\''"))).collect();
+
+            let mut files = Files::new();
+            for (path, template) in templates {
+                let text = template.replace("@SHARDS@", &self.shards.to_string()).replace("@NUMBERS@", &numbers.join(", "))
+                .replace("@URL@", &url).replace("@IMAGES@", &images.join(" ")).replace("@ARCHIVE@", &archive);
+                files.add("", path, text.into_bytes()).map_err(|error| CliError::usage(error.to_string()))?;
+            }
+            Ok(files)
         }
-        (System::Gradescope, _) => {
-            add("setup.sh", include_str!("ci/setup.sh"))?;
-            add("trial.md", &trial_sheet(class))?;
-            add("run_autograder", include_str!("ci/run_autograder"))?;
-            let own =
-                assignment.iter().chain(extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice())));
+
+        /// Writes the archive that Gradescope expects, and returns instructions for the teacher.
+        fn pack_for_gradescope(&self, out: &Path) -> Result<String, CliError> {
+            if self.shards > 1 {
+                return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
+            }
+
+            let files = self.fill(&[("setup.sh", include_str!("ci/setup.sh")), ("trial.md", &trial_sheet(self.class)), ("run_autograder", include_str!("ci/run_autograder"))])?;
+
+            let extra = self.extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice()));
+            let own = self.assignment.iter().chain(extra);
             let own: Vec<(String, &[u8])> =
                 own.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
-            let large: Vec<(&str, &[u8])> = own
-                .iter()
-                .map(|(path, content)| (path.as_str(), *content))
-                .chain([("swarmlab", &program[..])])
-                .collect();
-            let zip = out.join("autograder.zip");
-            replace(&zip, &archive::pack_with("", &files, &large)).map_err(&io)?;
-            return Ok(format!(
-                "{}: upload this file to Gradescope as the assignment's autograder. If Gradescope's containers don't allow namespaces, \
-                 its setup fails and names the alternative",
-                zip.display()
-            ));
+                let mut large: Vec<(&str, &[u8])> = own.iter().map(|(path, content)| (path.as_str(), *content)).collect();
+                large.push(("swarmlab", &self.program));
+
+                let zip = out.join("autograder.zip");
+                replace(&zip, &archive::pack_with("", &files, &large)).map_err(CliError::io("cannot write the autograder"))?;
+                Ok(format!(
+                    "{}: upload this file to Gradescope as the assignment's autograder. If Gradescope's containers don't allow namespaces, \
+                     its setup fails and names the alternative",
+                    zip.display()
+                ))
+            }
+
+            /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.
+            fn write_folder(&self, path: &str, template: &str, out: &Path) -> Result<(), CliError> {
+                let io = CliError::io("cannot write the autograder");
+                let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program));
+                let files = self.fill(&[(path, template), ("grade.sh", include_str!("ci/grade.sh")), ("swarmlab.sha256", &checksum)])?;
+
+                write_files(&files, out)?;
+                write_files(&self.assignment, out)?;
+                for (name, content) in &self.extra_files {
+                    replace(&out.join(name), content).map_err(&io)?;
+                }
+                // `Files` is meant for students' submissions, and drops any `.gitignore`.
+                fs::write(out.join(".gitignore"), "/grades/\n/shards/\n/submissions/\n/swarmlab\n").map_err(&io)?;
+
+                // The link lets the teacher try grade.sh here. It stays out of the repository.
+                let _ = fs::remove_file(out.join("swarmlab"));
+                std::env::current_exe().and_then(|program| symlink(program, out.join("swarmlab"))).map_err(&io)
+            }
         }
-        (System::Github, _) => {
-            add(
-                ".github/workflows/grade.yml",
-                if shards > 1 { include_str!("ci/github-shards.yml") } else { include_str!("ci/github.yml") },
-            )?;
-            "push this folder to a private GitHub repository, then configure the settings described in .github/workflows/grade.yml"
+
+        /// Returns the frozen copy and the rosters, by name. They may exceed the size that [`Files`] allows.
+        fn extra_files(class: &Class, basis: &Basis) -> Result<Vec<(String, Vec<u8>)>, CliError> {
+            let mut extra_files = Vec::new();
+            if *basis != Basis::Draft {
+                extra_files.push((FROZEN.to_owned(), class.assignment.frozen().into_bytes()));
+            }
+
+            for (book, _) in &class.gradebooks {
+                let name = class.assignment.exceptions.roster.file.clone().unwrap_or_else(|| book.file.clone());
+                if Path::new(&name).file_name() != Some(name.as_ref()) {
+                    return Err(CliError::usage(format!(
+                        "an autograder needs the roster in the assignment's own folder; copy {name} there"
+                    )));
+                }
+                let roster = fs::read(class.folder.join(&name)).map_err(CliError::io("cannot read the roster"))?;
+                extra_files.push((name, roster));
+            }
+            Ok(extra_files)
         }
-        (System::Gitlab, _) => {
-            add(
-                ".gitlab-ci.yml",
-                if shards > 1 { include_str!("ci/gitlab-shards.yml") } else { include_str!("ci/gitlab.yml") },
-            )?;
-            "push this folder to a private GitLab project, then set the variables described in .gitlab-ci.yml"
+
+        /// Returns the file name of this release's archive.
+        fn archive_name() -> String {
+            format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH)
         }
-        (System::Kubernetes, _) => {
-            add("jobs.yaml", include_str!("ci/kubernetes.yaml"))?;
-            "add the submissions to this folder, then follow the steps at the top of jobs.yaml"
-        }
-    };
-    add("grade.sh", include_str!("ci/grade.sh"))?;
-    add("swarmlab.sha256", &format!("{:x}  swarmlab\n", Sha256::digest(&program)))?;
-    write_files(&files, out)?;
-    write_files(&assignment, out)?;
-    extra_files.iter().try_for_each(|(name, content)| replace(&out.join(name), content)).map_err(&io)?;
-    // `Files` is meant for students' submissions, and drops any `.gitignore`.
-    fs::write(out.join(".gitignore"), "/grades/\n/shards/\n/submissions/\n/swarmlab\n").map_err(&io)?;
-    // The link lets the teacher try grade.sh here. It stays out of the repository.
-    let _ = fs::remove_file(out.join("swarmlab"));
-    std::env::current_exe().and_then(|program| symlink(program, out.join("swarmlab"))).map_err(&io)?;
-    let download = match system {
-        System::Kubernetes => String::new(),
-        _ if url.is_empty() => {
-            format!(". The job downloads this build of swarmlab, so also set SWARMLAB_URL to the address of {archive}")
-        }
-        _ => String::new(),
-    };
-    Ok(format!("{}: {instructions}{download}", out.display()))
-}
 
 /// Returns a sheet with an answer that does nothing. Grading it shows whether a machine can grade.
 fn trial_sheet(class: &Class) -> String {

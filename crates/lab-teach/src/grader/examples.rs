@@ -57,12 +57,15 @@ pub fn run(
 ) -> Vec<Outcome> {
     let order: Vec<usize> = (0..repeat).flat_map(|_| 0..trials.len()).collect();
     let mut outcomes: Vec<Option<Outcome>> = vec![None; trials.len()];
+
     worker_pool::run_parallel(
         jobs,
         &order,
         |index| grade(replayer, &trials[*index]),
         |index, outcome| {
             done(&outcome);
+
+            // Keep the first outcome with an objection. Runs without one must agree with each other.
             match &mut outcomes[*index] {
                 Some(first) if first.objection.is_none() && outcome.objection.is_none() => {
                     first.objection = difference(&first.checks, &outcome.checks);
@@ -95,6 +98,7 @@ pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
             step.timeout = step.timeout.min(MUTANT_TIMEOUT);
         }
     }
+
     let answer = Answer { exercise: &exercise, fixtures: *fixtures, commands: &example.commands, files: &Files::new() };
     let replay = replayer.replay(&answer).0.replay;
     let objection = match replay.trouble {
@@ -102,6 +106,7 @@ pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
         None if replay.checks.iter().all(|check| check.status == Status::Skip) => None,
         None => example.objection(&replay.checks),
     };
+
     let failed = replay.commands.iter().filter(|ran| ran.end != classroom::grade::End::Exit(0));
     let last_line = |output: &str| output.trim().lines().last().unwrap_or_default().to_owned();
     let refusals = failed.map(|ran| format!("{}$ {}: {}", ran.node, ran.command, last_line(&ran.output))).collect();
@@ -113,6 +118,7 @@ pub fn lines(outcome: &Outcome) -> String {
     let Outcome { exercise, example, checks, objection, refusals } = outcome;
     let mut out = format!("{exercise}: {} \"{}\": {}", example.kind.name(), example.name, outcome.status().name());
     let mut add = |text: &str| out.push_str(&format!("\n    {}", text.replace('\n', "\n    ")));
+
     match &example.kind {
         lab::ExampleKind::Mutant { correct_because: Some(why) } if outcome.status() == Status::Pass => {
             add(&format!("correct: {why}"));
@@ -124,6 +130,7 @@ pub fn lines(outcome: &Outcome) -> String {
             }
         }
     }
+
     if let Some(objection) = objection {
         refusals.iter().for_each(|refusal| add(&format!("failed: {refusal}")));
         add(&format!("WRONG: {objection}"));

@@ -48,11 +48,11 @@ impl<'a> Feedback<'a> {
 
         if is_group {
             // Moodle would deliver the default group's report to everyone who has no group.
-            let label = label.filter(|_| row.is_none_or(|row| row.group.is_some()));
-            if let Some(label) = label.filter(|_| !self.is_adjusted(id)) {
+            let has_group = row.is_none_or(|row| row.group.is_some());
+            if has_group && !self.is_adjusted(id) && let Some(label) = label {
                 self.add_for(&label, grade, &["Your own grade in Moodle includes any extension or adjustment.".into()]);
             }
-        } else if let Some(label) = label.as_ref().filter(|_| self.worksheet.is_some_and(Gradebook::is_anonymous)) {
+        } else if self.worksheet.is_some_and(Gradebook::is_anonymous) && let Some(label) = &label {
             self.add_for(label, grade, self.results.remarks_of(id));
         } else {
             // The worksheet may be another assignment's, so the download's own number comes first.

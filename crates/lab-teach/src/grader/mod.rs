@@ -26,10 +26,10 @@ use std::sync::Arc;
 
 use classroom::Files;
 use classroom::assignment::{Edition, Exercise};
-use classroom::grade::Grade;
+use classroom::grade::Replay;
 use classroom::report::{Decisions, Results};
 use classroom::sheet::facts::{self, Facts};
-use classroom::submission::Intake;
+use classroom::submission::{Intake, Submission};
 use lab::{Command, Diagnostic, Lab};
 
 use download::{Download, Pending};
@@ -64,6 +64,13 @@ pub struct GradeOptions {
     pub jobs: Jobs,
 }
 
+impl GradeOptions {
+    /// Returns whether the teacher asked to grade this student's answer to this exercise.
+    fn selects(&self, student: &str, exercise: &str) -> bool {
+        self.student.as_ref().is_none_or(|id| student.eq_ignore_ascii_case(id)) && self.exercise.as_ref().is_none_or(|id| id == exercise)
+    }
+}
+
 /// One of several parts of a class's answers, which can be run on different machines.
 #[derive(Debug, Clone, Copy)]
 pub struct Shard {
@@ -72,16 +79,20 @@ pub struct Shard {
     count: usize,
 }
 
+/// The error from parsing a [`Shard`].
+#[derive(Debug, thiserror::Error)]
+#[error("expected I/N with I from 1 to N, such as 2/4")]
+pub struct ParseShardError;
+
 impl std::str::FromStr for Shard {
-    type Err = &'static str;
+    type Err = ParseShardError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let shard = text
-            .split_once('/')
-            .and_then(|(number, count)| Some(Self { number: number.parse().ok()?, count: count.parse().ok()? }));
-        shard
-            .filter(|shard| (1..=shard.count).contains(&shard.number))
-            .ok_or("expected I/N with I from 1 to N, such as 2/4")
+        let (number, count) = text.split_once('/').ok_or(ParseShardError)?;
+        match (number.parse(), count.parse()) {
+            (Ok(number), Ok(count)) if (1..=count).contains(&number) => Ok(Self { number, count }),
+            _ => Err(ParseShardError),
+        }
     }
 }
 
@@ -99,136 +110,217 @@ struct Task<'a> {
     key: String,
 }
 
+/// A submission that counts, with its version of the assignment and its answers.
+struct Attempt<'a> {
+    submission: &'a Submission,
+    edition: &'a Edition,
+    tasks: Vec<Task<'a>>,
+}
+
 /// Grades the submissions of a download.
 pub fn grade(
     class: &Class,
-    download: Download,
+    mut download: Download,
     options: &GradeOptions,
     engine: &dyn Engine,
     content: &Content,
 ) -> Result<Graded, CliError> {
     let Class { assignment, any, roster, notes, directory, .. } = class;
-    let to_error =
-        |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|item| format!("{item}\n")).collect::<String>());
-    let uploads = download.pending.into_iter().map(Pending::read);
+    let uploads = std::mem::take(&mut download.pending).into_iter().map(Pending::read);
     let mut intake = Intake::read(assignment, any, directory, uploads, &download.times, download.is_single);
-    intake.files.extend(download.ignored);
+    intake.files.append(&mut download.ignored);
+
+    // List the answers of the submissions that count.
     let (counted, origins): (Vec<_>, Vec<_>) =
         intake.submissions.iter().zip(&intake.origins).filter(|(one, _)| one.counts).unzip();
-    let editions: Result<Vec<Edition>, _> =
-        origins.iter().map(|origin| assignment.edition_of(&origin.variant)).collect();
-    let editions = editions.map_err(to_error)?;
-    let io = CliError::io("cannot create the grading cache");
-    let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
-    let merged: Vec<ReplayCache> = options.merged.iter().cloned().map(ReplayCache::existing).collect();
-    // Identical answers have the same cache key, so they are run only once. The slowest answers are run first: those
-    // for exercises that come late in a chapter.
-    let mut labs = LabHashes::default();
-    let mut tasks_by_student: Vec<Vec<Task<'_>>> = Vec::new();
-    let mut replays: BTreeMap<String, Replayed> = BTreeMap::new();
-    let mut pending: BTreeSet<String> = BTreeSet::new();
-    let mut left_out = 0;
-    for (submission, edition) in counted.iter().zip(&editions) {
-        let mut tasks = Vec::new();
-        for exercise in &edition.exercises {
-            let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
-            let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
-            let fixtures = edition.fixtures.get(&exercise.lab.id);
-            let answer = Answer { exercise, fixtures, commands, files: &submission.files };
-            let key = labs.key(&answer, &assignment.images);
-            let chosen = options.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
-                && options.exercise.as_ref().is_none_or(|id| exercise.id == *id);
-            let from_shard =
-                || merged.iter().find_map(|shard| shard.get(&key)).inspect(|replay| drop(cache.put(&key, replay)));
-            let cached = if options.again && chosen {
-                None
-            } else {
-                replays.get(&key).cloned().or_else(from_shard).or_else(|| cache.get(&key))
-            };
-            match cached {
-                Some(replay) => drop(replays.insert(key.clone(), replay)),
-                None if chosen => drop(pending.insert(key.clone())),
-                None => left_out += 1,
-            }
-            tasks.push(Task { answer, key });
-        }
-        tasks_by_student.push(tasks);
-    }
-    let mut seen = BTreeSet::new();
-    let mut todo: Vec<&Task<'_>> = tasks_by_student.iter().flatten().filter(|task| seen.insert(&task.key)).collect();
-    todo.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
-    // Dealing out all answers, cached or not, gives every shard the same division and a similar load.
-    let is_mine = |at: usize| options.shard.is_none_or(|shard| at % shard.count + 1 == shard.number);
-    let todo: Vec<&Task<'_>> = todo
-        .into_iter()
-        .enumerate()
-        .filter(|(at, task)| is_mine(*at) && pending.contains(&task.key))
-        .map(|(_, task)| task)
-        .collect();
-    left_out += pending.len() - todo.len();
-    if !merged.is_empty() && !todo.is_empty() {
-        return Err(CliError::usage(format!(
-            "{} of the answers are in none of the shards. Every shard must finish, with the same submissions, assignment and build of \
-             swarmlab as this command. To run the missing answers here, repeat it without --merge",
-            todo.len()
-        )));
-    }
-    if !todo.is_empty() {
-        let mut replayer = Replayer::new(engine, content, &assignment.images)?;
-        let mut progress = Progress::new(todo.len(), options.jobs);
-        replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
-        let mut cache_error = None;
-        let work = |task: &&Task<'_>| replayer.replay(&task.answer);
-        worker_pool::run_parallel(options.jobs, &todo, work, |task, (replay, took)| {
-            progress.done(&task.answer.exercise.id, took);
-            if replay.replay.trouble.is_none()
-                && let Err(error) = cache.put(&task.key, &replay)
-            {
-                cache_error = Some(error);
-            }
-            replays.insert(task.key.clone(), replay);
-        });
-        progress.end();
-        if let Some(error) = cache_error {
-            eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.cache_dir.display());
-        }
-    }
-    let variants = assignment.variants(roster);
-    let mut grades: Vec<Grade> = Vec::new();
-    for ((submission, edition), tasks) in counted.iter().zip(&editions).zip(&tasks_by_student) {
-        let found = tasks.iter().filter_map(|task| {
-            let replay = replays.get(&task.key)?.replay.clone();
-            Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
-        });
-        grades.push(assignment.grade(edition, &variants, submission, &found.collect::<Vec<_>>()));
-    }
-    let mut results = Results::new(assignment, any, roster, &intake, grades);
-    results.class.notes.extend(notes.iter().cloned());
-    results.warnings.extend(download.warnings);
-    results.verify_stamps(assignment, &intake);
+        let editions = editions(class, origins.iter().map(|origin| &origin.variant))?;
+        let attempts = attempts(&counted, &editions, &assignment.images);
 
-    for (submission, tasks) in counted.iter().zip(&tasks_by_student).filter(|_| !options.decisions.accept_replays) {
-        for Task { answer, key } in tasks {
-            let Some(doubt) = replays.get(key).and_then(|replayed| replayed.doubt.as_ref()) else { continue };
-            results.doubt_answer(assignment, &submission.student.id, answer.exercise, &doubt.describe(answer.commands));
+        // Replay those that aren't cached.
+        let mut replays = Replays::open(options)?;
+        let pending = replays.load_cached(&attempts);
+        let todo = replays.schedule(&attempts, &pending)?;
+        if !todo.is_empty() {
+            replays.run(&todo, Replayer::new(engine, content, &assignment.images)?);
+        }
+
+        // Turn the replays into points.
+        let variants = assignment.variants(roster);
+        let grades = attempts.iter().map(|one| assignment.grade(one.edition, &variants, one.submission, &replays.of(one)));
+        let mut results = Results::new(assignment, any, roster, &intake, grades.collect());
+
+        // Add what the teacher has to know or decide.
+        results.class.notes.extend(notes.iter().cloned());
+        results.warnings.append(&mut download.warnings);
+        results.verify_stamps(assignment, &intake);
+        if !options.decisions.accept_replays {
+            replays.report_doubts(class, &attempts, &mut results);
+        }
+        if !download.is_single {
+            compare_with_records(class, &download, options.decisions, &mut results);
+        }
+        Ok(Graded { results, left_out: replays.left_out })
+    }
+
+    /// Returns the assignment's version for each of these student ids.
+    fn editions<'a>(class: &Class, variants: impl Iterator<Item = &'a String>) -> Result<Vec<Edition>, CliError> {
+        let editions: Result<_, Vec<Diagnostic>> = variants.map(|id| class.assignment.edition_of(id)).collect();
+        editions.map_err(|found| CliError::usage(found.iter().map(|item| format!("{item}\n")).collect::<String>()))
+    }
+
+    /// Pairs each submission with its edition, and finds its answers.
+    fn attempts<'a>(submissions: &[&'a Submission], editions: &'a [Edition], images: &[String]) -> Vec<Attempt<'a>> {
+        let mut labs = LabHashes::default();
+        let mut attempts = Vec::new();
+        for (&submission, edition) in submissions.iter().zip(editions) {
+            let mut tasks = Vec::new();
+            for exercise in &edition.exercises {
+                let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
+                let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
+
+                let fixtures = edition.fixtures.get(&exercise.lab.id);
+                let answer = Answer { exercise, fixtures, commands, files: &submission.files };
+                let key = labs.key(&answer, images);
+                tasks.push(Task { answer, key });
+            }
+            attempts.push(Attempt { submission, edition, tasks });
+        }
+        attempts
+    }
+
+    /// The replays of one run of grading. Identical answers have the same cache key, so they share one replay.
+    struct Replays<'o> {
+        options: &'o GradeOptions,
+        cache: ReplayCache,
+        /// The caches of the shards that are merged.
+        merged: Vec<ReplayCache>,
+        by_key: BTreeMap<String, Replayed>,
+        /// See [`Graded::left_out`].
+        left_out: usize,
+    }
+
+    impl<'o> Replays<'o> {
+        fn open(options: &'o GradeOptions) -> Result<Self, CliError> {
+            let io = CliError::io("cannot create the grading cache");
+            let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
+            let merged: Vec<ReplayCache> = options.merged.iter().cloned().map(ReplayCache::existing).collect();
+            Ok(Self { options, cache, merged, by_key: BTreeMap::new(), left_out: 0 })
+        }
+
+        /// Loads the cached replays, and returns the keys of the selected answers that still have to run.
+        fn load_cached(&mut self, attempts: &[Attempt<'_>]) -> BTreeSet<String> {
+            let mut pending = BTreeSet::new();
+            for attempt in attempts {
+                for Task { answer, key } in &attempt.tasks {
+                    let is_selected = self.options.selects(&attempt.submission.student.id, &answer.exercise.id);
+                    let must_run_again = is_selected && self.options.again;
+                    if !must_run_again && let Some(replay) = self.cached(key) {
+                        self.by_key.insert(key.clone(), replay);
+                    } else if is_selected {
+                        pending.insert(key.clone());
+                    } else {
+                        self.left_out += 1;
+                    }
+                }
+            }
+            pending
+        }
+
+        /// Looks up a replay. One that comes from a shard is copied to this run's cache.
+        fn cached(&self, key: &str) -> Option<Replayed> {
+            if let Some(replay) = self.by_key.get(key) {
+                return Some(replay.clone());
+            }
+            if let Some(replay) = self.merged.iter().find_map(|shard| shard.get(key)) {
+                let _ = self.cache.put(key, &replay);
+                return Some(replay);
+            }
+            self.cache.get(key)
+        }
+
+        /// Returns this shard's part of the `pending` answers, slowest first.
+        fn schedule<'a>(&mut self, attempts: &'a [Attempt<'a>], pending: &BTreeSet<String>) -> Result<Vec<&'a Task<'a>>, CliError> {
+            let mut seen = BTreeSet::new();
+            let tasks = attempts.iter().flat_map(|attempt| &attempt.tasks);
+            let mut distinct: Vec<&Task<'_>> = tasks.filter(|task| seen.insert(&task.key)).collect();
+            distinct.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
+
+            // Dealing out all answers, cached or not, gives every shard the same division and a similar load.
+            let shard = self.options.shard.unwrap_or(Shard { number: 1, count: 1 });
+            let dealt = distinct.into_iter().skip(shard.number - 1).step_by(shard.count);
+            let todo: Vec<_> = dealt.filter(|task| pending.contains(&task.key)).collect();
+            self.left_out += pending.len() - todo.len();
+
+            if !self.merged.is_empty() && !todo.is_empty() {
+                return Err(CliError::usage(format!(
+                    "{} of the answers are in none of the shards. Every shard must finish, with the same submissions, assignment and build of \
+                     swarmlab as this command. To run the missing answers here, repeat it without --merge",
+                    todo.len()
+                )));
+            }
+            Ok(todo)
+        }
+
+        /// Replays the answers in parallel, and caches each replay that had no infrastructure error.
+        fn run(&mut self, todo: &[&Task<'_>], mut replayer: Replayer<'_>) {
+            let options = self.options;
+            let mut progress = Progress::new(todo.len(), options.jobs);
+            replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
+
+            let mut cache_error = None;
+            let work = |task: &&Task<'_>| replayer.replay(&task.answer);
+            worker_pool::run_parallel(options.jobs, todo, work, |task, (replay, took)| {
+                progress.done(&task.answer.exercise.id, took);
+                if replay.replay.trouble.is_none()
+                    && let Err(error) = self.cache.put(&task.key, &replay)
+                {
+                    cache_error = Some(error);
+                }
+                self.by_key.insert(task.key.clone(), replay);
+            });
+            progress.end();
+
+            if let Some(error) = cache_error {
+                eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.cache_dir.display());
+            }
+        }
+
+        /// Returns the replays of an attempt's answers, with the line numbers of its own sheet.
+        fn of(&self, attempt: &Attempt<'_>) -> Vec<Replay> {
+            let found = attempt.tasks.iter().filter_map(|task| {
+                let replay = self.by_key.get(&task.key)?.replay.clone();
+                Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
+            });
+            found.collect()
+        }
+
+        /// Asks the teacher about each replay that may differ from what the student did.
+        fn report_doubts(&self, class: &Class, attempts: &[Attempt<'_>], results: &mut Results) {
+            for Attempt { submission, tasks, .. } in attempts {
+                for Task { answer, key } in tasks {
+                    let Some(doubt) = self.by_key.get(key).and_then(|replayed| replayed.doubt.as_ref()) else { continue };
+                    let why = doubt.describe(answer.commands);
+                    results.doubt_answer(&class.assignment, &submission.student.id, answer.exercise, &why);
+                }
+            }
         }
     }
-    if download.is_single {
-        return Ok(Graded { results, left_out });
-    }
-    let if_absent = |at: &usize| {
-        results.class.grades.get(*at).filter(|grade| grade.submission.is_empty()).map(|grade| grade.student.id.as_str())
-    };
-    results.warnings.extend(download.times.keys().filter_map(if_absent).map(download::unused_time));
 
-    for (student, why) in &download.unfetched {
-        results.mark_unfetched(student, why);
+    /// Compares a whole class's grades with the listed times, the unfetched repositories and Moodle's worksheet.
+    fn compare_with_records(class: &Class, download: &Download, decisions: Decisions, results: &mut Results) {
+        for grade in download.times.keys().filter_map(|at| results.class.grades.get(*at)) {
+            if grade.submission.is_empty() {
+                results.warnings.push(download::unused_time(&grade.student.id));
+            }
+        }
+
+        for (student, why) in &download.unfetched {
+            results.mark_unfetched(student, why);
+        }
+        if let Some((book, links)) = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some()) {
+            results.compare_with(&class.assignment, book, links, decisions, jiff::Timestamp::now());
+        }
     }
-    if let Some((book, links)) = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some()) {
-        results.compare_with(assignment, book, links, options.decisions, jiff::Timestamp::now());
-    }
-    Ok(Graded { results, left_out })
-}
 
 /// Estimates the relative cost of grading an answer, based on the steps that must run before the exercise. Steps that
 /// inject faults take longest.
@@ -245,16 +337,12 @@ impl LabHashes {
     /// Returns a cache key that covers everything that can affect the result of running an answer.
     fn key(&mut self, answer: &Answer<'_>, images: &[String]) -> String {
         let Answer { exercise, fixtures, commands, files } = answer;
-        let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, hash)| hash.clone());
-        let lab = known.unwrap_or_else(|| {
-            let hash = key(&[format!("{:?}", exercise.lab).as_bytes()]);
-            self.0.push((Arc::clone(&exercise.lab), hash.clone()));
-            hash
-        });
+        let lab = self.hash_of(&exercise.lab);
         // A check's line number doesn't affect its result.
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
         let checks = format!("{:?}", checks.collect::<Vec<_>>());
         let lines: Vec<String> = commands.iter().map(as_replayed).collect();
+
         // The key identifies the exact build, because the checking code and the container engine can change between
         // builds with the same version number.
         let mut parts: Vec<&[u8]> =
@@ -267,6 +355,15 @@ impl LabHashes {
             parts.extend(files.iter().flat_map(|(path, content)| [path.as_bytes(), content]));
         }
         key(&parts)
+    }
+
+    fn hash_of(&mut self, lab: &Arc<Lab>) -> String {
+        if let Some((_, hash)) = self.0.iter().find(|(known, _)| Arc::ptr_eq(known, lab)) {
+            return hash.clone();
+        }
+        let hash = key(&[format!("{lab:?}").as_bytes()]);
+        self.0.push((Arc::clone(lab), hash.clone()));
+        hash
     }
 }
 

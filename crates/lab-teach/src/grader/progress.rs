@@ -46,7 +46,10 @@ impl Progress {
     pub fn done(&mut self, exercise: &str, took: ReplayTiming) {
         self.done += 1;
         let (count, sum) = self.took.entry(exercise.to_owned()).or_default();
-        (*count, sum.start, sum.all) = (*count + 1, sum.start + took.start, sum.all + took.all);
+        *count += 1;
+        sum.start += took.start;
+        sum.all += took.all;
+
         let left = self.left();
         match &self.bar {
             Some(bar) => {
@@ -64,10 +67,12 @@ impl Progress {
     /// Estimates the remaining time from the average time per answer and the number of answers that run in parallel.
     /// Extrapolating from the answers finished per second would be misleading, because the slowest answers start first.
     fn left(&self) -> String {
-        let (count, sum) = self.took.values().fold((0, Duration::ZERO), |(n, sum), (m, took)| (n + m, sum + took.all));
+        let count: u32 = self.took.values().map(|(count, _)| count).sum();
+        let sum: Duration = self.took.values().map(|(_, took)| took.all).sum();
         let average = sum / count.max(1);
         let remaining = u32::try_from(self.total - self.done).unwrap_or(u32::MAX);
         let concurrency = sum.as_secs_f64() / self.began.elapsed().as_secs_f64().max(0.1);
+
         match (average * remaining).div_f64(concurrency.max(self.jobs.base as f64).max(1.0)).as_secs() {
             0..=9 => "a few seconds left".to_owned(),
             seconds @ 10..=89 => format!("{} s left", seconds.div_ceil(10) * 10),
@@ -85,10 +90,12 @@ impl Progress {
             self.done,
             self.began.elapsed().as_secs_f32()
         );
+
         let width = self.took.keys().map(String::len).max().unwrap_or(0);
         for (exercise, (count, took)) in &self.took {
             let average = |sum: Duration| (sum / (*count).max(1)).as_secs_f32();
-            let (start, all) = (average(took.start), average(took.all));
+            let start = average(took.start);
+            let all = average(took.all);
             eprintln!("    {exercise:width$}  {all:5.1} s, including {start:.1} s of setup");
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use classroom::Files;
-use classroom::assignment::Edition;
+use classroom::assignment::{Edition, Exercise};
 use lab::Diagnostic;
 
 use super::LabHashes;
@@ -40,45 +40,51 @@ pub fn prove(
     content: &Content,
     mut done: impl FnMut(&Proved),
 ) -> Result<(Vec<Proved>, Vec<Diagnostic>), CliError> {
-    let to_error = |found: Vec<Diagnostic>| {
-        CliError::usage(found.iter().map(|diagnostic| format!("{diagnostic}\n")).collect::<String>())
-    };
-    let editions: Result<Vec<Edition>, _> = variants.iter().map(|id| class.assignment.edition_of(id)).collect();
-    let editions = editions.map_err(to_error)?;
+    let editions = super::editions(class, variants.iter())?;
     let mut leaks = Vec::new();
-    let (mut labs, mut seen, no_files) = (LabHashes::default(), BTreeSet::new(), Files::new());
-    let mut todo = Vec::new();
     for edition in &editions {
         leaks.extend(class.assignment.handout(edition, Some(&edition.student)).1);
+    }
+    leaks.dedup();
+
+    let replayer = Replayer::new(engine, content, &class.assignment.images)?;
+    let mut results = Vec::new();
+    let work = |&(edition, exercise): &(&Edition, &Exercise)| prove_one(class, &replayer, edition, exercise);
+    worker_pool::run_parallel(jobs, &distinct_exercises(&editions), work, |_, proved| {
+        done(&proved);
+        results.push(proved);
+    });
+
+    let position = |proved: &Proved| class.assignment.exercises().position(|id| id == proved.exercise);
+    results.sort_by_key(|proved| (position(proved), proved.variant.clone()));
+    Ok((results, leaks))
+}
+
+/// Returns the exercises of all editions. One that is the same in several variants appears only once.
+fn distinct_exercises(editions: &[Edition]) -> Vec<(&Edition, &Exercise)> {
+    let mut labs = LabHashes::default();
+    let mut seen = BTreeSet::new();
+    let mut distinct = Vec::new();
+    for edition in editions {
         for exercise in &edition.exercises {
             let fixtures = edition.fixtures.get(&exercise.lab.id);
-            // An exercise that is the same in several variants is verified only once.
-            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &no_files }, &[])) {
-                todo.push((edition, exercise, fixtures));
+            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &Files::new() }, &[])) {
+                distinct.push((edition, exercise));
             }
         }
     }
-    let replayer = Replayer::new(engine, content, &class.assignment.images)?;
-    let mut results = Vec::new();
-    worker_pool::run_parallel(
-        jobs,
-        &todo,
-        |&(edition, exercise, fixtures)| {
-            let proofs = replayer.prove(exercise, fixtures);
-            // Only grade the example answers of the teacher's own exercises. `swarmlab verify` covers the book's
-            // exercises, and a teacher's hidden check may legitimately reject the book's alternative solutions.
-            let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
-            let trial = |example| examples::grade(&replayer, &Trial { exercise, fixtures, example });
-            (proofs, listed.answers.into_iter().map(trial).collect())
-        },
-        |(edition, exercise, _), (proofs, answers)| {
-            let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers };
-            done(&proved);
-            results.push(proved);
-        },
-    );
-    let position = |proved: &Proved| class.assignment.exercises().position(|id| id == proved.exercise);
-    results.sort_by_key(|proved| (position(proved), proved.variant.clone()));
-    leaks.dedup();
-    Ok((results, leaks))
+    distinct
+}
+
+fn prove_one(class: &Class, replayer: &Replayer<'_>, edition: &Edition, exercise: &Exercise) -> Proved {
+    let fixtures = edition.fixtures.get(&exercise.lab.id);
+    let proofs = replayer.prove(exercise, fixtures);
+
+    // Only grade the example answers of the teacher's own exercises. `swarmlab verify` covers the book's
+    // exercises, and a teacher's hidden check may legitimately reject the book's alternative solutions.
+    let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
+    let trials = listed.answers.into_iter().map(|example| Trial { exercise, fixtures, example });
+    let answers = trials.map(|trial| examples::grade(replayer, &trial)).collect();
+
+    Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers }
 }

@@ -43,28 +43,10 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &
         eprintln!("Warning: the grades can't be compared with the previous ones: {error}");
         None
     });
-    let mut written = Written::default();
-    let mut warnings = Vec::new();
-
-    // An outdated file must not be uploaded by mistake.
-    UPLOADS.iter().for_each(|name| drop(fs::remove_file(folder.join(name))));
     results.remember(before.as_ref());
-    // The roster may be an earlier export of the same system.
-    let newest: BTreeMap<_, _> = class.gradebooks.iter().map(|(book, links)| (book.system(), (book, links))).collect();
-    for (book, links) in newest.into_values() {
-        match Export::new(&class.assignment, results, &class.roster, book, links).with(decisions).grades() {
-            Ok(None) => {}
-            Ok(Some(file)) => {
-                replace(&folder.join(file.name), file.text.as_bytes())?;
-                results.record(&file);
-                written.uploads.push((file.name, file.advice));
-            }
-            Err(why) => warnings.push(format!("{}: there is no file to upload, because {why}", book.file)),
-        }
-    }
-    if written.uploads.is_empty() && warnings.is_empty() {
-        warnings.extend(missing_gradebook(results));
-    }
+
+    let mut written = Written::default();
+    let warnings = write_uploads(class, results, decisions, folder, &mut written)?;
 
     let mut feedback = Feedback::new(class, results);
     for grade in &results.class.grades {
@@ -81,6 +63,7 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &
     if let Some(changes) = written.changes.as_ref().filter(|changes| !changes.is_empty()) {
         replace(&folder.join(CHANGES), (changes.join("\n") + "\n").as_bytes())?;
     }
+
     results.warnings.extend(warnings);
     for (name, text) in [
         (PAGE, teacher::html_of(results)),
@@ -93,6 +76,32 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &
         replace(&folder.join(name), text.as_bytes())?;
     }
     Ok(written)
+}
+
+/// Writes the file of grades for each course system, and returns a warning for each that isn't possible.
+fn write_uploads(class: &Class, results: &mut Results, decisions: Decisions, folder: &Path, written: &mut Written) -> io::Result<Vec<String>> {
+    // An outdated file must not be uploaded by mistake.
+    UPLOADS.iter().for_each(|name| drop(fs::remove_file(folder.join(name))));
+
+    // The roster may be an earlier export of the same system.
+    let newest: BTreeMap<_, _> = class.gradebooks.iter().map(|(book, links)| (book.system(), (book, links))).collect();
+    let mut warnings = Vec::new();
+    for (book, links) in newest.into_values() {
+        match Export::new(&class.assignment, results, &class.roster, book, links).with(decisions).grade_file() {
+            Ok(None) => {}
+            Ok(Some(file)) => {
+                replace(&folder.join(file.name), file.text.as_bytes())?;
+                results.record(&file);
+                written.uploads.push((file.name, file.advice));
+            }
+            Err(why) => warnings.push(format!("{}: there is no file to upload, because {why}", book.file)),
+        }
+    }
+
+    if written.uploads.is_empty() && warnings.is_empty() {
+        warnings.extend(missing_gradebook(results));
+    }
+    Ok(warnings)
 }
 
 /// Returns a warning that names the export to pass, if the submissions come from a system that can import grades.

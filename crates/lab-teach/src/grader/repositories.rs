@@ -35,6 +35,7 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
             out.display()
         )));
     }
+
     let io = CliError::io("cannot fetch the repositories");
     fs::create_dir_all(out).map_err(&io)?;
     let out = out.canonicalize().map_err(&io)?;
@@ -43,24 +44,11 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
         true => template.to_owned(),
         false => std::path::absolute(template).map_err(&io)?.to_string_lossy().into_owned(),
     };
-    let mut repositories: BTreeMap<String, Vec<&Student>> = BTreeMap::new();
-    for row in class.gradebooks.first().into_iter().flat_map(|(book, _)| &book.students) {
-        // GitHub Classroom turns a team's name into a slug.
-        let slug = |name: &String| {
-            name.to_lowercase()
-                .split(|c: char| !c.is_alphanumeric() && c != '_')
-                .filter(|part| !part.is_empty())
-                .collect::<Vec<_>>()
-                .join("-")
-        };
-        let name = row.group.as_ref().map(slug).or(row.login.clone()).unwrap_or_else(|| row.student.id.clone());
-        repositories.entry(name).or_default().push(&row.student);
-    }
 
     let mut times = String::new();
     let mut unfetched = String::new();
     let mut found = 0;
-    for (name, students) in repositories {
+    for (name, students) in repositories(class) {
         let scratch = tempfile::tempdir().map_err(&io)?;
         let git = Git { dir: scratch.path(), token };
         let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
@@ -71,10 +59,11 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
                 found += 1;
             }
             Err(FetchError::NoGit) => return Err(CliError::usage("fetching needs the program git; install it")),
+            Err(FetchError::Empty) => eprintln!("no submission from {}: the repository is empty", ids.join(", ")),
             Err(FetchError::Absent(why)) => eprintln!("no submission from {}: {why}", ids.join(", ")),
             Err(FetchError::Failed(why)) => {
                 eprintln!("Warning: no grade for {} until their repository can be fetched: {why}", ids.join(", "));
-                let why: String = why.chars().take(200).collect();
+                let why: String = why.to_string().chars().take(200).collect();
                 unfetched.extend(ids.iter().map(|id| csv::row([*id, &why])));
             }
         }
@@ -87,17 +76,41 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
     Ok(found)
 }
 
+/// Groups the students by the name in their repository's URL: their group's, their login or their id.
+fn repositories(class: &Class) -> BTreeMap<String, Vec<&Student>> {
+    let mut repositories: BTreeMap<String, Vec<&Student>> = BTreeMap::new();
+    for row in class.gradebooks.first().into_iter().flat_map(|(book, _)| &book.students) {
+        let name = match &row.group {
+            Some(group) => slug(group),
+            None => row.login.as_ref().unwrap_or(&row.student.id).clone(),
+        };
+        repositories.entry(name).or_default().push(&row.student);
+    }
+    repositories
+}
+
+/// Turns a team's name into a slug, as GitHub Classroom does.
+fn slug(name: &str) -> String {
+    name.to_lowercase()
+        .split(|c: char| !c.is_alphanumeric() && c != '_')
+        .filter(|part| !part.is_empty())
+        .collect::<Vec<_>>()
+        .join("-")
+    }
+
 enum FetchError {
     NoGit,
-    /// The server answered that there is no such repository, or the repository has no commits.
-    Absent(String),
+    /// The server answered that there is no such repository.
+    Absent(io::Error),
+    /// The repository has no commits.
+    Empty,
     /// It is unknown what the repository holds.
-    Failed(String),
+    Failed(io::Error),
 }
 
 impl From<io::Error> for FetchError {
     fn from(error: io::Error) -> Self {
-        if error.kind() == io::ErrorKind::NotFound { Self::NoGit } else { Self::Failed(error.to_string()) }
+        if error.kind() == io::ErrorKind::NotFound { Self::NoGit } else { Self::Failed(error) }
     }
 }
 
@@ -105,14 +118,14 @@ fn clone(git: &Git<'_>, url: &str) -> Result<(), FetchError> {
     let mut delays = RETRY_DELAYS.into_iter();
     while let Err(error) = git.run(&["clone", "--quiet", "--bare", "--", url, "."]) {
         match (FetchError::from(error), delays.next()) {
-            (FetchError::Failed(why), _) if is_absent(url, &why) => return Err(FetchError::Absent(why)),
+            (FetchError::Failed(why), _) if is_absent(url, &why.to_string()) => return Err(FetchError::Absent(why)),
             (FetchError::Failed(_), Some(delay)) => std::thread::sleep(delay),
             (error, _) => return Err(error),
         }
     }
 
     match git.run(&["for-each-ref", "--count=1"])?.is_empty() {
-        true => Err(FetchError::Absent("the repository is empty".into())),
+        true => Err(FetchError::Empty),
         false => Ok(()),
     }
 }
@@ -131,11 +144,11 @@ fn is_absent(url: &str, message: &str) -> bool {
 fn check_out(git: &Git<'_>, class: &Class, students: &[&Student], out: &Path) -> Result<String, FetchError> {
     let staging = tempfile::tempdir_in(out)?;
     let mut rows = String::new();
-    for (suffix, (commit, time)) in ["", "-late"].into_iter().zip(commits(git, class, &students[0].id)?) {
+    for (suffix, Commit { hash, time }) in ["", "-late"].into_iter().zip(commits(git, class, &students[0].id)?) {
         let name = format!("{}{suffix}", students[0].file_name());
         let folder = staging.path().join(&name);
         fs::create_dir(&folder)?;
-        git.run(&["--work-tree", &folder.to_string_lossy(), "read-tree", "--reset", "-u", &commit])?;
+        git.run(&["--work-tree", &folder.to_string_lossy(), "read-tree", "--reset", "-u", &hash])?;
 
         let ids = students.iter().map(|student| student.id.as_str());
         rows.push_str(&csv::row([name.as_str(), &time.to_string()].into_iter().chain(ids)));
@@ -148,23 +161,42 @@ fn check_out(git: &Git<'_>, class: &Class, students: &[&Student], out: &Path) ->
     Ok(rows)
 }
 
+#[derive(Clone)]
+struct Commit {
+    hash: String,
+    time: Timestamp,
+}
+
+impl Commit {
+    fn parse(line: &str) -> Option<Self> {
+        let (hash, time) = line.split_once(' ')?;
+        Some(Self { hash: hash.to_owned(), time: time.parse().ok()? })
+    }
+}
+
 /// Returns the commits to grade, oldest first.
-fn commits(git: &Git<'_>, class: &Class, student: &str) -> io::Result<Vec<(String, Timestamp)>> {
-    let log = |paths: &[&str]| {
-        let parse =
-            |line: &str| line.split_once(' ').and_then(|(commit, time)| Some((commit.to_owned(), time.parse().ok()?)));
-        let text = git.run(&[&["log", "--first-parent", "--format=%H %cI", "HEAD", "--"], paths].concat())?;
-        io::Result::Ok(text.lines().filter_map(parse).collect::<Vec<(String, Timestamp)>>())
-    };
-    let lateness = |time: &Timestamp| class.assignment.lateness_of(student, Some(*time));
-    let on_time = log(&[])?.into_iter().find(|(_, time)| lateness(time).is_none());
-    let changes = log(&[&format!(":(glob,icase)**/{}", sheet::FILE)])?;
-    let late: Vec<_> = if changes.is_empty() && on_time.is_none() { log(&[])? } else { changes };
+fn commits(git: &Git<'_>, class: &Class, student: &str) -> io::Result<Vec<Commit>> {
+    let lateness = |commit: &Commit| class.assignment.lateness_of(student, Some(commit.time));
+    let all = git.log(&[])?;
+    let on_time = all.iter().find(|commit| lateness(commit).is_none()).cloned();
+
+    // Of the late commits, only those that changed the sheet matter, unless there would be nothing to grade.
+    let mut changes = git.log(&[&format!(":(glob,icase)**/{}", sheet::FILE)])?;
+    if changes.is_empty() && on_time.is_none() {
+        changes = all;
+    }
+
+    // The commit that was on time is left out if the sheet only appeared later.
+    let mut chosen = Vec::new();
+    if changes.is_empty() || changes.iter().any(|commit| lateness(commit).is_none()) {
+        chosen.extend(on_time);
+    }
+
     // A commit after the cutoff is only passed on so that the student learns why there is no mark.
-    let accepted = late.iter().find(|(_, time)| lateness(time).is_some_and(|late| !late.closed));
-    let refused = late.first().filter(|(_, time)| lateness(time).is_some());
-    let had_sheet = late.is_empty() || late.iter().any(|(_, time)| lateness(time).is_none());
-    Ok(on_time.filter(|_| had_sheet).into_iter().chain(accepted.or(refused).cloned()).collect())
+    let accepted = changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
+    let refused = changes.first().filter(|commit| lateness(commit).is_some());
+    chosen.extend(accepted.or(refused).cloned());
+    Ok(chosen)
 }
 
 struct Git<'a> {
@@ -173,6 +205,12 @@ struct Git<'a> {
 }
 
 impl Git<'_> {
+    /// Returns the commits that changed `paths`, newest first. Without paths, returns all commits.
+    fn log(&self, paths: &[&str]) -> io::Result<Vec<Commit>> {
+        let text = self.run(&[&["log", "--first-parent", "--format=%H %cI", "HEAD", "--"], paths].concat())?;
+        Ok(text.lines().filter_map(Commit::parse).collect())
+    }
+
     /// Returns Git's output, or its own message as the error.
     fn run(&self, args: &[&str]) -> io::Result<String> {
         let mut git = Command::new("git");
@@ -189,16 +227,12 @@ impl Git<'_> {
                 ("GIT_CONFIG_VALUE_0", &header),
             ]);
         }
+
         let output = git.output()?;
-        match output.status.success() {
-            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            false => Err(io::Error::other(
-                String::from_utf8_lossy(&output.stderr)
-                    .split_whitespace()
-                    .collect::<Vec<_>>()
-                    .join(" ")
-                    .replace(char::is_control, "?"),
-            )),
+        if !output.status.success() {
+            let message = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+            return Err(io::Error::other(message.replace(char::is_control, "?")));
         }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }

@@ -52,6 +52,7 @@ pub fn plan(targets: &[String], content: &Content) -> Result<Plan, CliError> {
         let labs = targets.iter().map(|name| content.lab(name).map(|(_, lab)| lab)).collect::<Result<Vec<_>, _>>()?;
         return Ok(Plan::of_chapters(&labs));
     }
+
     let assignment_dir = folder::assignment(named.as_deref(), &[Path::new(".")]).map_err(|error| match named {
         Some(_) => error,
         None => CliError::usage(
@@ -74,58 +75,79 @@ pub fn run(plan: Plan, listen: Option<SocketAddr>, fresh: bool, announce: &dyn F
         None => SavedClass::new(Room::new(plan), any_address)?,
     };
     saved.listen = listen.unwrap_or(saved.listen);
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(CliError::io("cannot start the server"))?.block_on(run_server(store, saved, resumed, announce))
 }
 
 async fn run_server(
-    mut store: ClassStore,
+    store: ClassStore,
     mut saved: SavedClass,
     resumed: bool,
     announce: &dyn Fn(&Opened),
 ) -> Result<(), CliError> {
-    let requested = saved.listen;
-    let bind_error = |error| {
-        CliError::usage(format!(
-            "cannot listen on {requested}: {error}; choose another port or local address with `--listen`"
-        ))
-    };
-    let listener = TcpListener::bind(requested).await.map_err(bind_error)?;
-    saved.listen = listener.local_addr().map_err(bind_error)?;
-    let (ip, port) = (saved.listen.ip(), saved.listen.port());
+    let (listen, listeners) = bind(saved.listen).await.map_err(|error| {
+        CliError::usage(format!("cannot listen on {}: {error}; choose another port or local address with `--listen`", saved.listen))
+    })?;
+    saved.listen = listen;
+
+    let reached = reachable_addresses(listen);
+    let code = saved.code()?;
+    let first = reached.first().copied().unwrap_or(saved.listen);
+    let class = Invitation { address: first.to_string(), code };
+    let join = format!("swarmlab start --class {class}");
+
+    let tls = TlsAcceptor::from(saved.identity.server().map_err(CliError::io("cannot load the class certificate"))?);
+    let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
+    for listener in listeners {
+        tokio::spawn(serve(listener, tls.clone(), open.clone()));
+    }
+
+    store.save(&saved)?;
+    let page = format!("http://127.0.0.1:{}/{}", listen.port(), saved.page);
+    let remote_page = format!("https://{first}/{}", saved.page);
+    announce(&Opened { title: saved.room.plan.title.clone(), class, join, page, remote_page, reached, resumed });
+
+    save_until_closed(store, saved, &open).await
+}
+
+/// Listens on `requested`, and returns the address that was bound, with all listeners.
+async fn bind(requested: SocketAddr) -> std::io::Result<(SocketAddr, Vec<TcpListener>)> {
+    let listener = TcpListener::bind(requested).await?;
+    let bound = listener.local_addr()?;
+    let mut listeners = vec![listener];
+
     // Also listen on loopback, which is the only address at which the teacher's web page is served without TLS.
-    let loopback = match ip.is_unspecified() || ip.is_loopback() {
-        true => None,
-        false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(bind_error)?),
-    };
+    if !bound.ip().is_unspecified() && !bound.ip().is_loopback() {
+        listeners.push(TcpListener::bind((Ipv4Addr::LOCALHOST, bound.port())).await?);
+    }
+    Ok((bound, listeners))
+}
+
+/// Returns the addresses at which students may reach a server that listens on `listen`, best first.
+fn reachable_addresses(listen: SocketAddr) -> Vec<SocketAddr> {
+    let ip = listen.ip();
     let mut reached = if ip.is_unspecified() { addresses::local_addresses() } else { vec![ip] };
     if reached.is_empty() {
         eprintln!("This machine isn't connected to a network, so students on other machines can't join.");
         reached.push(Ipv4Addr::LOCALHOST.into());
     }
-    let code = saved.code()?;
-    let reached: Vec<SocketAddr> = reached.into_iter().map(|address| SocketAddr::new(address, port)).collect();
-    let first = reached.first().copied().unwrap_or(saved.listen);
-    let class = Invitation { address: first.to_string(), code };
-    let join = format!("swarmlab start --class {class}");
-    let tls = TlsAcceptor::from(saved.identity.server().map_err(CliError::io("cannot load the class certificate"))?);
-    let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
-    for listener in [Some(listener), loopback].into_iter().flatten() {
-        tokio::spawn(serve(listener, tls.clone(), open.clone()));
-    }
-    store.save(&saved)?;
-    let page = format!("http://127.0.0.1:{port}/{}", saved.page);
-    let remote_page = format!("https://{first}/{}", saved.page);
-    announce(&Opened { title: saved.room.plan.title.clone(), class, join, page, remote_page, reached, resumed });
+    reached.into_iter().map(|address| SocketAddr::new(address, listen.port())).collect()
+}
+
+/// Saves the class whenever it has changed, and once more when the teacher presses Ctrl-C.
+async fn save_until_closed(mut store: ClassStore, mut saved: SavedClass, open: &server::Class) -> Result<(), CliError> {
     let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
     loop {
         let closing = tokio::select! {
             () = shutdown.recv() => true,
             () = tokio::time::sleep(SAVE_INTERVAL) => false,
         };
+
         let room = open.room().clone();
         if closing || room.version() != saved.room.version() {
-            (saved.room, saved.at) = (room, now());
+            saved.room = room;
+            saved.at = now();
             // Write on another thread, so that a slow disk doesn't delay responses to students.
             let saving = tokio::task::spawn_blocking(move || {
                 // A full disk shouldn't end the class.
@@ -136,6 +158,7 @@ async fn run_server(
             });
             (store, saved) = saving.await.map_err(CliError::io("cannot save the class"))?;
         }
+
         if closing {
             eprintln!("\nThe class is closed. Run the same command within 12 hours to reopen it with the same code.");
             return Ok(());

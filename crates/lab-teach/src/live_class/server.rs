@@ -76,7 +76,8 @@ impl Class {
 /// Serves connections forever.
 pub async fn serve(listener: TcpListener, tls: TlsAcceptor, class: Arc<Class>) {
     let on_connection = |stream, from| {
-        let (tls, class) = (tls.clone(), class.clone());
+        let tls = tls.clone();
+        let class = class.clone();
         // A client that disconnects or times out affects nobody else, so ignore the error.
         async move { drop(timeout(MAX_CONNECTION_AGE, connection(stream, from, tls, class)).await) }
     };
@@ -87,6 +88,7 @@ async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, c
     stream.set_nodelay(true)?;
     let mut first = [0];
     timeout(READ_TIMEOUT, stream.peek(&mut first)).await??;
+
     if first == [TLS_HANDSHAKE] {
         let stream = timeout(READ_TIMEOUT, tls.accept(stream)).await??;
         return serve_http(stream, class, true).await;
@@ -94,6 +96,7 @@ async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, c
     if from.ip().to_canonical().is_loopback() {
         return serve_http(stream, class, false).await;
     }
+
     let message = "Use https:// to open this page from another machine.\n";
     let head = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length:";
     stream.write_all(format!("{head} {}\r\n\r\n{message}", message.len()).as_bytes()).await
@@ -122,6 +125,7 @@ async fn answer(class: &Class, request: Request<Incoming>, is_tls: bool) -> Http
         [key, rest @ ..] if *key == class.key => teacher(class, &request, rest),
         _ => text(StatusCode::NOT_FOUND, "Page not found. Check that the address is complete.\n"),
     };
+
     let headers = answer.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
@@ -137,13 +141,14 @@ async fn student(class: &Class, request: Request<Incoming>) -> HttpResponse {
     if request.method() == Method::GET {
         return json(&class.room().welcome());
     }
+
     let Ok(Ok(body)) = timeout(READ_TIMEOUT, Limited::new(request.into_body(), limits::MESSAGE).collect()).await else {
         return text(StatusCode::PAYLOAD_TOO_LARGE, "the request is too large or timed out");
     };
     match serde_json::from_slice::<ClientMessage>(&body.to_bytes()) {
-        Ok(message) => match class.room().handle_message(&message, now()) {
+        Ok(message) => match class.room().receive(&message, now()) {
             Ok(reply) => json(&reply),
-            Err(why) => text(StatusCode::CONFLICT, &why),
+            Err(why) => text(StatusCode::CONFLICT, &why.to_string()),
         },
         Err(_) => text(
             StatusCode::BAD_REQUEST,
@@ -156,6 +161,7 @@ async fn student(class: &Class, request: Request<Incoming>) -> HttpResponse {
 fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> HttpResponse {
     let mut room = class.room();
     room.mark_silent(now());
+
     match (request.method(), path) {
         (&Method::GET, []) => {
             // Redirect to add a trailing slash, because the page uses relative URLs.

@@ -79,12 +79,13 @@ impl ClassStore {
     pub fn last(&self) -> Result<Option<SavedClass>, CliError> {
         let remedy =
             "rename the file and run `swarmlab class open` again. This opens a new class, so students have to rejoin";
-        let read = || {
-            let Some(saved) = FORMAT.read::<SavedClass>(&self.path)? else { return Ok(None) };
-            saved.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;
-            Ok((now().saturating_sub(saved.at) < MEMBERSHIP_SECS).then_some(saved))
-        };
-        read().map_err(|error: versioned_file::FormatError| CliError::usage(error.with_remedy(remedy)))
+        self.read().map_err(|error| CliError::usage(error.with_remedy(remedy)))
+    }
+
+    fn read(&self) -> Result<Option<SavedClass>, versioned_file::FormatError> {
+        let Some(saved) = FORMAT.read::<SavedClass>(&self.path)? else { return Ok(None) };
+        saved.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;
+        Ok((now().saturating_sub(saved.at) < MEMBERSHIP_SECS).then_some(saved))
     }
 
     /// Saves a class in a file that only its owner can read.

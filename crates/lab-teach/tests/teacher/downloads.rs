@@ -41,18 +41,21 @@ fn works() -> impl Strategy<Value = Vec<Work>> {
 }
 
 fn uploads(layout: &str, works: &[Work]) -> Files {
-    let upload = |(at, work): (usize, &Work)| {
-        let path = layout.replace("ID", STUDENTS[at]).replace("NO", &at.to_string());
-        let own = sheet(STUDENTS[at], work.answer);
-        if work.extras.is_empty() {
-            return (path.replace("FILE", "sheet.md"), own);
-        }
-        let mut files: Files =
-            work.extras.iter().map(|(path, id)| (path.replace("ID", id), sheet(id, "wrong"))).collect();
-        files.push((work.sheet_path.into(), own));
-        (path.replace("FILE", "work.zip"), zip(&files))
-    };
-    works.iter().enumerate().map(upload).collect()
+    works.iter().enumerate().map(|(at, work)| upload(layout, at, work)).collect()
+}
+
+/// Returns the path and content of the upload of `STUDENTS[at]`.
+fn upload(layout: &str, at: usize, work: &Work) -> (String, Vec<u8>) {
+    let path = layout.replace("ID", STUDENTS[at]).replace("NO", &at.to_string());
+    let own = sheet(STUDENTS[at], work.answer);
+    if work.extras.is_empty() {
+        return (path.replace("FILE", "sheet.md"), own);
+    }
+
+    let mut files: Files =
+        work.extras.iter().map(|(path, id)| (path.replace("ID", id), sheet(id, "wrong"))).collect();
+    files.push((work.sheet_path.into(), own));
+    (path.replace("FILE", "work.zip"), zip(&files))
 }
 
 fn results_of(files: &Files, is_reversed: bool) -> Results {

@@ -15,6 +15,8 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
         class.gradebooks.iter().rposition(|(book, links)| book.is_anonymous() && links.iter().all(Option::is_none));
     let Some(worksheet) = unlinked else { return };
 
+
+    // Collect the numbers of the participants whose sheets name each student.
     let mut claims: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
     let mut signed = Vec::new();
     for upload in uploads {
@@ -25,6 +27,8 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
         }
     }
 
+
+    // Link the uploads for which participant and student match one to one.
     let (book, links) = &mut class.gradebooks[worksheet];
     for (upload, label, student) in signed {
         let students = claims.values().filter(|numbers| numbers.contains(&label.number)).count();
@@ -39,7 +43,7 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
                 true => row.group.as_ref() == Some(&label.owner),
                 false => row.number.as_ref() == Some(&label.number),
             };
-            if let Some(columns) = book.moodle().filter(|_| is_owner) {
+            if is_owner && let Some(columns) = book.moodle() {
                 *link = Some(student);
                 upload.received = read_time(&row.cells[columns.submitted], class.assignment.due.as_ref());
             }

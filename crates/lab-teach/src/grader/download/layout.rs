@@ -122,22 +122,29 @@ impl Survey {
                 Self { unsigned: usize::from(authors.is_empty()), authors, ..Self::default() }
             };
 
-            survey.has_sheet |= place == Place::Whole && inner.has_sheet;
-            if inner.is_class(&owner, place) {
-                survey.has_upload = true;
-                survey.authors.extend(inner.authors);
-                continue;
-            }
-
-            survey.has_name |= owner != Owner::Unknown || inner.has_name;
-            let is_named_file = !node.is_folder() && owner != Owner::Unknown;
-            survey.has_upload |= is_named_file || is_archive(name) || matches!(owner, Owner::Recorded(_));
-            match owner.key().or_else(|| inner.authors.into_iter().next()) {
-                Some(author) => drop(survey.authors.insert(author)),
-                None => survey.unsigned += inner.unsigned.min(1),
-            }
+            survey.add(name, node, owner, place, inner);
         }
         survey
+    }
+
+    /// Adds one entry of the folder. `inner` is the survey of that entry's content.
+    fn add(&mut self, name: &str, node: &Node, owner: Owner, place: Place, inner: Self) {
+        self.has_sheet |= place == Place::Whole && inner.has_sheet;
+        if inner.is_class(&owner, place) {
+            self.has_upload = true;
+            self.authors.extend(inner.authors);
+            return;
+        }
+
+
+        // The entry is one student's work, so it counts as at most one author.
+        self.has_name |= owner != Owner::Unknown || inner.has_name;
+        let is_named_file = !node.is_folder() && owner != Owner::Unknown;
+        self.has_upload |= is_named_file || is_archive(name) || matches!(owner, Owner::Recorded(_));
+        match owner.key().or_else(|| inner.authors.into_iter().next()) {
+            Some(author) => drop(self.authors.insert(author)),
+            None => self.unsigned += inner.unsigned.min(1),
+        }
     }
 }
 

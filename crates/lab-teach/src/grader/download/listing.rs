@@ -7,7 +7,7 @@ use lab_runner::error::CliError;
 
 use super::layout::{Owner, Place, Survey, is_clutter, may_be_work};
 use super::metadata::{GRADESCOPE_INDEX, Index, Source, TIMES, UNFETCHED};
-use super::tree::{Children, Node, OpenError, Usage, is_archive};
+use super::tree::{Children, Limit, Node, OpenError, Usage, is_archive};
 
 /// A folder of uploads.
 #[derive(Clone, Default)]
@@ -35,20 +35,7 @@ pub struct Listing {
 impl Listing {
     /// Adds a folder of uploads, and those inside it.
     pub fn add(&mut self, at: Location, mut children: Children, class: &Class) -> Result<(), CliError> {
-        // A student must not be able to set a classmate's time of submission.
-        if at.is_doubtful && children.remove(TIMES).is_some() {
-            let reason = "a student may have written it; if it is yours, move it to the assignment's folder";
-            let mut record = FileRecord::ignored(&format!("{}{TIMES}", at.prefix), reason);
-            record.needs_attention = !class.assignment.exceptions.ignore.contains(&record.path);
-            self.ignored.push(record);
-        }
-        self.index.read(Source::Download, &at.prefix, &children, class)?;
-        children.retain(|name, _| {
-            let path = format!("{}{name}", at.prefix);
-            let reason = reason_to_ignore(name, &path, class);
-            self.ignored.extend(reason.map(|reason| FileRecord::ignored(&path, reason)));
-            reason.is_none()
-        });
+        self.take_metadata(&at, &mut children, class)?;
 
         let has_neighbors =
             at.has_neighbors || children.iter().filter(|(name, node)| may_be_work(name, node)).nth(1).is_some();
@@ -64,6 +51,8 @@ impl Listing {
                 continue;
             };
 
+
+            // This entry holds uploads itself.
             let is_like_upload = !node.is_folder() || Owner::of(&name, class) != Owner::Unknown;
             let inside = Location {
                 prefix: format!("{}{name}/", at.prefix),
@@ -74,6 +63,26 @@ impl Listing {
             self.add(inside, inner, class)?;
         }
         self.folders.push((at, uploads));
+        Ok(())
+    }
+
+    /// Reads a folder's metadata, and removes the entries that aren't anyone's work from `children`.
+    fn take_metadata(&mut self, at: &Location, children: &mut Children, class: &Class) -> Result<(), CliError> {
+        // A student must not be able to set a classmate's time of submission.
+        if at.is_doubtful && children.remove(TIMES).is_some() {
+            let reason = "a student may have written it; if it is yours, move it to the assignment's folder";
+            let mut record = FileRecord::ignored(&format!("{}{TIMES}", at.prefix), reason);
+            record.needs_attention = !class.assignment.exceptions.ignore.contains(&record.path);
+            self.ignored.push(record);
+        }
+
+        self.index.read(Source::Download, &at.prefix, children, class)?;
+        children.retain(|name, _| {
+            let path = format!("{}{name}", at.prefix);
+            let reason = reason_to_ignore(name, &path, class);
+            self.ignored.extend(reason.map(|reason| FileRecord::ignored(&path, reason)));
+            reason.is_none()
+        });
         Ok(())
     }
 
@@ -94,14 +103,17 @@ impl Listing {
             return Ok(None);
         }
 
+
+        // An archive counts towards the download's limits only if it turns out to hold uploads.
         let mut usage = self.usage;
         let opened = if node.is_folder() {
             Ok(node.clone())
         } else if at.archives == limits::DOWNLOAD_NESTED {
-            Err(OpenError::TooLarge(format!("it is nested in {} other archives", at.archives)))
+            Err(OpenError::TooLarge(Limit::Nesting))
         } else {
             node.open(&mut usage)
         };
+
         match opened {
             Ok(inner) if Survey::of(&inner, class).is_class(&owner, place) => {
                 self.usage = usage;

@@ -56,28 +56,18 @@ pub struct Index {
 impl Index {
     /// Reads the metadata in the folder `prefix`.
     pub fn read(&mut self, source: Source, prefix: &str, children: &Children, class: &Class) -> Result<(), CliError> {
-        let too_large = |name: &str, limit: String| {
-            CliError::usage(format!("{}{name} has more than {limit}; split the class", prefix.escape_debug()))
-        };
-        let read = |name: &str, limit: usize| match children.get(name).map(|node| node.read(limit)) {
-            Some(Entry::File(bytes)) if bytes.len() > limit => Err(too_large(name, format!("{} MiB", limit >> 20))),
-            Some(Entry::File(bytes)) => Ok(Some(bytes)),
-            _ => Ok(None),
-        };
+        let read = |name: &str, limit: usize| read_within(prefix, children, name, limit);
 
         if let Some(bytes) = read(GRADESCOPE_INDEX, MAX_INDEX_BYTES)? {
             let text: String = bytes.utf8_chunks().map(|chunk| chunk.valid()).collect();
             drop(bytes);
             let entries = gradescope_index(&text)
-                .ok_or_else(|| too_large(GRADESCOPE_INDEX, format!("{} entries", limits::DOWNLOAD_ENTRIES)))?;
+                .ok_or_else(|| too_large(prefix, GRADESCOPE_INDEX, format!("{} entries", limits::DOWNLOAD_ENTRIES)))?;
             self.add(Source::Gradescope, entries);
         }
 
         if let Some(bytes) = read(TIMES, limits::TEXT_BYTES)? {
-            let key = |name: String| {
-                let student = class.directory.find(&name).one().filter(|_| !children.contains_key(&name));
-                student.map_or(name, |at| class.roster.students[at].id.clone())
-            };
+            let key = |name| key_of(name, children, class);
             self.add(source, times(&format!("{prefix}{TIMES}"), &bytes, class.assignment.due.as_ref(), key)?);
         }
 
@@ -130,6 +120,27 @@ impl Index {
     }
 }
 
+/// Reads the file `name` in the folder `prefix`, if there is one. Fails if it has more than `limit` bytes.
+fn read_within(prefix: &str, children: &Children, name: &str, limit: usize) -> Result<Option<Vec<u8>>, CliError> {
+    match children.get(name).map(|node| node.read(limit)) {
+        Some(Entry::File(bytes)) if bytes.len() > limit => Err(too_large(prefix, name, format!("{} MiB", limit >> 20))),
+        Some(Entry::File(bytes)) => Ok(Some(bytes)),
+        _ => Ok(None),
+    }
+}
+
+fn too_large(prefix: &str, name: &str, limit: String) -> CliError {
+    CliError::usage(format!("{}{name} has more than {limit}; split the class", prefix.escape_debug()))
+}
+
+/// Returns the id of the student that a row of [`TIMES`] names, unless a submission has that very name.
+fn key_of(name: String, children: &Children, class: &Class) -> String {
+    match class.directory.find(&name).one() {
+        Some(at) if !children.contains_key(&name) => class.roster.students[at].id.clone(),
+        _ => name,
+    }
+}
+
 /// Parses [`TIMES`]. `key` turns a row's name into the name of a submission or the id of a student.
 pub fn times(
     file: &str,
@@ -138,27 +149,32 @@ pub fn times(
     key: impl Fn(String) -> String,
 ) -> Result<BTreeMap<String, Metadata>, CliError> {
     let text = decode(file, bytes).map_err(|error| CliError::usage(error.to_string()))?;
+
     let mut all = BTreeMap::new();
     for row in csv::read(file, &text).0 {
-        let (name, time) =
-            (key(classroom::decode_name(row.cells[0].as_bytes())), row.cells.get(1).map_or("", String::as_str));
+        let name = key(classroom::decode_name(row.cells[0].as_bytes()));
+        let time = row.cells.get(1).map_or("", String::as_str);
         let submitted = read_time(time, due);
-        if submitted.is_some() {
-            let students = row.cells[2..].iter().filter(|cell| !cell.is_empty()).map(|id| vec![id.clone()]).collect();
-            let metadata = Metadata { submitted, students, due: None };
-            if all.insert(name.clone(), metadata.clone()).is_some_and(|earlier| earlier != metadata) {
-                let advice = "remove one row, or name the files instead of the student";
-                return Err(CliError::usage(format!(
-                    "{file}:{}: `{}` is listed twice; {advice}",
-                    row.line,
-                    name.escape_debug()
-                )));
+        if submitted.is_none() {
+            // Above the first time, a cell without digits is part of a title or a header.
+            let is_heading = all.is_empty() && !time.contains(|c: char| c.is_ascii_digit());
+            if time.is_empty() || is_heading {
+                continue;
             }
-        // Above the first time, a cell without digits is part of a title or a header.
-        } else if !time.is_empty() && (!all.is_empty() || time.contains(|c: char| c.is_ascii_digit())) {
             let expected =
                 "expected a time such as `2026-10-05 21:59` in the assignment's time zone, or `2026-10-05T21:59:00Z`";
             return Err(CliError::usage(format!("{file}:{}: `{}`: {expected}", row.line, time.escape_debug())));
+        }
+
+        let students = row.cells[2..].iter().filter(|cell| !cell.is_empty()).map(|id| vec![id.clone()]).collect();
+        let metadata = Metadata { submitted, students, due: None };
+        if all.insert(name.clone(), metadata.clone()).is_some_and(|earlier| earlier != metadata) {
+            let advice = "remove one row, or name the files instead of the student";
+            return Err(CliError::usage(format!(
+                "{file}:{}: `{}` is listed twice; {advice}",
+                row.line,
+                name.escape_debug()
+            )));
         }
     }
     Ok(all)
@@ -168,25 +184,32 @@ pub fn times(
 /// output of every earlier autograder run, and isn't always one valid document. Returns `None` if it has too many entries.
 fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
     let mut room = limits::DOWNLOAD_ENTRIES;
-    let (mut all, mut section) = (Vec::<(String, Metadata)>::new(), "");
+    let mut all = Vec::<(String, Metadata)>::new();
+    let mut section = "";
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(':').filter(|name| name.starts_with("submission_")) {
             room = room.checked_sub(1)?;
             all.push((name.to_owned(), Metadata::default()));
         }
         let Some((_, metadata)) = all.last_mut() else { continue };
+
+        // A field looks like `  :key: value`. Those with two spaces start a section.
         let (indent, field) = line.split_once(':').unwrap_or_default();
         let (key, value) = field.split_once(':').unwrap_or_default();
         let value = value.trim().trim_matches(['\'', '"']);
         if indent == "  " {
             section = key;
         }
+
         match (indent, section) {
             ("  ", "created_at") => metadata.submitted = moment(&value.replacen(' ', "T", 1).replace(' ', "")),
             ("  - " | "    ", "submitters") => {
                 room = room.checked_sub(1)?;
-                metadata.students.extend((indent == "  - ").then(Vec::new));
-                if let Some(keys) = metadata.students.last_mut().filter(|_| !value.is_empty()) {
+                if indent == "  - " {
+                    metadata.students.push(Vec::new());
+                }
+                if !value.is_empty() && let Some(keys) = metadata.students.last_mut() {
+                    // A name is the least reliable key, so it comes last.
                     keys.insert(if key == "name" { keys.len() } else { 0 }, value.to_owned());
                 }
             }
@@ -205,6 +228,7 @@ pub fn gradescope_run(submission: &Path) -> Option<Metadata> {
         ["email", "sid", "name"].iter().filter_map(|key| user[key].as_str().map(str::to_owned)).collect()
     };
     let time = |value: &Value| value.as_str().and_then(moment);
+
     Some(Metadata {
         submitted: time(&json["created_at"]),
         students: users.iter().map(keys).collect(),

@@ -72,6 +72,7 @@ impl Pending {
             Some((path, Entry::File(bytes))) if entries.is_empty() && path == self.name => Content::File(bytes),
             last => Content::Folder(entries.into_iter().chain(last).collect()),
         };
+
         let mut upload =
             Upload::new(RawSubmission { name: self.name, submitted: self.submitted, content }, self.path, self.named);
         upload.is_assigned = self.is_assigned;
@@ -104,29 +105,35 @@ impl Download {
         let gradescope = metadata::gradescope_run(&path);
         let mut listing = Listing::default();
 
+
+        // Gradebooks come first, because the times may refer to their students.
         let mut children = (*root.children()).clone();
         let is_class_folder = gradescope.is_none() && root.is_folder() && !is_one_folder(&name, &root, class, expected);
         if is_class_folder {
             take_gradebooks(&mut children, class, &mut listing.ignored)?;
         }
+
         let own_times = [(TIMES.to_owned(), Node::Disk(class.folder.join(TIMES)))].into();
         listing.index.read(Source::Assignment, "", &own_times, class)?;
 
-        let uploads = match gradescope.is_some() || root.is_folder() {
-            true => is_class_folder.then_some(children),
-            false => listing.open_class(&name, &root, &Location::default(), Place::Whole, class)?,
+        // The path holds either the uploads of a class, as a folder or an archive, or one submission.
+        let uploads = if is_class_folder {
+            Some(children)
+        } else if gradescope.is_none() && !root.is_folder() {
+            listing.open_class(&name, &root, &Location::default(), Place::Whole, class)?
+        } else {
+            None
         };
         let mut download = if let Some(uploads) = uploads {
-            listing.add(
-                Location { archives: usize::from(!root.is_folder()), ..Location::default() },
-                uploads,
-                class,
-            )?;
+            let top = Location { archives: usize::from(!root.is_folder()), ..Location::default() };
+            listing.add(top, uploads, class)?;
             Self::of_class(listing, class)
         } else {
             // Prefer the student's name to the folder's, which may be that of a Git repository.
             let mut metadata = gradescope.unwrap_or_default();
-            metadata.students.splice(..0, expected.student.map(|student| vec![student.to_owned()]));
+            if let Some(student) = expected.student {
+                metadata.students.insert(0, vec![student.to_owned()]);
+            }
             Self::of_one(name, root, &metadata, listing.index, class)
         };
         if download.pending.is_empty() {
@@ -178,10 +185,13 @@ impl Download {
         }
 
         download.times = index.times_of(&class.roster);
+
+        // Report the metadata that matched no submission.
         for (source, name) in index.unused().filter(|(_, name)| !class.assignment.exceptions.ignore.contains(name)) {
             if source == Source::Gradescope {
                 let mut record = FileRecord::ignored(name, "Gradescope lists it, but it isn't in the download");
-                (record.status, record.needs_attention) = (FileStatus::Unreadable, true);
+                record.status = FileStatus::Unreadable;
+                record.needs_attention = true;
                 download.ignored.push(record);
             } else {
                 download.warnings.push(unused_time(name));
@@ -247,6 +257,8 @@ fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: 
     let top = name.split('/').next().unwrap_or(name);
     let top_path = format!("{}{top}", at.prefix);
 
+
+    // The teacher's [owners] take precedence over the metadata, and that over the name.
     let owners = [&path, name, &top_path, top].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));
     let is_doubtful = at.is_doubtful && owners.is_none();
     let students = match owners {

@@ -33,6 +33,7 @@ type Labelled<'a> = (&'a String, Label, &'a Node);
 
 /// Returns the attempts in the folder `prefix`. Entries that are no attempt are added to `ignored`.
 pub fn read(prefix: &str, entries: &Children, class: &Class, ignored: &mut Vec<FileRecord>) -> Vec<Attempt> {
+    // Entries with the same label form one upload. Any other entry is an upload by itself.
     let mut all = Vec::new();
     let mut uploads: BTreeMap<_, Vec<Labelled<'_>>> = BTreeMap::new();
     for (name, node) in entries {
@@ -43,26 +44,33 @@ pub fn read(prefix: &str, entries: &Children, class: &Class, ignored: &mut Vec<F
     }
 
     for ((_, system), upload) in uploads {
-        let parts = match system {
-            System::Canvas => canvas(&upload),
-            System::Blackboard => blackboard(&upload),
-            _ => upload.iter().flat_map(labelled).collect(),
-        };
-        let main = parts.iter().find(|part| carries_answers(&part.name, &part.node)).or(parts.first());
-        let name = main.and_then(|part| part.path.split('/').next()).unwrap_or(upload[0].0).to_owned();
-        let found = attempts(&name, parts.clone());
-
-        let is_attempt = |entry: &String| found.iter().any(|attempt| attempt.name == *entry);
-        for (entry, ..) in upload.iter().filter(|(entry, _, node)| !node.is_folder() && !is_attempt(entry)) {
-            let reason = match parts.iter().any(|part| part.path == **entry) {
-                true => "it is no sheet, but the student's commands can use it",
-                false => "it is the course system's receipt",
-            };
-            ignored.push(FileRecord::ignored(&format!("{prefix}{entry}"), reason));
-        }
-        all.extend(found);
+        all.extend(read_labelled(prefix, system, &upload, ignored));
     }
     all
+}
+
+/// Returns the attempts in one upload to a course system. Its other files are added to `ignored`.
+fn read_labelled(prefix: &str, system: System, upload: &[Labelled<'_>], ignored: &mut Vec<FileRecord>) -> Vec<Attempt> {
+    let parts = match system {
+        System::Canvas => canvas(upload),
+        System::Blackboard => blackboard(upload),
+        _ => upload.iter().flat_map(labelled).collect(),
+    };
+
+    // The upload is named after the entry that holds the answers.
+    let main = parts.iter().find(|part| carries_answers(&part.name, &part.node)).or(parts.first());
+    let name = main.and_then(|part| part.path.split('/').next()).unwrap_or(upload[0].0).to_owned();
+    let found = attempts(&name, parts.clone());
+
+    let is_attempt = |entry: &String| found.iter().any(|attempt| attempt.name == *entry);
+    for (entry, ..) in upload.iter().filter(|(entry, _, node)| !node.is_folder() && !is_attempt(entry)) {
+        let reason = match parts.iter().any(|part| part.path == **entry) {
+            true => "it is no sheet, but the student's commands can use it",
+            false => "it is the course system's receipt",
+        };
+        ignored.push(FileRecord::ignored(&format!("{prefix}{entry}"), reason));
+    }
+    found
 }
 
 /// Reads a file or folder as Gradescope, Git or a teacher stored it.

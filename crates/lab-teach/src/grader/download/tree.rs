@@ -43,39 +43,53 @@ pub enum Node {
 pub enum OpenError {
     /// It isn't an archive, or it is damaged.
     Unreadable,
-    /// It exceeds the limit that the text describes.
-    TooLarge(String),
+    /// It exceeds a limit.
+    TooLarge(Limit),
+}
+
+/// The limit that an archive exceeds.
+#[derive(Debug, thiserror::Error)]
+pub enum Limit {
+    #[error("there is no room to unpack it; set TMPDIR to a larger disk")]
+    Disk(#[source] io::Error),
+    #[error("it unpacks to more than {} GiB", limits::DOWNLOAD_BYTES >> 30)]
+    Bytes,
+    #[error("it has more than {} entries", limits::DOWNLOAD_ENTRIES)]
+    Entries,
+    #[error("it is nested in {} other archives", limits::DOWNLOAD_NESTED)]
+    Nesting,
 }
 
 impl From<io::Error> for OpenError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::StorageFull => {
-                Self::TooLarge("there is no room to unpack it; set TMPDIR to a larger disk".into())
-            }
+            io::ErrorKind::StorageFull => Self::TooLarge(Limit::Disk(error)),
             _ => Self::Unreadable,
         }
     }
 }
 
 /// A reader that fails once it has used up a number of bytes.
-pub struct Metered<R = BufReader<File>>(R, Rc<Cell<u64>>);
+pub struct Metered<R = BufReader<File>> {
+    inner: R,
+    left: Rc<Cell<u64>>,
+}
 
 impl<R: Read> Read for Metered<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.0.read(buffer)?;
-        self.1.set(self.1.get().saturating_sub(count as u64));
-        if self.1.get() == 0 { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(count) }
+        let count = self.inner.read(buffer)?;
+        self.left.set(self.left.get().saturating_sub(count as u64));
+        if self.left.get() == 0 { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(count) }
     }
 }
 
 impl Seek for Metered {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.0.seek(to)
+        self.inner.seek(to)
     }
 
     fn stream_position(&mut self) -> io::Result<u64> {
-        self.0.stream_position()
+        self.inner.stream_position()
     }
 }
 
@@ -93,19 +107,21 @@ impl Usage {
     }
 
     fn add(&mut self, size: u64) -> Result<(), OpenError> {
-        (self.bytes, self.entries) = (self.bytes.saturating_add(size), self.entries + 1);
-        match () {
-            () if self.entries > limits::DOWNLOAD_ENTRIES => Err(too_many()),
-            () if self.bytes > limits::DOWNLOAD_BYTES => {
-                Err(OpenError::TooLarge(format!("it unpacks to more than {} GiB", limits::DOWNLOAD_BYTES >> 30)))
-            }
-            () => Ok(()),
+        self.bytes = self.bytes.saturating_add(size);
+        self.entries += 1;
+
+        if self.entries > limits::DOWNLOAD_ENTRIES {
+            return Err(too_many());
         }
+        if self.bytes > limits::DOWNLOAD_BYTES {
+            return Err(OpenError::TooLarge(Limit::Bytes));
+        }
+        Ok(())
     }
 }
 
 fn too_many() -> OpenError {
-    OpenError::TooLarge(format!("it has more than {} entries", limits::DOWNLOAD_ENTRIES))
+    OpenError::TooLarge(Limit::Entries)
 }
 
 impl Node {
@@ -171,6 +187,7 @@ impl Node {
                 file
             }
         };
+
         let mut magic = [0; 2];
         file.read_exact_at(&mut magic, 0)?;
         file.rewind()?;
@@ -179,6 +196,7 @@ impl Node {
             [0x1f, 0x8b] => list_tar(flate2::read::MultiGzDecoder::new(BufReader::new(file)), usage)?,
             _ => list_tar(BufReader::new(file), usage)?,
         };
+
         let mut root = Children::new();
         for (path, node) in entries {
             let parts: Vec<&str> = path.split(['/', '\\']).filter(|part| !["", "."].contains(part)).collect();
@@ -222,19 +240,24 @@ fn list_zip(file: File, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenEr
     if declared_entries(&file)?.is_some_and(|count| count > limits::DOWNLOAD_ENTRIES as u64) {
         return Err(too_many());
     }
+
+    // Only the listing is metered. Reading an entry has its own limit.
     let left = Rc::new(Cell::new(MAX_LISTING_BYTES));
-    let archive = ZipArchive::new(Metered(BufReader::new(file), left.clone()));
+    let archive = ZipArchive::new(Metered { inner: BufReader::new(file), left: left.clone() });
     let archive = archive.map_err(|_| if left.get() == 0 { too_many() } else { OpenError::Unreadable })?;
     left.set(u64::MAX);
-    let (count, archive) = (archive.len(), Rc::new(RefCell::new(archive)));
+    let count = archive.len();
     if count > limits::DOWNLOAD_ENTRIES {
         return Err(too_many());
     }
+
+    let archive = Rc::new(RefCell::new(archive));
     let mut entries = Vec::new();
     for index in 0..count {
         let listing = archive.borrow();
         let entry = listing.by_index_data(index).map_err(|_| OpenError::Unreadable)?;
         usage.add(entry.size())?;
+
         let path = decode_name(entry.name_raw());
         let is_link = entry.unix_mode().is_some_and(|mode| mode & 0o170_000 == 0o120_000);
         if !path.ends_with(['/', '\\']) {
@@ -245,15 +268,20 @@ fn list_zip(file: File, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenEr
 }
 
 fn list_tar(input: impl Read, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenError> {
-    let (spool, mut offset, mut entries) = (Rc::new(tempfile::tempfile()?), 0, Vec::new());
+    let spool = Rc::new(tempfile::tempfile()?);
+    let mut offset = 0;
+    let mut entries = Vec::new();
+
     // The `tar` crate reads a long name into memory, whatever its size.
     let left = Rc::new(Cell::new(1 << 20));
-    let mut archive = tar::Archive::new(Metered(input, left.clone()));
+    let mut archive = tar::Archive::new(Metered { inner: input, left: left.clone() });
     for entry in archive.entries()? {
         let mut entry = entry?;
         usage.add(entry.size())?;
         left.set(entry.size() + (1 << 20));
-        let (path, kind) = (decode_name(&entry.path_bytes()), entry.header().entry_type());
+
+        let path = decode_name(&entry.path_bytes());
+        let kind = entry.header().entry_type();
         if kind.is_file() {
             let length = io::copy(&mut entry, &mut &*spool)?;
             entries.push((path, Node::Spooled(spool.clone(), offset, length)));
@@ -277,7 +305,10 @@ pub fn is_archive(name: &str) -> bool {
 fn open_if_large(name: &str, node: &Node) -> Option<Node> {
     let limit = limits::FILES_BYTES as u64;
     let mut usage = Usage::for_one_upload();
-    let opened = is_archive(name).then(|| node.open(&mut usage))?.ok()?;
+    if !is_archive(name) {
+        return None;
+    }
+    let opened = node.open(&mut usage).ok()?;
 
     let unpacked = usage.bytes - Usage::for_one_upload().bytes;
     (unpacked > limit || node.copy(limit + 1, &mut io::sink()).ok()? > limit).then_some(opened)
@@ -285,36 +316,44 @@ fn open_if_large(name: &str, node: &Node) -> Option<Node> {
 
 /// Reads the files of a submission, with their paths relative to it.
 pub fn read_all(files: &[(String, Node)]) -> Vec<(String, Entry)> {
-    fn add(path: String, node: &Node, depth: usize, left: &mut usize, all: &mut Vec<(String, Entry)>) {
-        if all.len() >= limits::ENTRIES || Path::new(&path).ends_with(".git") {
-            return;
-        }
-        if node.is_folder() && depth < limits::DEPTH {
-            // The sheet is usually at the top, so it must not come after a folder that uses up the limits.
-            let children = node.children();
-            let (folders, files): (Vec<_>, Vec<_>) = children.iter().partition(|(_, child)| child.is_folder());
-            for (name, child) in files.into_iter().chain(folders) {
-                add(if path.is_empty() { name.clone() } else { format!("{path}/{name}") }, child, depth + 1, left, all);
-            }
-            return;
-        }
-        let is_text = path.ends_with(".md") && *left > limits::FILES_BYTES;
-        let entry =
-            if is_text || *left > 2 * limits::FILES_BYTES { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
-        if let Entry::File(bytes) = &entry {
-            *left = left.saturating_sub(bytes.len());
-        }
-        all.push((path, entry));
-    }
-    let (mut all, mut left) = (Vec::new(), MAX_SUBMISSION_BYTES);
+    let mut all = Vec::new();
+    let mut left = MAX_SUBMISSION_BYTES;
     for (at, (path, node)) in files.iter().enumerate() {
         // An attempt's sheet or archive comes first.
-        match (at == 0).then(|| open_if_large(path, node)).flatten() {
-            Some(opened) => add(String::new(), &opened, 0, &mut left, &mut all),
-            None => add(path.clone(), node, 0, &mut left, &mut all),
+        let opened = if at == 0 { open_if_large(path, node) } else { None };
+        match opened {
+            Some(opened) => read_into(String::new(), &opened, 0, &mut left, &mut all),
+            None => read_into(path.clone(), node, 0, &mut left, &mut all),
         }
     }
     all
+}
+
+/// Adds a file, or everything in a folder, to `all`. `left` is the number of bytes that may still be read.
+fn read_into(path: String, node: &Node, depth: usize, left: &mut usize, all: &mut Vec<(String, Entry)>) {
+    if all.len() >= limits::ENTRIES || Path::new(&path).ends_with(".git") {
+        return;
+    }
+
+    if node.is_folder() && depth < limits::DEPTH {
+        // The sheet is usually at the top, so it must not come after a folder that uses up the limits.
+        let children = node.children();
+        let (folders, files): (Vec<_>, Vec<_>) = children.iter().partition(|(_, child)| child.is_folder());
+        for (name, child) in files.into_iter().chain(folders) {
+            let inner = if path.is_empty() { name.clone() } else { format!("{path}/{name}") };
+            read_into(inner, child, depth + 1, left, all);
+        }
+        return;
+    }
+
+    // The end of the allowance is reserved for Markdown files, which may be the sheet.
+    let is_text = path.ends_with(".md") && *left > limits::FILES_BYTES;
+    let entry =
+        if is_text || *left > 2 * limits::FILES_BYTES { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
+    if let Entry::File(bytes) = &entry {
+        *left = left.saturating_sub(bytes.len());
+    }
+    all.push((path, entry));
 }
 
 #[cfg(test)]
@@ -328,7 +367,8 @@ mod tests {
 
     /// Packs the files as a `.zip`, a `.tar` and a `.tar.gz` file.
     fn archives(files: &BTreeMap<String, Vec<u8>>) -> [Vec<u8>; 3] {
-        let (mut zip, mut tar) = (zip::ZipWriter::new(io::Cursor::new(Vec::new())), tar::Builder::new(Vec::new()));
+        let mut zip = zip::ZipWriter::new(io::Cursor::new(Vec::new()));
+        let mut tar = tar::Builder::new(Vec::new());
         for (path, content) in files {
             zip.start_file(path.as_str(), zip::write::SimpleFileOptions::default()).unwrap();
             zip.write_all(content).unwrap();
@@ -336,8 +376,9 @@ mod tests {
             header.set_size(content.len() as u64);
             tar.append_data(&mut header, path, &content[..]).unwrap();
         }
-        let (tar, mut gzip) =
-            (tar.into_inner().unwrap(), flate2::write::GzEncoder::new(Vec::new(), Default::default()));
+
+        let tar = tar.into_inner().unwrap();
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), Default::default());
         gzip.write_all(&tar).unwrap();
         [zip.finish().unwrap().into_inner(), tar, gzip.finish().unwrap()]
     }
