@@ -48,26 +48,30 @@ pub fn pack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> 
             format!("{node} isn't a manager, and only managers store the swarm's state: back up a manager instead");
         return Err(SandboxError::Refused(why));
     }
-    let write = || -> io::Result<()> {
-        let manifest = serde_json::to_vec(&Manifest { format_version: FORMAT.version, files: digests(data)? })?;
-        let mut header = tar::Header::new_gnu();
-        header.set_size(manifest.len() as u64);
-        header.set_mode(0o600);
-        let mut tar = tar::Builder::new(BufWriter::new(archive));
-        tar.follow_symlinks(false);
-        tar.append_data(&mut header, MANIFEST, manifest.as_slice())?;
-        tar.append_dir_all(SWARM, &swarm)?;
-        tar.into_inner()?.flush()
-    };
-    write().map_err(io_error(format!("back up the swarm state of {node}")))
+    write_archive(data, archive).map_err(io_error(format!("back up the swarm state of {node}")))
+}
+
+fn write_archive(data: &Path, archive: File) -> io::Result<()> {
+    let manifest = serde_json::to_vec(&Manifest { format_version: FORMAT.version, files: digests(data)? })?;
+    let mut header = tar::Header::new_gnu();
+    header.set_size(manifest.len() as u64);
+    header.set_mode(0o600);
+
+    let mut tar = tar::Builder::new(BufWriter::new(archive));
+    tar.follow_symlinks(false);
+    tar.append_data(&mut header, MANIFEST, manifest.as_slice())?;
+    tar.append_dir_all(SWARM, data.join(SWARM))?;
+    tar.into_inner()?.flush()
 }
 
 fn digests(data: &Path) -> io::Result<BTreeMap<String, String>> {
-    let (mut files, mut pending) = (BTreeMap::new(), vec![Path::new(SWARM).to_owned()]);
+    let mut files = BTreeMap::new();
+    let mut pending = vec![Path::new(SWARM).to_owned()];
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(data.join(&directory))? {
             let entry = entry?;
-            let (path, kind) = (directory.join(entry.file_name()), entry.file_type()?);
+            let path = directory.join(entry.file_name());
+            let kind = entry.file_type()?;
             if kind.is_dir() {
                 pending.push(path);
             } else if kind.is_file() {
@@ -117,21 +121,28 @@ fn refuse(error: &FormatError) -> SandboxError {
 fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
     let damaged = |error: io::Error| FORMAT.damaged(path, error);
     let mut tar = tar::Archive::new(BufReader::new(archive));
-    let (mut manifest, mut files, mut bytes) = (None::<Manifest>, BTreeMap::new(), 0u64);
+
+    let mut manifest: Option<Manifest> = None;
+    let mut files = BTreeMap::new();
+    let mut bytes = 0u64;
     for entry in tar.entries().map_err(damaged)? {
         let entry = entry.map_err(damaged)?;
-        let (name, kind) = (String::from_utf8_lossy(&entry.path_bytes()).into_owned(), entry.header().entry_type());
         bytes = bytes.saturating_add(entry.size());
         if bytes > MAX_UNPACKED_BYTES {
             return Err(
                 FORMAT.damaged(path, format!("the archive unpacks to more than {} GiB", MAX_UNPACKED_BYTES >> 30))
             );
-        } else if name == MANIFEST {
+        }
+
+        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let kind = entry.header().entry_type();
+        if name == MANIFEST {
             manifest = Some(FORMAT.parse(path, entry)?);
         } else if kind.is_file() || kind.is_gnu_sparse() {
             files.insert(name, digest(entry).map_err(damaged)?);
         }
     }
+
     // Detect a truncated archive. A complete tar archive ends with two blocks of zeros, and the tar reader consumes
     // only the first. The reader doesn't report missing blocks, so check that the second block is there.
     if tar.into_inner().read_exact(&mut [0; 512]).is_err() {
@@ -140,6 +151,7 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
     if !files.keys().any(|name| name.starts_with("swarm/raft/")) {
         return Err(FORMAT.damaged(path, "the archive contains no Raft log"));
     }
+
     let Some(Manifest { files: listed, .. }) = manifest else { return Ok(()) };
     match listed.keys().chain(files.keys()).find(|name| listed.get(*name) != files.get(*name)) {
         Some(name) => Err(FORMAT.damaged(path, format!("{name} doesn't match its checksum"))),
@@ -149,20 +161,22 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
 
 /// Replaces a node's `swarm` directory with an archive from [`pack`]. If unpacking fails, the directory is unchanged.
 pub fn unpack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> {
-    let (swarm, unpacking) = (data.join(SWARM), data.join(UNPACKING));
-    let replace = || -> io::Result<()> {
-        state::remove_tree(&unpacking)?;
-        tar::Archive::new(BufReader::new(archive)).unpack(&unpacking)?;
-        let unpacked = unpacking.join(SWARM);
-        if !fs::symlink_metadata(&unpacked).is_ok_and(|found| found.is_dir()) {
-            return Err(io::Error::other("the archive has no `swarm` directory"));
-        }
-        state::remove_tree(&swarm)?;
-        fs::rename(unpacked, &swarm)
-    };
-    let replaced = replace();
+    let unpacking = data.join(UNPACKING);
+    let replaced = replace_swarm(&data.join(SWARM), &unpacking, archive);
     let cleaned = state::remove_tree(&unpacking);
     replaced.and(cleaned).map_err(io_error(format!("restore the backup to {node}")))
+}
+
+fn replace_swarm(swarm: &Path, unpacking: &Path, archive: File) -> io::Result<()> {
+    state::remove_tree(unpacking)?;
+    tar::Archive::new(BufReader::new(archive)).unpack(unpacking)?;
+    let unpacked = unpacking.join(SWARM);
+    if !fs::symlink_metadata(&unpacked).is_ok_and(|found| found.is_dir()) {
+        return Err(io::Error::other("the archive has no `swarm` directory"));
+    }
+
+    state::remove_tree(swarm)?;
+    fs::rename(unpacked, swarm)
 }
 
 #[cfg(test)]
@@ -185,11 +199,13 @@ mod tests {
         pack("one", manager("entries").path(), archive.reopen().unwrap()).unwrap();
         open(path).unwrap();
         let whole = String::from_utf8(fs::read(path).unwrap()).unwrap();
+
         let refused = |contents: &str, why: &str| {
             fs::write(path, contents).unwrap();
             let error = open(path).unwrap_err().to_string();
             assert!(error.contains(path.to_str().unwrap()) && error.contains(why), "{error}");
         };
+
         for length in (0..whole.len()).step_by(256) {
             refused(&whole[..length], "is damaged");
         }
@@ -201,7 +217,8 @@ mod tests {
 
     #[test]
     fn a_truncated_or_empty_archive_leaves_the_node_unchanged() {
-        let (source, target) = (manager(&"new".repeat(2000)), manager("old"));
+        let source = manager(&"new".repeat(2000));
+        let target = manager("old");
         let archive = tempfile::NamedTempFile::new().unwrap();
         pack("one", source.path(), archive.reopen().unwrap()).unwrap();
         for length in [5000, 0] {

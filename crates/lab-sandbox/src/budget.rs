@@ -48,10 +48,12 @@ impl Budget {
         let read = |name: &str| fs::read_to_string(format!("/proc/sys/kernel/{name}")).ok()?.trim().parse::<u64>().ok();
         let max_pids =
             read("pid_max").zip(read("threads-max")).map(|(pid_max, threads_max)| pid_max.min(threads_max) / 2);
+
         let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let total =
             text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse().ok());
         let memory = total.map(|kibibytes: u64| kibibytes * 1024 / 4 * 3);
+
         Self { processes: max_pids.unwrap_or(u64::MAX), memory: memory.unwrap_or(u64::MAX), disk: None }
     }
 
@@ -60,28 +62,10 @@ impl Budget {
     /// # Errors
     /// Returns the error for the first limit that can't be set.
     pub fn limit_groups(&self, groups: &[PathBuf]) -> Result<(), SandboxError> {
-        let limits = [
-            ("processes", self.processes, ["pids.max", "pids.max"]),
-            ("memory", self.memory, ["memory.limit_in_bytes", "memory.max"]),
-        ];
         // Try every limit, so that one failure doesn't leave the other resources unlimited.
-        let results = limits.map(|(what, limit, files)| {
-            let existing =
-                groups.iter().flat_map(|group| files.map(|file| group.join(file))).find(|file| file.exists());
-            let Some(file) = existing else {
-                return Err(SandboxError::Refused(format!(
-                    "can't limit the lab's {what} on this machine: {}",
-                    if groups.is_empty() {
-                        "setting limits requires root privileges, so run this command as root"
-                    } else {
-                        "the cgroup controller for this resource isn't available"
-                    }
-                )));
-            };
-            fs::write(&file, limit.to_string())
-                .map_err(io_error(format!("limit the lab's {what} by writing {limit} to {}", file.display())))
-        });
-        results.into_iter().collect()
+        let processes = set_limit(groups, "processes", self.processes, &["pids.max"]);
+        let memory = set_limit(groups, "memory", self.memory, &["memory.limit_in_bytes", "memory.max"]);
+        processes.and(memory)
     }
 
     /// Applies the limits that don't need cgroups. Call this in the sandbox's new user namespace.
@@ -89,6 +73,7 @@ impl Budget {
         let (_, hard) = getrlimit(Resource::RLIMIT_NPROC).map_err(io_error("read the process limit"))?;
         let limit = self.processes.min(hard);
         setrlimit(Resource::RLIMIT_NPROC, limit, limit).map_err(io_error("limit the number of processes"))?;
+
         // Leave some inotify instances for the user's desktop programs.
         let instances = fs::read_to_string("/proc/sys/fs/inotify/max_user_instances").unwrap_or_default();
         if let Ok(instances) = instances.trim().parse::<u64>() {
@@ -98,6 +83,22 @@ impl Budget {
         Ok(())
     }
 }
+
+/// Writes `limit` to the first of `files` that one of the cgroups has.
+fn set_limit(groups: &[PathBuf], what: &str, limit: u64, files: &[&str]) -> Result<(), SandboxError> {
+    let mut candidates = groups.iter().flat_map(|group| files.iter().map(|file| group.join(file)));
+    let Some(file) = candidates.find(|file| file.exists()) else {
+        let why = if groups.is_empty() {
+            "setting limits requires root privileges, so run this command as root"
+        } else {
+            "the cgroup controller for this resource isn't available"
+        };
+        return Err(SandboxError::Refused(format!("can't limit the lab's {what} on this machine: {why}")));
+    };
+
+    fs::write(&file, limit.to_string())
+        .map_err(io_error(format!("limit the lab's {what} by writing {limit} to {}", file.display())))
+    }
 
 /// Returns the mount options for a tmpfs of this size.
 pub fn size(disk: &Disk) -> String {

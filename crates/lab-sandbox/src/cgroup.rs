@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::{SandboxError, io_error};
+use crate::{SandboxError, io_error, json_error};
 
 /// The name prefix of swarmlab's cgroups. The cleanup never removes a cgroup without this prefix, even if the state
 /// directory lists that cgroup.
@@ -56,54 +56,48 @@ pub fn hierarchies() -> Vec<Hierarchy> {
 
 fn parse(groups: &str, mounts: &str) -> Vec<Hierarchy> {
     let mut found: Vec<Hierarchy> = Vec::new();
-    for line in mounts.lines() {
-        let Some((left, right)) = line.split_once(" - ") else {
-            continue;
-        };
-        let left: Vec<&str> = left.split(' ').collect();
-        let right: Vec<&str> = right.split(' ').collect();
-        let (Some(root), Some(mount)) = (left.get(3), left.get(4)) else {
-            continue;
-        };
-        let (Some(kind), Some(super_options)) = (right.first(), right.get(2)) else {
-            continue;
-        };
-        if !matches!(*kind, "cgroup" | "cgroup2") {
-            continue;
-        }
-        let group = groups.lines().find_map(|line| {
-            let mut parts = line.splitn(3, ':');
-            let (_, controllers, path) = (parts.next()?, parts.next()?, parts.next()?);
-            let same = match *kind {
-                "cgroup2" => controllers.is_empty(),
-                // The mount options list the controllers (or `name=systemd`) among unrelated options.
-                _ => {
-                    !controllers.is_empty()
-                        && controllers.split(',').all(|c| super_options.split(',').any(|option| option == c))
-                }
-            };
-            same.then_some((controllers, path))
-        });
-        let Some((controllers, path)) = group else {
-            continue;
-        };
-        let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
-        let folder = Path::new(mount)
-            .strip_prefix("/sys/fs/cgroup")
-            .map(|folder| folder.to_string_lossy().into_owned())
-            .unwrap_or_else(|_| controllers.trim_start_matches("name=").to_owned());
-        let hierarchy = Hierarchy {
-            folder,
-            options: controllers.to_owned(),
-            current: Path::new(mount).join(below),
-            mount: PathBuf::from(mount),
-        };
+    for hierarchy in mounts.lines().filter_map(|line| parse_mount(line, groups)) {
         if !found.iter().any(|known| known.options == hierarchy.options) {
             found.push(hierarchy);
         }
     }
     found
 }
+
+/// Parses a line of `/proc/self/mountinfo`, if it mounts a hierarchy that `groups`, from `/proc/self/cgroup`, lists.
+fn parse_mount(line: &str, groups: &str) -> Option<Hierarchy> {
+    let (left, right) = line.split_once(" - ")?;
+    let left: Vec<&str> = left.split(' ').collect();
+    let right: Vec<&str> = right.split(' ').collect();
+    let [_, _, _, root, mount, ..] = left[..] else { return None };
+    let [kind @ ("cgroup" | "cgroup2"), _, super_options, ..] = right[..] else { return None };
+
+    // Each line of `groups` is `ID:CONTROLLERS:PATH`.
+    let mut memberships = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let (controllers, path) = memberships.find(|(controllers, _)| mounts_controllers(kind, super_options, controllers))?;
+
+    let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
+    let folder = Path::new(mount)
+        .strip_prefix("/sys/fs/cgroup")
+        .map(|folder| folder.to_string_lossy().into_owned())
+        .unwrap_or_else(|_| controllers.trim_start_matches("name=").to_owned());
+        Some(Hierarchy {
+            folder,
+            options: controllers.to_owned(),
+            current: Path::new(mount).join(below),
+            mount: PathBuf::from(mount),
+        })
+    }
+
+    /// Returns whether a mount is the hierarchy with these controllers. That of v2 lists none.
+    fn mounts_controllers(kind: &str, super_options: &str, controllers: &str) -> bool {
+        if kind == "cgroup2" {
+            return controllers.is_empty();
+        }
+        // The mount options list the controllers (or `name=systemd`) among unrelated options.
+        !controllers.is_empty()
+            && controllers.split(',').all(|c| super_options.split(',').any(|option| option == c))
+        }
 
 /// Creates the sandbox's subtrees and records them in its state directory. A delegated `scope` takes the place of the
 /// machine's hierarchies.
@@ -112,23 +106,19 @@ pub fn create(dir: &Path, id: &str, scope: Option<PathBuf>) -> Result<Vec<PathBu
         Some(mount) => vec![Hierarchy { folder: String::new(), options: String::new(), current: mount.clone(), mount }],
         None => hierarchies(),
     };
-    let wanted: Vec<(Hierarchy, PathBuf)> = tops
-        .into_iter()
-        .map(|hierarchy| {
-            let base = hierarchy.base(id);
-            (hierarchy, base)
-        })
-        .collect();
-    let paths: Vec<&PathBuf> = wanted.iter().map(|(_, path)| path).collect();
+
+    let paths: Vec<PathBuf> = tops.iter().map(|hierarchy| hierarchy.base(id)).collect();
     let record =
-        serde_json::to_vec(&paths).map_err(|error| SandboxError::Remote(format!("encode {RECORD}: {error}")))?;
+        serde_json::to_vec(&paths).map_err(json_error(format!("encode {RECORD}")))?;
     fs::write(dir.join(RECORD), record).map_err(io_error(format!("write {RECORD}")))?;
+
     let mut created = Vec::new();
-    for (hierarchy, path) in wanted {
+    for (hierarchy, path) in tops.iter().zip(paths) {
         if hierarchy.is_v2() {
             vacate_top(&hierarchy.mount);
             enable_controllers(&hierarchy.mount);
         }
+
         // This cgroup may be left over from a killed sandbox whose state directory is gone. Remove the cgroup and
         // create it again, because processes can't be moved into a cgroup that an earlier sandbox has used.
         let _ = remove_group(&path);
@@ -151,6 +141,7 @@ fn vacate_top(top: &Path) {
     if !top.join("cgroup.type").exists() {
         return;
     }
+
     let leaf = top.join("init");
     // Repeat, because a process may fork between being listed and being moved.
     for _ in 0..5 {
@@ -171,9 +162,10 @@ pub fn make_group(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
+
     // A v1 cpuset starts empty, and no process can join an empty cpuset.
     for file in ["cpuset.cpus", "cpuset.mems"] {
-        if let (Some(parent), true) = (path.parent(), path.join("cgroup.procs").exists())
+        if let Some(parent) = path.parent() && path.join("cgroup.procs").exists()
             && let Ok(value) = fs::read_to_string(parent.join(file))
             && !value.trim().is_empty()
         {
@@ -227,6 +219,7 @@ pub fn remove_group(path: &Path) -> io::Result<()> {
             remove_group(&entry.path())?;
         }
     }
+
     // A cgroup's files can't be deleted, so only rmdir works. Retry briefly: a process that is being reaped keeps the
     // cgroup busy, and there is no event to wait for.
     let mut result = fs::remove_dir(path);

@@ -4,6 +4,7 @@
 //! by `systemd-run`, in a scope that systemd removes when its last process exits.
 
 use std::env;
+use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -29,17 +30,18 @@ pub(crate) fn guard_command(program: &Path, supervisor: &Supervisor, spec: &Sand
     }
 
     let runtime_dir = env::var_os("XDG_RUNTIME_DIR")?;
-    let in_scope = |mode: &str| {
-        let mut command = Command::new("systemd-run");
-        command.args(["--user", "--scope", "--quiet", "--collect", "--description=swarmlab"]);
-        command.args(["--property=Delegate=yes", "--property=TasksMax=infinity", "--"]);
-        command.arg(program).args(["sandbox-init", mode]).env_clear().env("XDG_RUNTIME_DIR", &runtime_dir);
-        command
-    };
-
     // Try it first, because a lab must also start where this fails.
-    let trial = in_scope("check-scope").stdin(Stdio::null()).output().ok()?;
-    trial.status.success().then(|| in_scope("scope"))
+    let trial = in_scope(program, &runtime_dir, "check-scope").stdin(Stdio::null()).output().ok()?;
+    trial.status.success().then(|| in_scope(program, &runtime_dir, "scope"))
+}
+
+/// Returns the command that runs `sandbox-init MODE` in a new scope.
+fn in_scope(program: &Path, runtime_dir: &OsStr, mode: &str) -> Command {
+    let mut command = Command::new("systemd-run");
+    command.args(["--user", "--scope", "--quiet", "--collect", "--description=swarmlab"]);
+    command.args(["--property=Delegate=yes", "--property=TasksMax=infinity", "--"]);
+    command.arg(program).args(["sandbox-init", mode]).env_clear().env("XDG_RUNTIME_DIR", runtime_dir);
+    command
 }
 
 /// Returns the directory of this process's cgroup, if it has all the [`CONTROLLERS`].

@@ -98,10 +98,13 @@ impl DiskStore {
     /// Returns the value of [`SandboxSpec::disks`] for a temporary cluster, and deletes the disks that such clusters
     /// left behind when the machine lost power.
     pub fn temporary_dir_of(&self, name: &str) -> Option<PathBuf> {
-        let parent = Some(self.temporary_path()).filter(|parent| *parent != self.runtime)?;
-        for dir in
-            state::folders(parent).iter().filter(|name| name.starts_with(TEMPORARY)).map(|name| parent.join(name))
-        {
+        let parent = self.temporary_path();
+        if parent == self.runtime {
+            return None;
+        }
+
+        for folder in state::folders(parent).iter().filter(|folder| folder.starts_with(TEMPORARY)) {
+            let dir = parent.join(folder);
             let age = fs::metadata(&dir).and_then(|dir| dir.modified()).ok().and_then(|time| time.elapsed().ok());
             if age.is_some_and(|age| age > ABANDONED_AFTER) && state::is_free(&dir) {
                 // If this fails, the next boot tries again.
@@ -141,7 +144,9 @@ impl DiskStore {
     /// If the destination already holds a different lab with the same name, that lab is renamed and its new path is
     /// returned.
     pub fn move_lab(&self, name: &str) -> Result<Option<PathBuf>, SandboxError> {
-        let (source, target) = (self.runtime.join(name), self.persistent.join(name));
+        let source = self.runtime.join(name);
+        let target = self.persistent.join(name);
+
         create_private(&self.persistent)?;
         let _runtime = state::serialize(&self.runtime)?;
         let _persistent = state::serialize(&self.persistent)?;
@@ -149,6 +154,7 @@ impl DiskStore {
             return Ok(None);
         }
         state::keep_only_disks(&source)?;
+
         // Check whether an earlier, interrupted move has already copied the lab. The `KEPT` file is rewritten at every
         // boot and keeps its modification time when copied, so equal times mean that the copy is current. In that case,
         // only the original has to be deleted.
@@ -156,11 +162,13 @@ impl DiskStore {
         if saved_at(&target).is_some_and(|time| Some(time) == saved_at(&source)) {
             return state::remove(&source).map(|()| None);
         }
-        let displaced = target.exists().then(|| set_aside(&target)).transpose()?;
+
+        let displaced = if target.exists() { Some(set_aside(&target)?) } else { None };
         match fs::rename(&source, &target) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => self.copy(&source, &target)?,
             renamed => renamed.map_err(io_error(format!("rename {}", source.display())))?,
         }
+
         File::open(&self.persistent)
             .and_then(|dir| dir.sync_all())
             .map_err(io_error("sync the lab's files to disk after moving them"))?;
@@ -215,6 +223,7 @@ fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     if !existing.is_dir() || nix::unistd::access(existing, AccessFlags::W_OK).is_err() {
         return Err(PersistentDirError::NotWritable(existing.to_owned()));
     }
+
     // The magic number's integer type differs between platforms, so compare only its low 32 bits.
     #[allow(clippy::unnecessary_cast, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let capable = statfs(existing).is_ok_and(|found| OVERLAY_CAPABLE.contains(&(found.filesystem_type().0 as u32)));
@@ -288,7 +297,8 @@ pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
 /// Replaces a sandbox's empty disks with copies from a [`snapshot`] before the sandbox boots. `dir` is the sandbox's
 /// state directory.
 pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), SandboxError> {
-    let (users, target) = (Users::of(dir, spec), spec.disks.as_deref().unwrap_or(dir));
+    let users = Users::of(dir, spec);
+    let target = spec.disks.as_deref().unwrap_or(dir);
     for (node, disk) in spec.nodes.iter().flat_map(|node| state::DISKS.map(|disk| (&node.name, disk))) {
         let [from, to] = [snapshot, target].map(|top| state::node_dir(top, node).join(disk));
         fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;

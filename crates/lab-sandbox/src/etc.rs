@@ -71,10 +71,10 @@ fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
     let Ok(kind) = fs::symlink_metadata(from).map(|found| found.file_type()) else { return Ok(()) };
     if kind.is_symlink() {
         // Most of `/etc/alternatives` is links to manual pages, and creating them would be a large part of a boot.
-        let target = fs::read_link(from)
-            .ok()
-            .filter(|target| !target.parent().is_some_and(|dir| dir.iter().any(|part| part == "man")));
-        target.map_or(Ok(()), |target| symlink(target, to))
+        match fs::read_link(from) {
+            Ok(target) if !is_manual_page(&target) => symlink(target, to),
+            _ => Ok(()),
+        }
     } else if kind.is_file() {
         fs::read(from).map_or(Ok(()), |bytes| fs::write(to, bytes))
     } else if kind.is_dir() && depth < MAX_DEPTH {
@@ -88,13 +88,18 @@ fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
     }
 }
 
+fn is_manual_page(path: &Path) -> bool {
+    path.parent().is_some_and(|dir| dir.iter().any(|part| part == "man"))
+}
+
 /// Filters the contents of `/etc/passwd` or `/etc/group`, keeping only the lines for system users and groups.
 fn system_accounts(text: &str) -> String {
-    let is_system = |line: &&str| {
-        let number = line.split(':').nth(2).and_then(|number| number.parse::<u32>().ok());
-        number.is_some_and(|number| number < FIRST_REGULAR_ID || number == NOBODY)
-    };
-    text.lines().filter(is_system).flat_map(|line| [line, "\n"]).collect()
+    text.lines().filter(|line| is_system_account(line)).flat_map(|line| [line, "\n"]).collect()
+}
+
+fn is_system_account(line: &str) -> bool {
+    let number = line.split(':').nth(2).and_then(|number| number.parse::<u32>().ok());
+    number.is_some_and(|number| number < FIRST_REGULAR_ID || number == NOBODY)
 }
 
 #[cfg(test)]
@@ -105,7 +110,8 @@ mod tests {
     #[test]
     fn needed_files_are_copied_but_user_accounts_and_other_files_are_not() {
         let dir = tempfile::tempdir().unwrap();
-        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        let from = dir.path().join("from");
+        let to = dir.path().join("to");
         for folder in [&from.join("ssl/certs"), &from.join("wireguard"), &to] {
             fs::create_dir_all(folder).unwrap();
         }
@@ -117,7 +123,9 @@ mod tests {
         symlink("/usr/share/man/man1/mawk.1.gz", from.join("alternatives/awk.1.gz")).unwrap();
         let system = "root:x:0:0:root:/root:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n";
         fs::write(from.join("passwd"), format!("{system}mira:x:1000:1000:Mira Kim:/home/mira:/bin/zsh\n")).unwrap();
+
         copy(&from, &to).unwrap();
+
         assert_eq!(fs::read(to.join("ssl/certs/one")).unwrap(), b"certificate");
         assert!(fs::symlink_metadata(to.join("localtime")).unwrap().is_symlink());
         assert_eq!(fs::read_to_string(to.join("passwd")).unwrap(), system);

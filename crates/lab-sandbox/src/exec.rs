@@ -49,6 +49,7 @@ impl Running {
             }
             _ => down(error.to_string()),
         })?;
+
         let request = Request::Spawn {
             argv: spec.argv.clone(),
             env: spec.env.clone(),
@@ -58,6 +59,7 @@ impl Running {
             keep: spec.keep,
         };
         protocol::send(socket.as_fd(), &request, &spec.files)?;
+
         if !protocol::wait_readable(socket.as_fd(), Instant::now() + START_TIMEOUT) {
             return Err(down(format!(
                 "the program didn't start within {} s; is the node paused?",

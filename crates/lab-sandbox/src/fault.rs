@@ -209,7 +209,8 @@ impl Fault {
         match self {
             Self::Partition { nodes, from } => {
                 let keep = |all: &[String]| all.iter().filter(|n| *n != node).cloned().collect::<Vec<_>>();
-                let (nodes, from) = (keep(nodes), keep(from));
+                let nodes = keep(nodes);
+                let from = keep(from);
                 (!nodes.is_empty() && !from.is_empty()).then_some(Self::Partition { nodes, from })
             }
             other => (!other.nodes().contains(&node)).then(|| other.clone()),
@@ -224,6 +225,7 @@ impl fmt::Display for Fault {
         let with = |peer: &Option<String>| {
             peer.as_ref().map(|peer| format!(" between this node and {peer}")).unwrap_or_default()
         };
+
         match self {
             Self::Block { node, ports, peer, direction, among } => {
                 let listed = if among.is_empty() { ports } else { among };
@@ -288,21 +290,15 @@ pub struct NodeFaults {
 pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFaults> {
     let address = |name: &str| nodes.iter().find(|node| node.name == name).map(|node| IpAddr::V4(node.address));
     let mut all: BTreeMap<String, NodeFaults> = BTreeMap::new();
+
     for fault in faults {
         match fault {
             Fault::Block { node, ports, peer, direction, .. } => {
                 let rules = ports.iter().map(|port| FaultRule::Drop {
                     peer: peer.as_deref().and_then(address),
-                    protocol: port.protocol.map(|protocol| match protocol {
-                        Protocol::Tcp => rules::Protocol::Tcp,
-                        Protocol::Udp => rules::Protocol::Udp,
-                    }),
+                    protocol: port.protocol.map(rule_protocol),
                     port: Some(port.number),
-                    direction: match direction {
-                        Direction::In => rules::Direction::In,
-                        Direction::Out => rules::Direction::Out,
-                        Direction::Both => rules::Direction::Both,
-                    },
+                    direction: rule_direction(*direction),
                 });
                 all.entry(node.clone()).or_default().rules.extend(rules);
             }
@@ -328,6 +324,21 @@ pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFau
         }
     }
     all
+}
+
+fn rule_protocol(protocol: Protocol) -> rules::Protocol {
+    match protocol {
+        Protocol::Tcp => rules::Protocol::Tcp,
+        Protocol::Udp => rules::Protocol::Udp,
+    }
+}
+
+fn rule_direction(direction: Direction) -> rules::Direction {
+    match direction {
+        Direction::In => rules::Direction::In,
+        Direction::Out => rules::Direction::Out,
+        Direction::Both => rules::Direction::Both,
+    }
 }
 
 #[cfg(test)]
@@ -376,8 +387,10 @@ mod tests {
             };
             done[name].rules.iter().map(peer).collect()
         };
+
         assert_eq!(peers("m"), ["10.77.0.12", "10.77.0.13"]);
         assert_eq!((peers("a"), peers("b")), (names(&["10.77.0.11"]), names(&["10.77.0.11"])));
+
         let left = heal(&all, Some("a"));
         assert_eq!(left, [partition(&["m"], &["b"])]);
         assert!(heal(&left, Some("m")).is_empty());
@@ -408,6 +421,7 @@ mod tests {
             among: Vec::new(),
         };
         assert_eq!(block.to_string(), "a: 4789/udp, 7946 are blocked between this node and b, incoming only");
+
         let done = compile(std::slice::from_ref(&block), &nodes());
         assert_eq!(done.keys().collect::<Vec<_>>(), ["a"]);
         assert_eq!(
@@ -432,6 +446,7 @@ mod tests {
             ["4789/udp", "4789/udp", "7946", "2377/tcp"]
         );
         assert_eq!(riddle::<Port>("worker1", &[]), None);
+
         let direction = Direction::Both;
         let ports = vec![riddle("a", &among).unwrap()];
         let block = Fault::Block { node: "a".into(), ports: ports.clone(), peer: None, direction, among };

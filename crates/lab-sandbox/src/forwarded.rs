@@ -71,11 +71,9 @@ impl fmt::Display for Forward {
             None => format!("published port {}", self.published),
             Some(node) => format!("port {} of {node}", self.published),
         };
-        match (&self.at, self.url()) {
-            (Ok(_), Some(url)) => write!(f, "{names}  {url}  ({port})"),
-            (at, _) => {
-                write!(f, "{names}  not reachable: {}  ({port})", at.as_ref().err().map_or("", |error| &error.0))
-            }
+        match &self.at {
+            Ok(_) => write!(f, "{names}  {}  ({port})", self.url().unwrap_or_default()),
+            Err(error) => write!(f, "{names}  not reachable: {error}  ({port})"),
         }
     }
 }
@@ -95,11 +93,13 @@ mod tests {
             at: Ok(Local { address: [127, 0, 0, 1].into(), port: 8080 }),
         };
         assert_eq!(forward.to_string(), "web  http://localhost:8080  (published port 80)");
+
         forward.at = Ok(Local { address: "fd00::7".parse().unwrap(), port: 8080 });
         forward.node = Some("worker1".into());
         assert_eq!(forward.to_string(), "web  http://[fd00::7]:8080  (port 80 of worker1)");
         forward.protocol = Protocol::Udp;
         assert_eq!(forward.url().unwrap(), "[fd00::7]:8080/udp");
+
         forward.at = Err(NotForwarded("no port is free".into()));
         assert_eq!(forward.to_string(), "web  not reachable: no port is free  (port 80 of worker1)");
         let text = serde_json::to_string(&forward).unwrap();

@@ -16,7 +16,8 @@ use nix::sched::{CloneFlags, setns};
 /// The entry point of `swarmlab sandbox-init forwarding DIR`. Watches the directory in which Docker Engine mounts its network
 /// namespaces, and returns only after an error. The process must have a single thread.
 pub fn watch(dir: &Path) -> io::Result<()> {
-    let (mounts, own) = (File::open("/proc/self/mountinfo")?, File::open("/proc/self/ns/net")?);
+    let mounts = File::open("/proc/self/mountinfo")?;
+    let own = File::open("/proc/self/ns/net")?;
     loop {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -29,6 +30,8 @@ pub fn watch(dir: &Path) -> io::Result<()> {
                 setns(&own, CloneFlags::CLONE_NEWNET)?;
             }
         }
+
+        // Wait until the mounts change.
         match nix::poll::poll(&mut [PollFd::new(mounts.as_fd(), PollFlags::POLLPRI)], PollTimeout::NONE) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(errno.into()),

@@ -68,7 +68,7 @@ pub(crate) fn exit_code(result: Result<(), impl std::fmt::Display>) -> ExitCode 
 /// Takes the inherited socket and lock, or returns `None` if swarmlab didn't start this process. Call it only once.
 pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
     // SAFETY: The runner passes exactly these two descriptors, and nothing else in this process owns them.
-    let (socket, lock) = unsafe { (OwnedFd::from_raw_fd(SOCKET_FD), OwnedFd::from_raw_fd(LOCK_FD)) };
+    let [socket, lock] = [SOCKET_FD, LOCK_FD].map(|fd| unsafe { OwnedFd::from_raw_fd(fd) });
     for fd in [&socket, &lock] {
         let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
         if nix::fcntl::fcntl(fd, flags).is_err() {
@@ -85,6 +85,7 @@ fn guard(dir: &Path) -> ExitCode {
         // The process that was booting the sandbox has exited.
         return exit_code(state::clean_up(dir));
     };
+
     // If this sandbox holds only a share of the lab, the switch decides what becomes of the disks.
     let disk_dir = spec.disks.clone().filter(|_| spec.share.is_none());
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
@@ -93,6 +94,8 @@ fn guard(dir: &Path) -> ExitCode {
     // Close this copy of the socket, so that the process at the other end sees end of file as soon as the sandbox's
     // init process exits.
     drop(socket);
+
+    // Wait for the sandbox to exit.
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
         let orphaned = disk_dir.is_some() && outlives_state_dir(child, dir, &lock);
@@ -108,6 +111,7 @@ fn guard(dir: &Path) -> ExitCode {
             return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
         }
     }
+
     let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
     let code = exit_code(released.and(state::clean_up(dir)));
     drop(disk_lock);
@@ -137,22 +141,11 @@ pub(crate) fn is_orphaned(dir: &Path, lock: &fs::File) -> bool {
 fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
     // Nodes have the usual umask, whatever the caller's is. The state directory is private, so this exposes nothing.
     nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o022));
-    let root = state::privileged();
-    if root {
+    if state::privileged() {
         mounts::remount_sys_writable();
     }
-    let scope = delegation::scope();
-    let has_cgroups = root || scope.is_some();
-    let groups = if has_cgroups { cgroup::create(dir, &cgroup::id_of(dir), scope)? } else { Vec::new() };
-    let budget = spec.budget.unwrap_or_else(Budget::of_machine);
-    if let Err(error) = budget.limit_groups(&groups) {
-        if spec.budget.is_some() {
-            return Err(error);
-        }
-        if has_cgroups {
-            eprintln!("{error}");
-        }
-    }
+    let (groups, budget) = create_cgroups(dir, &spec)?;
+
     let users = Users::of(dir, &spec);
     users.own(dir, &spec, &groups)?;
     // With reserved user IDs, the sandbox's users can't access the parents of the state directory. Make the state
@@ -161,6 +154,8 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec, users)?),
         Users::Machine | Users::Caller => None,
     };
+
+    // Fork the init process. It waits until `release` sends it a byte.
     let flags = users.namespace()
         | libc::CLONE_NEWNS
         | libc::CLONE_NEWPID
@@ -173,6 +168,7 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         if go_read.read(&mut [0]).unwrap_or(0) != 1 {
             return;
         }
+
         // Don't set per-user limits in a trusted sandbox. Such a sandbox uses the machine's own users, so dockerd's
         // containers and the machine's other processes count toward the same limits.
         let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
@@ -185,23 +181,46 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     };
     let (child, go_write) = fork_into(flags, go_write, run_init).map_err(io_error("create namespaces"))?;
     drop((go_read, shown));
-    let prepared = users
-        .map(child)
-        .and_then(|()| cgroup::enter(&groups, child.as_raw()))
-        .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::move_uplink(share, child)))
-        // The descriptor is left open, so that the route out lasts as long as this process.
-        .and_then(|()| {
-            spec.internet.as_ref().map_or(Ok(()), |program| internet::connect(program, child).map(std::mem::forget))
-        })
-        .and_then(|()| {
-            fs::File::from(go_write)
-                .write_all(b"g")
-                .map_err(io_error("send the start signal to the sandbox's init process"))
-        });
-    if let Err(error) = prepared {
+
+    if let Err(error) = release(child, users, &spec, &groups, go_write) {
         let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
         let _ = waitpid(child, None);
         return Err(error);
     }
     Ok((child, groups))
+}
+
+/// Creates the sandbox's cgroups, if it can have any, and sets their limits. Only limits that the spec asks for must
+/// succeed.
+fn create_cgroups(dir: &Path, spec: &SandboxSpec) -> Result<(Vec<PathBuf>, Budget), SandboxError> {
+    let scope = delegation::scope();
+    let has_cgroups = state::privileged() || scope.is_some();
+    let groups = if has_cgroups { cgroup::create(dir, &cgroup::id_of(dir), scope)? } else { Vec::new() };
+
+    let budget = spec.budget.unwrap_or_else(Budget::of_machine);
+    if let Err(error) = budget.limit_groups(&groups) {
+        if spec.budget.is_some() {
+            return Err(error);
+        }
+        if has_cgroups {
+            eprintln!("{error}");
+        }
+    }
+    Ok((groups, budget))
+}
+
+/// Gives the waiting init process its users, cgroups and network links, and then lets it continue.
+fn release(child: Pid, users: Users, spec: &SandboxSpec, groups: &[PathBuf], go: OwnedFd) -> Result<(), SandboxError> {
+    users.map(child)?;
+    cgroup::enter(groups, child.as_raw())?;
+
+    if let Some(share) = &spec.share {
+        share::move_uplink(share, child)?;
+    }
+    if let Some(program) = &spec.internet {
+        // The descriptor is left open, so that the route out lasts as long as this process.
+        std::mem::forget(internet::connect(program, child)?);
+    }
+
+    fs::File::from(go).write_all(b"g").map_err(io_error("send the start signal to the sandbox's init process"))
 }

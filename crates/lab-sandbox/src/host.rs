@@ -45,10 +45,12 @@ impl Host {
             | libc::CLONE_NEWIPC;
         let (pid, (go, ready)) = process::fork_into(flags, (go, ready), || main(spec, node, go_read, ready_write))
             .map_err(io_error("create the namespaces for the node's shells"))?;
+
         id_map::map_identity(pid)?;
         File::from(go)
             .write_all(b"g")
             .map_err(io_error("send the start signal to the process that sets up the node's shells"))?;
+
         // The child hasn't been reaped, so its PID can't have been reused.
         let handle = container_runtime::open_process(pid.as_raw())
             .map_err(io_error("open a pidfd for the process that sets up the node's shells"))?;
@@ -99,20 +101,13 @@ pub fn judge(handle: BorrowedFd<'_>, data: &std::path::Path) -> Result<(), Errno
 
 /// Runs PID 1 of the namespaces that hold the node's shells and containers.
 fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
-    let prepare = || -> Result<(), SandboxError> {
-        close_all_but(&[2, go.as_raw_fd(), ready.as_raw_fd()]);
-        open_null()?;
-        if (&go).read(&mut [0]).unwrap_or(0) != 1 {
-            return Err(SandboxError::Remote("the node's init process has exited".into()));
-        }
-        nix::unistd::sethostname(&node.name).map_err(io_error("set the hostname"))?;
-        node_root::enter(spec, node, Part::Host)
-    };
-    let (done, status) = match prepare() {
+    close_all_but(&[2, go.as_raw_fd(), ready.as_raw_fd()]);
+    let (done, status) = match prepare(spec, node, &go) {
         Ok(()) => (true, vec![READY]),
         Err(error) => (false, error.to_string().into_bytes()),
     };
     let _ = File::from(ready).write_all(&status);
+
     if done {
         // Replace stderr, so that this process doesn't keep a log file from outside the sandbox open.
         let _ = nix::unistd::dup2_stderr(std::io::stdin());
@@ -120,8 +115,18 @@ fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
         container_runtime::memory::give_back();
         reap_orphans();
     }
+
     // SAFETY: Exits the forked process without running the parent's destructors.
     unsafe { libc::_exit(1) }
+}
+
+fn prepare(spec: &SandboxSpec, node: &NodeSpec, mut go: &File) -> Result<(), SandboxError> {
+    open_null()?;
+    if go.read(&mut [0]).unwrap_or(0) != 1 {
+        return Err(SandboxError::Remote("the node's init process has exited".into()));
+    }
+    nix::unistd::sethostname(&node.name).map_err(io_error("set the hostname"))?;
+    node_root::enter(spec, node, Part::Host)
 }
 
 /// Reaps orphaned processes until this process is killed.

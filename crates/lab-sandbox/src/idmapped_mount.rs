@@ -27,43 +27,49 @@ pub fn bind(source: &Path, target: &Path, map: &dyn Fn(Pid) -> Result<(), Sandbo
     if release.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse::<u32>().ok()).lt(MIN_KERNEL) {
         return Err(SandboxError::Refused(format!("Linux {release} has no ID-mapped overlay layers")));
     }
+
     let namespace = user_namespace(map)?;
-    let mount = || -> std::io::Result<()> {
-        let source = CString::new(source.as_os_str().as_encoded_bytes())?;
-        let target = CString::new(target.as_os_str().as_encoded_bytes())?;
-        let attributes = libc::mount_attr {
-            attr_set: libc::MOUNT_ATTR_IDMAP,
-            attr_clr: 0,
-            propagation: 0,
-            userns_fd: namespace.as_raw_fd().unsigned_abs().into(),
-        };
-        let (cwd, empty, size) = (libc::AT_FDCWD, c"".as_ptr(), size_of::<libc::mount_attr>());
-        let flags = OPEN_TREE_CLONE | libc::O_CLOEXEC.unsigned_abs();
-        // SAFETY: The strings and `attributes` outlive the calls, and nothing else owns the new descriptor.
-        unsafe {
-            let tree = Errno::result(libc::syscall(libc::SYS_open_tree, cwd, source.as_ptr(), flags))?;
-            let tree = OwnedFd::from_raw_fd(RawFd::try_from(tree).map_err(std::io::Error::other)?);
-            let fd = tree.as_raw_fd();
-            Errno::result(libc::syscall(
-                libc::SYS_mount_setattr,
-                fd,
-                empty,
-                libc::AT_EMPTY_PATH,
-                &raw const attributes,
-                size,
-            ))?;
-            Errno::result(libc::syscall(
-                libc::SYS_move_mount,
-                fd,
-                empty,
-                cwd,
-                target.as_ptr(),
-                MOVE_MOUNT_F_EMPTY_PATH,
-            ))?;
-        }
-        Ok(())
+    mount(source, target, &namespace).map_err(io_error(format!("create an ID-mapped mount of {}", source.display())))
+}
+
+/// Clones the mount at `source`, gives the clone the mapping of `namespace`, and attaches it at `target`.
+fn mount(source: &Path, target: &Path, namespace: &File) -> std::io::Result<()> {
+    let source = CString::new(source.as_os_str().as_encoded_bytes())?;
+    let target = CString::new(target.as_os_str().as_encoded_bytes())?;
+    let attributes = libc::mount_attr {
+        attr_set: libc::MOUNT_ATTR_IDMAP,
+        attr_clr: 0,
+        propagation: 0,
+        userns_fd: namespace.as_raw_fd().unsigned_abs().into(),
     };
-    mount().map_err(io_error(format!("create an ID-mapped mount of {}", source.display())))
+    let cwd = libc::AT_FDCWD;
+    let empty = c"".as_ptr();
+    let size = size_of::<libc::mount_attr>();
+    let flags = OPEN_TREE_CLONE | libc::O_CLOEXEC.unsigned_abs();
+
+    // SAFETY: The strings and `attributes` outlive the calls, and nothing else owns the new descriptor.
+    unsafe {
+        let tree = Errno::result(libc::syscall(libc::SYS_open_tree, cwd, source.as_ptr(), flags))?;
+        let tree = OwnedFd::from_raw_fd(RawFd::try_from(tree).map_err(std::io::Error::other)?);
+        let fd = tree.as_raw_fd();
+        Errno::result(libc::syscall(
+            libc::SYS_mount_setattr,
+            fd,
+            empty,
+            libc::AT_EMPTY_PATH,
+            &raw const attributes,
+            size,
+        ))?;
+        Errno::result(libc::syscall(
+            libc::SYS_move_mount,
+            fd,
+            empty,
+            cwd,
+            target.as_ptr(),
+            MOVE_MOUNT_F_EMPTY_PATH,
+        ))?;
+    }
+    Ok(())
 }
 
 /// Creates a user namespace that only serves to describe a mapping.

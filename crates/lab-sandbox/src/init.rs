@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::poll::PollTimeout;
 use nix::sched::CloneFlags;
-use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill};
-use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::signalfd::SignalFd;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
@@ -28,7 +28,8 @@ use overlay_network::{Cidr, Mac, NetNamespace};
 use crate::cgroup::{self, Hierarchy};
 use crate::fault::{self, Fault, NodeFaults, Protocol};
 use crate::forwarded::Forwards;
-use crate::protocol::{DownNode, FaultState, Reply, Request};
+use crate::process_tree::signal_tree;
+use crate::protocol::{DownNode, FaultState, Readable, Reply, Request};
 use crate::{
     NodeSpec, SandboxError, SandboxSpec, backup, internet, io_error, neighbors, node_init, process, protocol, root,
     share,
@@ -102,7 +103,7 @@ struct Starting {
 impl<'a> Init<'a> {
     fn build(dir: &Path, spec: &'a SandboxSpec, with_cgroups: bool) -> Result<Self, SandboxError> {
         let mut hierarchies = with_cgroups.then(cgroup::hierarchies);
-        if let Some(hierarchies) = hierarchies.as_mut().filter(|_| !spec.trusted) {
+        if !spec.trusted && let Some(hierarchies) = &mut hierarchies {
             // Leave out the `devices` cgroup controller, which only the machine's root user can use. An untrusted
             // sandbox doesn't need the controller, because its users can't create device nodes.
             hierarchies.retain(|hierarchy| hierarchy.options != "devices");
@@ -110,23 +111,20 @@ impl<'a> Init<'a> {
         if hierarchies.is_some() {
             nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create a cgroup namespace"))?;
         }
+
         root::enter_sandbox(dir, spec, hierarchies.as_deref())?;
         if let Some(hierarchies) = &hierarchies {
             root::enter_leaf_cgroups(hierarchies)?;
         }
         nix::unistd::sethostname(&spec.name).map_err(io_error("set the hostname"))?;
-        let mut mask = SigSet::empty();
-        for signal in [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
-            mask.add(signal);
-        }
-        nix::sys::signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(&mask), None).map_err(io_error("block signals"))?;
-        let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-            .map_err(io_error("create signalfd"))?;
+
+        let signals = process::signal_fd(&[Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP])?;
         let listener = listen(spec, None)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(io_error("start the async runtime"))?;
+
         let mut init = Self {
             spec,
             hierarchies,
@@ -149,12 +147,14 @@ impl<'a> Init<'a> {
             bridge.mac = Some(Mac::of_ip(GATEWAY));
             bridge.addresses.extend(Cidr::new(GATEWAY, PREFIX));
         }
+
         let uplink = share.map(|share| &*share.uplink).or(self.spec.internet.as_ref().map(|_| internet::LINK));
         let uplink = uplink.map(|name| {
             let mut uplink = LinkPlan::new(name, LinkKind::Existing);
             uplink.master = Some(BRIDGE.into());
             uplink
         });
+
         let plan = NetPlan {
             links: [LinkPlan::new("lo", LinkKind::Existing), bridge].into_iter().chain(uplink).collect(),
             // If `br_netfilter` is loaded, keep firewall rules from applying to traffic between the nodes.
@@ -176,11 +176,13 @@ impl<'a> Init<'a> {
         for node in self.spec.local_nodes() {
             started.push(self.clone_node(node)?);
         }
+
         for (index, (node, starting)) in self.spec.local_nodes().zip(&started).enumerate() {
             await_status(node, starting, process::NETWORK_READY)?;
             self.connect_node(index, node, starting.pid)?;
             release(starting)?;
         }
+
         for (node, starting) in self.spec.local_nodes().zip(started) {
             await_status(node, &starting, process::READY)?;
             self.nodes.push(Node { spec: node.clone(), pid: starting.pid, state: State::Running, delay_line: None });
@@ -203,11 +205,13 @@ impl<'a> Init<'a> {
         self.end_delay_line(index);
         let starting = self.clone_node(&spec)?;
         self.nodes[index].pid = starting.pid;
+
         await_status(&spec, &starting, process::NETWORK_READY)?;
         self.connect_node(index, &spec, starting.pid)?;
         if let Some(broken) = fault::compile(&self.faults, &self.spec.nodes).remove(&spec.name) {
             self.apply_node_faults(index, &broken)?;
         }
+
         release(&starting)?;
         await_status(&spec, &starting, process::READY)?;
         self.nodes[index].state = State::Running;
@@ -219,6 +223,7 @@ impl<'a> Init<'a> {
         let (ready, ready_write) = process::pipe()?;
         // Create the socket at a path that the node can't see, so that nothing in the node can replace it.
         let listener = listen(self.spec, Some(node))?;
+
         let mut flags = libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
         if self.spec.trusted {
             // Only a trusted sandbox creates the node's network and UTS namespaces here. In an untrusted sandbox,
@@ -228,6 +233,7 @@ impl<'a> Init<'a> {
         let run = || node_init::main(self.spec, node, self.hierarchies.as_deref(), listener, go_read, ready_write);
         let (pid, (go, ready)) = process::fork_into(flags, (go, ready), run)
             .map_err(io_error(format!("create the namespaces of node {}", node.name)))?;
+
         if let Some(hierarchies) = &self.hierarchies {
             let groups = cgroup::node_groups(Path::new(root::CGROUP), hierarchies, &node.name);
             for group in &groups {
@@ -235,6 +241,7 @@ impl<'a> Init<'a> {
             }
             cgroup::enter(&groups, pid.as_raw())?;
         }
+
         let starting = Starting { pid, go, ready };
         release(&starting)?;
         Ok(starting)
@@ -245,38 +252,39 @@ impl<'a> Init<'a> {
         let port = line_names(index).port;
         let address = node.address;
         let process = pid.as_raw().cast_unsigned();
-        self.runtime
-            .block_on(async {
-                let here = NetNamespace::current()?;
-                // Delete any leftover veth pair, because a killed node's network namespace can linger for a moment.
-                here.delete_link(&port).await?;
-                let mut veth = LinkPlan::new(
-                    &port,
-                    LinkKind::Veth {
-                        peer: "eth0".into(),
-                        peer_mac: Some(Mac::of_ip(address)),
-                        peer_namespace: Namespace::Pid(process),
-                    },
-                );
-                veth.master = Some(BRIDGE.into());
-                let plan = NetPlan { links: vec![veth], ..NetPlan::default() };
-                here.apply(&plan).await?;
-                let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
-                eth0.addresses.extend(Cidr::new(address, PREFIX));
-                let plan = NetPlan {
-                    links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0],
-                    routes: vec![RoutePlan {
-                        destination: Cidr::ALL_IPV4,
-                        via: Some(if self.spec.internet.is_some() { internet::ROUTER } else { GATEWAY }.into()),
-                        dev: "eth0".into(),
-                    }],
-                    sysctls: vec![("net/ipv4/ip_forward".into(), "1".into())],
-                    ..NetPlan::default()
-                };
-                NetNamespace::of_pid(process)?.apply(&plan).await
-            })
-            .map(drop)
-            .map_err(network_error)
+
+        let mut veth = LinkPlan::new(
+            &port,
+            LinkKind::Veth {
+                peer: "eth0".into(),
+                peer_mac: Some(Mac::of_ip(address)),
+                peer_namespace: Namespace::Pid(process),
+            },
+        );
+        veth.master = Some(BRIDGE.into());
+        let bridge_side = NetPlan { links: vec![veth], ..NetPlan::default() };
+
+        let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
+        eth0.addresses.extend(Cidr::new(address, PREFIX));
+        let node_side = NetPlan {
+            links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0],
+            routes: vec![RoutePlan {
+                destination: Cidr::ALL_IPV4,
+                via: Some(if self.spec.internet.is_some() { internet::ROUTER } else { GATEWAY }.into()),
+                dev: "eth0".into(),
+            }],
+            sysctls: vec![("net/ipv4/ip_forward".into(), "1".into())],
+            ..NetPlan::default()
+        };
+
+        let connect = async {
+            let here = NetNamespace::current()?;
+            // Delete any leftover veth pair, because a killed node's network namespace can linger for a moment.
+            here.delete_link(&port).await?;
+            here.apply(&bridge_side).await?;
+            NetNamespace::of_pid(process)?.apply(&node_side).await
+        };
+        self.runtime.block_on(connect).map(drop).map_err(network_error)
     }
 
     /// Serves requests until shutdown.
@@ -284,26 +292,21 @@ impl<'a> Init<'a> {
         let mut attached = true;
         let mut clients: Vec<OwnedFd> = Vec::new();
         loop {
-            let mut fds = vec![
-                PollFd::new(self.signals.as_fd(), PollFlags::POLLIN),
-                PollFd::new(self.listener.as_fd(), PollFlags::POLLIN),
-            ];
-            for client in &clients {
-                fds.push(PollFd::new(client.as_fd(), PollFlags::POLLIN));
-            }
+            let mut fds = vec![self.signals.as_fd(), self.listener.as_fd()];
+            fds.extend(clients.iter().map(AsFd::as_fd));
             if attached {
-                fds.push(PollFd::new(runner.as_fd(), PollFlags::POLLIN));
+                fds.push(runner.as_fd());
             }
-            match nix::poll::poll(&mut fds, PollTimeout::NONE) {
-                Ok(_) => {}
+            let ready = match Readable::poll(&fds, PollTimeout::NONE) {
+                Ok(ready) => ready,
                 Err(Errno::EINTR) => continue,
                 Err(_) => return,
-            }
-            let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
-            if ready[0] && self.on_signals() {
+            };
+
+            if ready.has(&self.signals) && self.on_signals() {
                 return;
             }
-            if attached && ready[ready.len() - 1] {
+            if ready.has(runner) {
                 // The only request that can arrive here from the process that booted the sandbox is `Detach`. Any other
                 // result means that the booting process has exited, so shut the sandbox down.
                 let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
@@ -312,34 +315,38 @@ impl<'a> Init<'a> {
                 attached = false;
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
-            let mut index = 2;
-            let mut end = false;
-            clients.retain(|client| {
-                let readable = ready[index];
-                index += 1;
-                if !readable {
-                    return true;
-                }
-                match protocol::recv::<Request>(client.as_fd()) {
-                    Ok(Some((request, files))) => {
-                        end |= matches!(request, Request::Shutdown);
-                        self.serve_client(client, &request, files).is_ok()
-                    }
-                    Ok(None) | Err(_) => {
-                        self.forwards.take_if(|(owner_fd, _)| *owner_fd == client.as_raw_fd());
-                        false
-                    }
-                }
-            });
-            if end {
+
+            if self.on_clients(&mut clients, &ready) {
                 return;
             }
-            if ready[1]
+            if ready.has(&self.listener)
                 && let Ok(client) = protocol::accept(self.listener.as_fd())
             {
                 clients.push(client);
             }
         }
+    }
+
+    /// Serves one request from each client that has sent one, and drops those that have disconnected. Returns `true` if
+    /// a client requests shutdown.
+    fn on_clients(&mut self, clients: &mut Vec<OwnedFd>, ready: &Readable) -> bool {
+        let mut end = false;
+        clients.retain(|client| {
+            if !ready.has(client) {
+                return true;
+            }
+            match protocol::recv::<Request>(client.as_fd()) {
+                Ok(Some((request, files))) => {
+                    end |= matches!(request, Request::Shutdown);
+                    self.serve_client(client, &request, files).is_ok()
+                }
+                Ok(None) | Err(_) => {
+                    self.forwards.take_if(|(owner_fd, _)| *owner_fd == client.as_raw_fd());
+                    false
+                }
+            }
+        });
+        end
     }
 
     /// Handles one request. An error means that the client has disconnected.
@@ -353,14 +360,9 @@ impl<'a> Init<'a> {
                 self.forwards = Some((client.as_raw_fd(), forwards.clone()));
                 (Reply::Done, None)
             }
-            request => {
-                let reply = self.handle_request(request, files).unwrap_or_else(|error| match error {
-                    SandboxError::Refused(message) => Reply::Refused { message },
-                    error => Reply::Failed { message: error.to_string() },
-                });
-                (reply, None)
-            }
+            request => (self.handle_request(request, files).unwrap_or_else(Reply::from), None),
         };
+
         let files: Vec<_> = file.iter().map(AsFd::as_fd).collect();
         protocol::send(client.as_fd(), &reply, &files)
     }
@@ -372,6 +374,7 @@ impl<'a> Init<'a> {
             let child = u32::try_from(libc::SIGCHLD).unwrap_or_default();
             end |= info.ssi_signo != child;
         }
+
         while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
             let pid = match status {
                 WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, _, _) => pid,
@@ -387,6 +390,7 @@ impl<'a> Init<'a> {
         if let Some(node) = self.nodes.iter_mut().find(|node| node.pid == pid) {
             node.state = State::Dead;
         }
+
         let owns_delay_line = |node: &Node| node.delay_line.is_some_and(|(_, line)| line == pid);
         if let Some(index) = self.nodes.iter().position(owns_delay_line) {
             // The process that delays the node's packets was killed, perhaps by the OOM killer. The node's traffic
@@ -399,66 +403,18 @@ impl<'a> Init<'a> {
         }
     }
 
-    fn handle_request(&mut self, request: &Request, mut files: Vec<OwnedFd>) -> Result<Reply, SandboxError> {
+    fn handle_request(&mut self, request: &Request, files: Vec<OwnedFd>) -> Result<Reply, SandboxError> {
         match request {
             Request::KillNode { node } => {
                 let index = self.index(node)?;
                 self.kill_node(index)?;
                 Ok(Reply::Done)
             }
-            Request::PauseNode { node } => {
-                let index = self.index(node)?;
-                match self.nodes[index].state {
-                    State::Dead => Err(SandboxError::Remote(format!("node {node} is down"))),
-                    State::Paused => Ok(Reply::Done),
-                    State::Running => {
-                        signal_tree(self.nodes[index].pid, Signal::SIGSTOP);
-                        self.nodes[index].state = State::Paused;
-                        Ok(Reply::Done)
-                    }
-                }
-            }
-            Request::StartNode { node } => {
-                let index = self.index(node)?;
-                match self.nodes[index].state {
-                    State::Running => Ok(Reply::Started { fresh: false }),
-                    State::Paused => {
-                        signal_tree(self.nodes[index].pid, Signal::SIGCONT);
-                        self.nodes[index].state = State::Running;
-                        Ok(Reply::Started { fresh: false })
-                    }
-                    State::Dead => {
-                        self.restart(index)?;
-                        Ok(Reply::Started { fresh: true })
-                    }
-                }
-            }
-            Request::BackUp { node } | Request::Restore { node } => {
-                if self.nodes[self.index(node)?].state != State::Dead {
-                    let why = format!(
-                        "{node} must be switched off for a backup or restore: run `swarmlab fault kill {node}` first"
-                    );
-                    return Err(SandboxError::Refused(why));
-                }
-                let archive = files.pop().ok_or_else(|| {
-                    SandboxError::Remote("the backup or restore request arrived without the backup file".into())
-                })?;
-                let data = super::state::node_dir(Path::new(root::STATE), node).join("data");
-                let copy = if matches!(request, Request::BackUp { .. }) { backup::pack } else { backup::unpack };
-                copy(node, &data, archive.into()).map(|()| Reply::Done)
-            }
-            Request::Fault { fault } => {
-                for name in fault.nodes() {
-                    self.require_node(name)?;
-                }
-                if let Some(node) = fault.at().filter(|node| self.state(node) == Some(State::Dead)) {
-                    let why = format!("{node} is switched off: run `swarmlab fault start {node}` first");
-                    return Err(SandboxError::Refused(why));
-                }
-                let wanted = fault::add(&self.faults, fault.clone())
-                    .map_err(|error| SandboxError::Refused(error.to_string()))?;
-                self.set_faults(wanted)
-            }
+            Request::PauseNode { node } => self.pause_node(node),
+            Request::StartNode { node } => self.start_node(node),
+            Request::BackUp { node } => self.copy_backup(node, files, backup::pack),
+            Request::Restore { node } => self.copy_backup(node, files, backup::unpack),
+            Request::Fault { fault } => self.add_fault(fault),
             Request::Heal { node } => {
                 if let Some(node) = node {
                     self.require_node(node)?;
@@ -485,6 +441,65 @@ impl<'a> Init<'a> {
         }
     }
 
+    fn pause_node(&mut self, node: &str) -> Result<Reply, SandboxError> {
+        let index = self.index(node)?;
+        match self.nodes[index].state {
+            State::Dead => Err(SandboxError::Remote(format!("node {node} is down"))),
+            State::Paused => Ok(Reply::Done),
+            State::Running => {
+                signal_tree(self.nodes[index].pid, Signal::SIGSTOP);
+                self.nodes[index].state = State::Paused;
+                Ok(Reply::Done)
+            }
+        }
+    }
+
+    fn start_node(&mut self, node: &str) -> Result<Reply, SandboxError> {
+        let index = self.index(node)?;
+        match self.nodes[index].state {
+            State::Running => Ok(Reply::Started { fresh: false }),
+            State::Paused => {
+                signal_tree(self.nodes[index].pid, Signal::SIGCONT);
+                self.nodes[index].state = State::Running;
+                Ok(Reply::Started { fresh: false })
+            }
+            State::Dead => {
+                self.restart(index)?;
+                Ok(Reply::Started { fresh: true })
+            }
+        }
+    }
+
+    /// Runs `copy` between the data directory of a node that is switched off and the archive in `files`.
+    fn copy_backup(&self, node: &str, mut files: Vec<OwnedFd>, copy: fn(&str, &Path, fs::File) -> Result<(), SandboxError>) -> Result<Reply, SandboxError> {
+        if self.nodes[self.index(node)?].state != State::Dead {
+            let why = format!(
+                "{node} must be switched off for a backup or restore: run `swarmlab fault kill {node}` first"
+            );
+            return Err(SandboxError::Refused(why));
+        }
+
+        let archive = files.pop().ok_or_else(|| {
+            SandboxError::Remote("the backup or restore request arrived without the backup file".into())
+        })?;
+        let data = super::state::node_dir(Path::new(root::STATE), node).join("data");
+        copy(node, &data, archive.into()).map(|()| Reply::Done)
+    }
+
+    fn add_fault(&mut self, fault: &Fault) -> Result<Reply, SandboxError> {
+        for name in fault.nodes() {
+            self.require_node(name)?;
+        }
+        if let Some(node) = fault.at().filter(|node| self.state(node) == Some(State::Dead)) {
+            let why = format!("{node} is switched off: run `swarmlab fault start {node}` first");
+            return Err(SandboxError::Refused(why));
+        }
+
+        let wanted = fault::add(&self.faults, fault.clone())
+            .map_err(|error| SandboxError::Refused(error.to_string()))?;
+        self.set_faults(wanted)
+    }
+
     fn state(&self, name: &str) -> Option<State> {
         self.nodes.iter().find(|node| node.spec.name == name).map(|node| node.state)
     }
@@ -500,6 +515,7 @@ impl<'a> Init<'a> {
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].state != State::Dead);
         let changed: Vec<usize> =
             running.filter(|index| faults_for(&before, *index) != faults_for(&after, *index)).collect();
+
         for (done, index) in changed.iter().enumerate() {
             if let Err(error) = self.apply_node_faults(*index, &faults_for(&after, *index)) {
                 for index in &changed[..=done] {
@@ -510,6 +526,7 @@ impl<'a> Init<'a> {
                 return Err(error);
             }
         }
+
         self.faults = wanted;
         Ok(Reply::Done)
     }
@@ -519,6 +536,7 @@ impl<'a> Init<'a> {
         let pid = self.nodes[index].pid.as_raw().cast_unsigned();
         let name = self.nodes[index].spec.name.clone();
         let refused = |error: overlay_network::NetError| SandboxError::Refused(format!("{name}: {error}"));
+
         // Set the delay first, because it is the step that may be unsupported.
         let delayed = async { NetNamespace::of_pid(pid)?.set_delay("eth0", faults.delay).await };
         let by_kernel = self.runtime.block_on(delayed).map_err(refused)?;
@@ -537,6 +555,7 @@ impl<'a> Init<'a> {
             self.end_delay_line(index);
         }
         let Some(delay) = wanted else { return Ok(()) };
+
         let names = line_names(index);
         let inserted = self.runtime.block_on(async { NetNamespace::current()?.insert_delay_line(&names).await });
         let line = inserted.map_err(|error| {
@@ -548,6 +567,7 @@ impl<'a> Init<'a> {
                  run: {tap}"
             ))
         })?;
+
         let program = match process::fork() {
             Ok(Some(pid)) => pid,
             Ok(None) => delay_line(line, delay),
@@ -578,17 +598,20 @@ impl<'a> Init<'a> {
         if node.state == State::Dead {
             return Ok(());
         }
+
         let _ = kill(node.pid, Signal::SIGKILL);
         // This returns once every process in the node's PID namespace is gone.
         while waitpid(node.pid, None) == Err(Errno::EINTR) {}
         node.state = State::Dead;
         let name = node.spec.name.clone();
         self.end_delay_line(index);
+
         if let Some(hierarchies) = &self.hierarchies {
             for group in cgroup::node_groups(Path::new(root::CGROUP), hierarchies, &name) {
                 cgroup::remove_group(&group).map_err(io_error(format!("remove cgroup {}", group.display())))?;
             }
         }
+
         let names = line_names(index);
         let remove = async {
             let here = NetNamespace::current()?;
@@ -631,8 +654,7 @@ fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, Sandbo
 /// Returns the interface names of a node's bridge port and of the devices that are used to delay its packets.
 fn line_names(index: usize) -> LineNames {
     let named = |kind: &str| format!("{kind}{}", index + 1);
-    let (port, between, near, far) = (named("port"), named("slow"), named("near"), named("far"));
-    LineNames { port, bridge: BRIDGE.into(), between, near, far }
+    LineNames { port: named("port"), bridge: BRIDGE.into(), between: named("slow"), near: named("near"), far: named("far") }
 }
 
 /// Runs the process that delays packets, until the sandbox's init process kills it.
@@ -669,6 +691,7 @@ fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<()
     if !protocol::wait_readable(starting.ready.as_fd(), Instant::now() + NODE_TIMEOUT) {
         return Err(failed("the node's init process didn't become ready in time".into()));
     }
+
     let mut message = String::new();
     let mut first = [0u8; 1];
     match (&starting.ready).read(&mut first) {
@@ -682,77 +705,6 @@ fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<()
     }
 }
 
-/// Signals a process and all its descendants. Repeats until no new descendant is found, because a process can fork
-/// before the signal stops it.
-fn signal_tree(top: Pid, signal: Signal) {
-    let mut done: Vec<i32> = Vec::new();
-    loop {
-        let parents = parents();
-        let fresh: Vec<i32> = parents
-            .iter()
-            .map(|(pid, _)| *pid)
-            .filter(|pid| !done.contains(pid) && descends(*pid, top.as_raw(), &parents))
-            .collect();
-        if fresh.is_empty() {
-            return;
-        }
-        for pid in &fresh {
-            let _ = kill(Pid::from_raw(*pid), signal);
-        }
-        if signal == Signal::SIGSTOP {
-            fresh.iter().for_each(|pid| await_stopped(*pid));
-        }
-        done.extend(fresh);
-    }
-}
-
-/// Polls until a signalled process has stopped. A process stops only when it is next scheduled, and only its parent is
-/// notified, so polling is needed. The wait has a time limit, because a process that is blocked on disk I/O doesn't
-/// stop until the I/O completes.
-fn await_stopped(pid: i32) {
-    for _ in 0..500 {
-        match field(pid, "State:") {
-            Some(state) if !state.starts_with(['T', 't', 'Z', 'X']) => std::thread::sleep(Duration::from_millis(1)),
-            _ => return,
-        }
-    }
-}
-
-/// Returns a field of `/proc/PID/status`.
-fn field(pid: i32, name: &str) -> Option<String> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    status.lines().find_map(|line| line.strip_prefix(name)).map(|value| value.trim().to_owned())
-}
-
-fn descends(pid: i32, top: i32, parents: &[(i32, i32)]) -> bool {
-    let mut current = pid;
-    // The chain of ancestors can't be longer than the number of processes.
-    for _ in 0..=parents.len() {
-        if current == top {
-            return true;
-        }
-        match parents.iter().find(|(pid, _)| *pid == current) {
-            Some((_, parent)) => current = *parent,
-            None => return false,
-        }
-    }
-    false
-}
-
-/// Returns the PID and parent PID of every process in the sandbox.
-fn parents() -> Vec<(i32, i32)> {
-    fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| {
-            let pid: i32 = entry.file_name().to_str()?.parse().ok()?;
-            let parent = field(pid, "PPid:")?.parse().ok()?;
-            Some((pid, parent))
-        })
-        .collect()
-}
-
 fn network_error(error: overlay_network::NetError) -> SandboxError {
-    SandboxError::Remote(format!("lab network: {error}"))
+    SandboxError::Network { what: "lab network", source: error.into() }
 }

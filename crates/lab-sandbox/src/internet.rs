@@ -30,17 +30,20 @@ pub fn find_program() -> Option<PathBuf> {
 /// Starts `program` for the network namespace of the process `init`, and waits until [`LINK`] exists. It runs until the
 /// returned descriptor is closed.
 pub(crate) fn connect(program: &Path, init: Pid) -> Result<OwnedFd, SandboxError> {
-    let ((mut ready, ready_write), (exit, keep_running)) = (pipe()?, pipe()?);
+    let (mut ready, ready_write) = pipe()?;
+    let (exit, keep_running) = pipe()?;
     // The guard is single-threaded, so no other child can inherit these.
     for inherited in [ready_write.as_fd(), exit.as_fd()] {
         fcntl(inherited, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("pass a pipe to slirp4netns"))?;
     }
+
     let mut command = Command::new(program);
     command.args(["--cidr=10.77.0.0/24", "--disable-host-loopback"]);
     command.args([format!("--ready-fd={}", ready_write.as_raw_fd()), format!("--exit-fd={}", exit.as_raw_fd())]);
     let child = command.arg(init.to_string()).arg(LINK).spawn();
     let mut child = child.map_err(io_error(format!("start {}", program.display())))?;
     drop((ready_write, exit));
+
     if ready.read(&mut [0]).unwrap_or(0) == 0 {
         let status = child.wait().map_err(io_error("wait for slirp4netns"))?;
         let why = format!("slirp4netns failed ({status}); check that you may read and write /dev/net/tun");

@@ -50,6 +50,7 @@ mod node_root;
 pub mod own_machine;
 pub mod probe;
 mod process;
+mod process_tree;
 mod program;
 mod protocol;
 mod restart;
@@ -63,10 +64,10 @@ mod users;
 
 use std::io;
 use std::net::Ipv4Addr;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -99,6 +100,22 @@ pub enum SandboxError {
         /// Why it failed.
         source: io::Error,
     },
+    /// A message or a record couldn't be encoded or decoded.
+    #[error("sandbox: {what}: {source}")]
+    Json {
+        /// What failed.
+        what: String,
+        /// Why it failed.
+        source: serde_json::Error,
+    },
+    /// The lab's network couldn't be changed.
+    #[error("sandbox: {what}: {source}")]
+    Network {
+        /// What failed.
+        what: &'static str,
+        /// Why it failed.
+        source: Box<overlay_network::NetError>,
+    },
     /// The sandbox's own processes reported a failure.
     #[error("sandbox: {0}")]
     Remote(String),
@@ -119,6 +136,11 @@ pub enum SandboxError {
 fn io_error<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> SandboxError {
     let what = what.into();
     move |source| SandboxError::Io { what, source: source.into() }
+}
+
+/// Like [`io_error`], but for an error from encoding or decoding JSON.
+fn json_error(what: impl Into<String>) -> impl FnOnce(serde_json::Error) -> SandboxError {
+    move |source| SandboxError::Json { what: what.into(), source }
 }
 
 /// The sandbox to boot.
@@ -184,6 +206,27 @@ pub struct Supervisor {
 impl Supervisor {
     /// The default supervisor: the [`guard`] process, which runs all nodes in one sandbox.
     pub const GUARD: Self = Self { mode: &["sandbox-init", "guard"], env: Vec::new() };
+
+    /// Returns the command that runs `program` as the supervisor of the sandbox in `dir`.
+    fn command(&self, program: &Path, dir: &Path, spec: &SandboxSpec) -> Result<Command, SandboxError> {
+        let log = std::fs::File::create(dir.join("sandbox.log")).map_err(io_error("create sandbox.log"))?;
+        let mut command = delegation::guard_command(program, self, spec).unwrap_or_else(|| {
+            let mut direct = Command::new(program);
+            direct.arg0("swarmlab").args(self.mode).env_clear();
+            direct
+        });
+
+        command
+            .arg(dir)
+            .envs(self.env.iter().map(|(name, value)| (name, value)))
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(log);
+        if let Some(filter) = std::env::var_os("SWARMLAB_LOG") {
+            command.env("SWARMLAB_LOG", filter);
+        }
+        Ok(command)
+    }
 }
 
 /// One node of a sandbox.
@@ -224,44 +267,20 @@ impl Sandbox {
                 tracing::warn!(sandbox = name, %error, "couldn't remove the files that an earlier sandbox left behind");
             }
         }
+
         let (dir, lock) = state::create(&base, spec)?;
-        snapshot.map_or(Ok(()), |snapshot| disks::fill(&dir, spec, snapshot))?;
+        if let Some(snapshot) = snapshot {
+            disks::fill(&dir, spec, snapshot)?;
+        }
+
         let program = program::put(&dir)?;
         let (ours, theirs) = protocol::pair()?;
-        let log = std::fs::File::create(dir.join("sandbox.log")).map_err(io_error("create sandbox.log"))?;
-        let mut command = delegation::guard_command(&program, supervisor, spec).unwrap_or_else(|| {
-            let mut direct = std::process::Command::new(&program);
-            direct.arg0("swarmlab").args(supervisor.mode).env_clear();
-            direct
-        });
-        command
-            .arg(&dir)
-            .envs(supervisor.env.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log);
-        if let Some(filter) = std::env::var_os("SWARMLAB_LOG") {
-            command.env("SWARMLAB_LOG", filter);
-        }
-        let (socket, lock_fd) = (theirs.as_raw_fd(), lock.as_raw_fd());
-        // SAFETY: The closure only calls `fcntl`, `dup2`, `close` and `setsid`, which are async-signal-safe.
-        unsafe {
-            command.pre_exec(move || {
-                // The socket and the lock must end up as descriptors 3 and 4, but either may already have one of those
-                // numbers. Move both to higher numbers first, so that neither is overwritten.
-                let socket = nix::libc::fcntl(socket, nix::libc::F_DUPFD, 10);
-                let lock_fd = nix::libc::fcntl(lock_fd, nix::libc::F_DUPFD, 10);
-                nix::libc::dup2(socket, guard::SOCKET_FD);
-                nix::libc::dup2(lock_fd, guard::LOCK_FD);
-                nix::libc::close(socket);
-                nix::libc::close(lock_fd);
-                nix::libc::setsid();
-                Ok(())
-            });
-        }
+        let mut command = supervisor.command(&program, &dir, spec)?;
+        pass_descriptors(&mut command, theirs.as_raw_fd(), lock.as_raw_fd());
         let guard = command.spawn().map_err(io_error("start the sandbox's init process"))?;
         drop(theirs);
         drop(lock);
+
         let sandbox = Self { dir, guard_link: Mutex::new(Some((guard, ours))) };
         sandbox.await_boot(spec, disk_lock)?;
         Ok(sandbox)
@@ -285,6 +304,7 @@ impl Sandbox {
         };
         protocol::send(socket.as_fd(), spec, disk_lock.as_ref().map(AsFd::as_fd).as_slice())?;
         drop(disk_lock);
+
         match protocol::recv_timeout::<Reply>(socket.as_fd(), BOOT_TIMEOUT)? {
             Some((Reply::Done, _)) => Ok(()),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
@@ -421,6 +441,7 @@ impl Sandbox {
     pub fn shutdown(&self) -> Result<(), SandboxError> {
         match self.lock_guard_link().take() {
             Some((mut guard, socket)) => {
+                // This process booted the sandbox, so closing the socket shuts it down.
                 drop(socket);
                 let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
                 let pid = nix::unistd::Pid::from_raw(guard.id().cast_signed());
@@ -437,12 +458,13 @@ impl Sandbox {
                 };
                 match self.request(&Request::Shutdown) {
                     // The sandbox may have exited already, leaving only its files.
-                    Ok(_) | Err(SandboxError::Io { .. } | SandboxError::Remote(_)) => {}
+                    Ok(_) | Err(SandboxError::Io { .. } | SandboxError::Json { .. } | SandboxError::Remote(_)) => {}
                     Err(error) => return Err(error),
                 }
                 state::wait_for_unlock(lock, SHUTDOWN_TIMEOUT)?;
             }
         }
+
         if let Some(lock) = state::open_lock(&self.dir)? {
             // The guard process was killed and can't clean up, so wait for the sandbox's init process to exit and clean
             // up here.
@@ -454,6 +476,25 @@ impl Sandbox {
 
     fn lock_guard_link(&self) -> std::sync::MutexGuard<'_, Option<(Child, OwnedFd)>> {
         self.guard_link.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+}
+
+/// Makes a supervisor start in a session of its own, with the descriptors that [`guard::inherited`] expects.
+fn pass_descriptors(command: &mut Command, socket: RawFd, lock_fd: RawFd) {
+    // SAFETY: The closure only calls `fcntl`, `dup2`, `close` and `setsid`, which are async-signal-safe.
+    unsafe {
+        command.pre_exec(move || {
+            // The socket and the lock must end up as descriptors 3 and 4, but either may already have one of those
+            // numbers. Move both to higher numbers first, so that neither is overwritten.
+            let socket = nix::libc::fcntl(socket, nix::libc::F_DUPFD, 10);
+            let lock_fd = nix::libc::fcntl(lock_fd, nix::libc::F_DUPFD, 10);
+            nix::libc::dup2(socket, guard::SOCKET_FD);
+            nix::libc::dup2(lock_fd, guard::LOCK_FD);
+            nix::libc::close(socket);
+            nix::libc::close(lock_fd);
+            nix::libc::setsid();
+            Ok(())
+        });
     }
 }
 

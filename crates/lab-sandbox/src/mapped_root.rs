@@ -46,13 +46,15 @@ pub fn has_mapped_root() -> bool {
 /// Starts a command as a user who can create and access the files of all users in a sandbox. That is the machine's root
 /// user if swarmlab runs as root, and otherwise root of a user namespace with the same ID mapping as a sandbox.
 pub fn spawn_as_mapped_root(mut command: Command) -> Result<Child, SandboxError> {
-    let failed = || io_error("start a process in a user namespace (run `swarmlab doctor`)");
     if process::privileged() {
         return command.spawn().map_err(io_error("start a helper process"));
     }
+
+    // The child enters a user namespace, sends its PID, and waits to hear whether its IDs were mapped.
     let (mut ready_read, ready_write) = pipe()?;
     let (go_read, go_write) = pipe()?;
-    let (ready_fd, go_fd) = (ready_write.as_raw_fd(), go_read.as_raw_fd());
+    let ready_fd = ready_write.as_raw_fd();
+    let go_fd = go_read.as_raw_fd();
     // SAFETY: The closure only calls `unshare`, `read`, `write` and `getpid`, which are async-signal-safe.
     unsafe {
         command.pre_exec(move || {
@@ -66,6 +68,7 @@ pub fn spawn_as_mapped_root(mut command: Command) -> Result<Child, SandboxError>
             if is_mapped == 1 { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EPERM)) }
         });
     }
+
     // Call `spawn` on another thread, because it blocks until this thread has written the child's ID mapping. When
     // `spawn` returns, the other thread closes the child's ends of the pipes. That way the read below doesn't hang if
     // the child failed to start.
@@ -74,11 +77,14 @@ pub fn spawn_as_mapped_root(mut command: Command) -> Result<Child, SandboxError>
         drop((ready_write, go_read));
         child
     });
-    let (mut pid, mut mapped) = ([0u8; 4], Ok(()));
+
+    let mut pid = [0u8; 4];
+    let mut mapped = Ok(());
     if ready_read.read_exact(&mut pid).is_ok() {
         mapped = id_map::map_caller(Pid::from_raw(i32::from_ne_bytes(pid)));
     }
     let _ = fs::File::from(go_write).write_all(&[u8::from(mapped.is_ok())]);
+
     let child = spawning.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-    mapped.and(child.map_err(failed()))
+    mapped.and(child.map_err(io_error("start a process in a user namespace (run `swarmlab doctor`)")))
 }

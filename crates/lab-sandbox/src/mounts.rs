@@ -82,6 +82,7 @@ pub fn make_read_only(target: &Path, propagation: MsFlags) -> Result<(), Sandbox
         propagation: u64::from(propagation.bits()),
         userns_fd: 0,
     };
+
     // SAFETY: `path` and `attributes` outlive the call, and the size that is passed is that of `attributes`.
     let result = unsafe {
         nix::libc::syscall(

@@ -5,17 +5,17 @@
 //! `Started`, then `Exited`. Closing the connection kills the program's session, unless `keep` was set.
 
 use std::ffi::CString;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::path::PathBuf;
 
 use container_runtime::close_all_but;
 use nix::errno::Errno;
 use nix::libc;
-use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::poll::PollTimeout;
 use nix::sched::CloneFlags;
-use nix::sys::signal::{SigSet, SigmaskHow, Signal};
-use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::signal::Signal;
+use nix::sys::signalfd::SignalFd;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
@@ -23,7 +23,7 @@ use crate::cgroup::Hierarchy;
 use crate::host::{self, Host};
 use crate::node_root::{self, Part};
 use crate::process::{NETWORK_READY, READY, open_null};
-use crate::protocol::{Reply, Request, Who};
+use crate::protocol::{Readable, Reply, Request, Who};
 use crate::restart::{Daemon, Invocation};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, process, protocol, root};
 
@@ -66,6 +66,8 @@ fn prepare(
 ) -> Result<Server, SandboxError> {
     close_all_but(&[2, listener.as_raw_fd(), go.as_raw_fd(), ready.as_raw_fd()]);
     open_null()?;
+
+    // Wait until the sandbox's init process has put this one into the node's cgroups.
     await_go(&go)?;
     if hierarchies.is_some() {
         nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create a cgroup namespace"))?;
@@ -74,30 +76,31 @@ fn prepare(
     if let Some(hierarchies) = hierarchies {
         root::enter_leaf_cgroups(hierarchies)?;
     }
+
     let mut host = None;
     if spec.trusted {
         nix::unistd::sethostname(&node.name).map_err(io_error("set the hostname"))?;
     } else {
         host = Some(Host::start(spec, node)?);
     }
+
+    // The network namespace exists now. Wait until it is connected to the bridge.
     ready.write_all(&[NETWORK_READY]).map_err(io_error("send the request to set up the node's network"))?;
     await_go(&go)?;
     drop(go);
+
     node_root::enter(spec, node, if spec.trusted { Part::Whole } else { Part::Daemon })?;
     if let Some(host) = &mut host {
         host.await_ready()?;
     }
-    let mut mask = SigSet::empty();
-    mask.add(Signal::SIGCHLD);
-    nix::sys::signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(&mask), None).map_err(io_error("block signals"))?;
-    let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-        .map_err(io_error("create signalfd"))?;
+
+    let signals = process::signal_fd(&[Signal::SIGCHLD])?;
     let data = spec.data_at.clone();
     Ok(Server { hostname: node.name.clone(), host, data, signals, listener, clients: Vec::new(), daemon: None })
 }
 
 fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
-    match std::io::Read::read(&mut go, &mut [0u8; 1]) {
+    match go.read(&mut [0u8; 1]) {
         Ok(1) => Ok(()),
         _ => Err(SandboxError::Remote("the sandbox's init process has exited".into())),
     }
@@ -124,41 +127,36 @@ struct Server {
 impl Server {
     fn serve(&mut self) {
         loop {
-            let mut fds = vec![
-                PollFd::new(self.signals.as_fd(), PollFlags::POLLIN),
-                PollFd::new(self.listener.as_fd(), PollFlags::POLLIN),
-            ];
-            for client in &self.clients {
-                fds.push(PollFd::new(client.socket.as_fd(), PollFlags::POLLIN));
-            }
             let unattended = self.daemon.as_ref().and_then(Daemon::unattended_socket);
-            fds.extend(unattended.map(|socket| PollFd::new(socket, PollFlags::POLLIN)));
-            let next_start = self.daemon.as_ref().and_then(Daemon::next_start);
+            let mut fds = vec![self.signals.as_fd(), self.listener.as_fd()];
+            fds.extend(self.clients.iter().map(|client| client.socket.as_fd()));
+            fds.extend(unattended);
 
-            match nix::poll::poll(&mut fds, next_start.map_or(PollTimeout::NONE, protocol::poll_timeout)) {
-                Ok(_) => {}
+            let next_start = self.daemon.as_ref().and_then(Daemon::next_start);
+            let ready = match Readable::poll(&fds, next_start.map_or(PollTimeout::NONE, protocol::poll_timeout)) {
+                Ok(ready) => ready,
                 Err(Errno::EINTR) => continue,
                 Err(_) => return,
-            }
-            let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+            };
 
-            if let (Some(socket), Some(true)) = (unattended, ready.last()) {
+            // While the daemon is down, turn its clients away.
+            if let Some(socket) = unattended && ready.has(&socket) {
                 drop(protocol::accept(socket));
             }
             self.restart_daemon_if_due();
 
-            let clients = std::mem::take(&mut self.clients);
-            for (mut client, readable) in clients.into_iter().zip(&ready[2..]) {
-                if !readable || self.on_client(&mut client) {
+            for mut client in std::mem::take(&mut self.clients) {
+                if !ready.has(&client.socket) || self.on_client(&mut client) {
                     self.clients.push(client);
-                } else if let (Some(pid), false) = (client.program, client.keep) {
+                } else if !client.keep && let Some(pid) = client.program {
                     let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
                 }
             }
-            if ready[0] {
+
+            if ready.has(&self.signals) {
                 self.reap();
             }
-            if ready[1]
+            if ready.has(&self.listener)
                 && let Ok(socket) = protocol::accept(self.listener.as_fd())
             {
                 self.clients.push(Client { socket, program: None, keep: false });
@@ -187,6 +185,7 @@ impl Server {
             Ok(Some(received)) => received,
             Ok(None) | Err(_) => return false,
         };
+
         let socket = client.socket.as_fd();
         match request {
             Request::Spawn { argv, env, cwd, who, tty, keep } if client.program.is_none() => {
@@ -230,6 +229,7 @@ impl Server {
                 WaitStatus::StillAlive => break,
                 _ => continue,
             };
+
             if let Some(daemon) = self.daemon.as_mut().filter(|daemon| daemon.has_pid(pid)) {
                 // End the daemon's helpers. Containers keep running, because their shims have their own sessions.
                 let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
@@ -262,14 +262,9 @@ impl Program<'_> {
         let environment = self.environment();
         let argv = c_strings(self.argv.iter().map(String::as_str))?;
         let envp = c_strings(environment.iter().map(String::as_str))?;
-        let path = environment.iter().find_map(|entry| entry.strip_prefix("PATH=")).unwrap_or(PATH);
-        let candidates: Vec<String> = if name.contains('/') {
-            vec![name.to_owned()]
-        } else {
-            path.split(':').map(|dir| format!("{dir}/{name}")).collect()
-        };
-        let candidates = c_strings(candidates.iter().map(String::as_str))?;
+        let candidates = search_path(name, &environment)?;
         let cwd = c_string(&self.cwd.to_string_lossy())?;
+
         let pty = match tty {
             Some((rows, columns)) => Some(open_pty(rows, columns)?),
             None => None,
@@ -283,8 +278,10 @@ impl Program<'_> {
                 "a request to run a program must include stdin, stdout and stderr".into(),
             ));
         }
-        let (mut failure, failure_write) = process::pipe()?;
-        let (mut number, number_write) = process::pipe()?;
+
+        // The child reports an error number on one pipe and, if it forks again, the program's PID on the other.
+        let (mut failure_read, failure_write) = process::pipe()?;
+        let (mut pid_read, pid_write) = process::pipe()?;
         let Some(child) = process::fork().map_err(io_error("fork"))? else {
             // Move the error pipe to a high descriptor number, so that setting up the program's descriptors doesn't
             // overwrite it.
@@ -295,7 +292,8 @@ impl Program<'_> {
                 // SAFETY: The child never uses or drops these descriptors.
                 unsafe { libc::close(file.as_raw_fd()) };
             }
-            let errno = match self.enter_namespaces(number_write) {
+
+            let errno = match self.enter_namespaces(pid_write) {
                 Ok(()) => execute(&candidates, &argv, &envp, &cwd, &stdio, pty.is_some()),
                 Err(errno) => errno,
             };
@@ -306,27 +304,27 @@ impl Program<'_> {
                 libc::_exit(127)
             }
         };
-        drop((failure_write, number_write));
-        let mut code = [0u8; 4];
+        drop((failure_write, pid_write));
+
         let mut pid = child;
-        if std::io::Read::read_exact(&mut number, &mut code).is_ok() {
+        if let Some(program) = read_number(&mut pid_read) {
             // The child was only an intermediate process: it forked the program with `CLONE_PARENT` and exited. Reap
             // the child, and track the program's PID instead.
             let _ = waitpid(child, None);
-            pid = Pid::from_raw(i32::from_ne_bytes(code));
+            pid = Pid::from_raw(program);
         }
-        if std::io::Read::read_exact(&mut failure, &mut code).is_ok() {
+
+        if let Some(errno) = read_number(&mut failure_read) {
             let _ = waitpid(pid, None);
-            let errno = Errno::from_raw(i32::from_ne_bytes(code));
-            return Err(io_error(format!("run {name:?}"))(errno));
+            return Err(io_error(format!("run {name:?}"))(Errno::from_raw(errno)));
         }
         Ok((pid, pty.map(|pty| pty.master)))
     }
 
     /// Moves the forked process into the namespaces for its role. For a user's program ([`Who::Guest`]), the process
-    /// forks again and writes the new child's PID to the pipe `number`. The second fork is needed because a process
+    /// forks again and writes the new child's PID to the pipe `pid_write`. The second fork is needed because a process
     /// can't enter a PID namespace itself; only its new children can.
-    fn enter_namespaces(&self, number: OwnedFd) -> Result<(), Errno> {
+    fn enter_namespaces(&self, pid_write: OwnedFd) -> Result<(), Errno> {
         let Some(host) = self.host else { return Ok(()) };
         match self.who {
             Who::Daemon => Ok(()),
@@ -334,7 +332,7 @@ impl Program<'_> {
             Who::Guest => {
                 host::enter(host.handle())?;
                 if let Some(pid) = process::fork_sibling()? {
-                    nix::unistd::write(&number, &pid.as_raw().to_ne_bytes())?;
+                    nix::unistd::write(&pid_write, &pid.as_raw().to_ne_bytes())?;
                     // SAFETY: Exits the intermediate process. The program continues in the child.
                     unsafe { libc::_exit(0) }
                 }
@@ -355,18 +353,36 @@ impl Program<'_> {
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
+
         if let (Some(host), Who::Daemon | Who::Judge) = (self.host, self.who) {
             // Files that learners put in the node's home directory must not influence the daemon or a check.
             all.retain(|(key, _)| key != "HOME");
             all.push(("HOME".into(), "/".into()));
             all.push((container_runtime::HOST.into(), host.pid.to_string()));
         }
+
         for (key, value) in self.env {
             all.retain(|(known, _)| known != key);
             all.push((key.clone(), value.clone()));
         }
         all.into_iter().map(|(k, v)| format!("{k}={v}")).collect()
     }
+}
+
+/// Returns the paths at which a shell would look for the program `name`.
+fn search_path(name: &str, environment: &[String]) -> Result<Vec<CString>, SandboxError> {
+    if name.contains('/') {
+        return Ok(vec![c_string(name)?]);
+    }
+    let path = environment.iter().find_map(|entry| entry.strip_prefix("PATH=")).unwrap_or(PATH);
+    path.split(':').map(|dir| c_string(&format!("{dir}/{name}"))).collect()
+}
+
+/// Reads the number that a child wrote to a pipe, or returns `None` if it closed the pipe without writing.
+fn read_number(pipe: &mut std::fs::File) -> Option<i32> {
+    let mut bytes = [0; 4];
+    pipe.read_exact(&mut bytes).ok()?;
+    Some(i32::from_ne_bytes(bytes))
 }
 
 /// Executes the program in the forked child. Returns only on failure.
@@ -383,6 +399,7 @@ fn execute(
         if libc::setsid() < 0 {
             return Errno::last();
         }
+
         // First move the descriptors to higher numbers, so that assigning their final numbers can't overwrite any of
         // them.
         let mut moved_fds = Vec::with_capacity(stdio.len());
@@ -398,12 +415,14 @@ fn execute(
                 return Errno::last();
             }
         }
+
         if tty && libc::ioctl(0, libc::TIOCSCTTY, 0) < 0 {
             return Errno::last();
         }
         if libc::chdir(cwd.as_ptr()) < 0 {
             return Errno::last();
         }
+
         // Restore the default signal handling that programs expect. Rust ignores SIGPIPE, and the node's init process
         // blocks SIGCHLD. SIGINT, SIGQUIT or SIGHUP may be ignored too, if a script started swarmlab with `&` or
         // `nohup`. Programs in the node would inherit these settings, and Ctrl-C would then have no effect on them.
@@ -414,6 +433,7 @@ fn execute(
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
     }
+
     let mut last = Errno::ENOENT;
     for candidate in candidates {
         let Err(errno) = nix::unistd::execve(candidate, argv, envp);

@@ -50,6 +50,7 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
     mount_kernel(Path::new("/proc"), "proc")?;
     mount_devpts(Path::new("/dev"))?;
     mount_cgroups(Path::new(CGROUP), cgroups)?;
+
     let state = state::node_dir(Path::new(STATE), &node.name);
     make_dir(&state.join("data").join(VOLUMES))?;
     let shared = Path::new(SHARED);
@@ -58,6 +59,7 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
         make_dir(&shared.join(name))?;
     }
     bind_read_only(&state.join(state::INSIDE), &shared.join(state::INSIDE))?;
+
     // The running daemon bind-mounts network namespaces here, and these mounts propagate to the node's shells.
     mount_tmpfs(&shared.join(NETNS_WRITABLE), "mode=755")?;
     change_mount(&shared.join(NETNS_WRITABLE), MsFlags::MS_SHARED)?;
@@ -67,30 +69,11 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
 
 /// Builds the root file system for one part of the node and moves this process into it. Call [`prepare`] first.
 pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), SandboxError> {
-    let (state, shared) = (state::node_dir(Path::new(STATE), &node.name), Path::new(SHARED));
+    let state = state::node_dir(Path::new(STATE), &node.name);
+    let shared = Path::new(SHARED);
     start_root(spec, part)?;
-    mount_tmpfs(Path::new("/dev/shm"), "mode=1777")?;
-    for (path, options) in [("/run", "mode=755"), ("/tmp", "mode=1777"), ("/var", "mode=755"), ("/home", "mode=755")] {
-        mount_tmpfs(Path::new(path), options)?;
-    }
-    for name in ["lib", "log", "cache", "spool", "tmp"] {
-        make_dir(&Path::new("/var").join(name))?;
-    }
-    let _ = fs::set_permissions("/var/tmp", fs::Permissions::from_mode(0o1777));
-    make_dir(Path::new("/run/lock"))?;
-    link("/run", "/var/run")?;
-    link("/run/lock", "/var/lock")?;
-    fs::write(NODE_MARKER, "").map_err(io_error(format!("create {NODE_MARKER}")))?;
-    make_dir(Path::new(NODE_STATE))?;
-    let inside = if part == Part::Host { shared } else { &*state };
-    bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;
-    // A relative link also works in a container that mounts all of `/run`.
-    link(&format!("{}/docker.sock", NODE_STATE.trim_start_matches("/run/")), "/run/docker.sock")?;
-    if part != Part::Host {
-        make_dir(&state.join(state::DAEMON_ONLY))?;
-        make_dir(Path::new(DAEMON_STATE))?;
-        bind_read_only(&state.join(state::DAEMON_ONLY), Path::new(DAEMON_STATE))?;
-    }
+    mount_scratch_dirs()?;
+    mount_node_state(&state, part)?;
     mount_data(spec, &state.join("data"), part)?;
     if part != Part::Whole {
         make_dir(Path::new(NAMESPACES))?;
@@ -98,24 +81,63 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         bind(&shared.join(names), Path::new(NAMESPACES), MsFlags::empty())?;
     }
     make_etc(spec, node)?;
+
     // `/root` is part of the node's disk too, so its files and the shell history survive a power loss.
-    let (home, root) = (state.join("home"), Path::new("/root"));
+    let home = state.join("home");
+    let root = Path::new("/root");
     if part == Part::Daemon {
         bind_read_only(&home, root)?;
     } else {
         bind(&home, root, MsFlags::empty())?;
         fs::write("/root/.bashrc", bashrc(&node.name)).map_err(io_error("write /root/.bashrc"))?;
     }
+
     // Hide the other nodes' files.
     for hidden in [STATE, SHARED] {
         umount2(hidden, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {hidden}")))?;
     }
+
     if part == Part::Host {
         // As systemd does. A container's bind mount with `rslave` can then follow what the node's users mount.
         change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_SHARED)?;
         // Monitoring stacks mount Docker's directories. Only the volumes have any contents here.
         make_dir(&spec.data_at.join("containers"))?;
         link_at(&spec.data_at, Path::new("/var/lib/docker"))?;
+    }
+    Ok(())
+}
+
+/// Mounts the directories that start empty at every boot.
+fn mount_scratch_dirs() -> Result<(), SandboxError> {
+    mount_tmpfs(Path::new("/dev/shm"), "mode=1777")?;
+    for (path, options) in [("/run", "mode=755"), ("/tmp", "mode=1777"), ("/var", "mode=755"), ("/home", "mode=755")] {
+        mount_tmpfs(Path::new(path), options)?;
+    }
+
+    for name in ["lib", "log", "cache", "spool", "tmp"] {
+        make_dir(&Path::new("/var").join(name))?;
+    }
+    let _ = fs::set_permissions("/var/tmp", fs::Permissions::from_mode(0o1777));
+
+    make_dir(Path::new("/run/lock"))?;
+    link("/run", "/var/run")?;
+    link("/run/lock", "/var/lock")
+}
+
+/// Marks the root file system as a node's, and mounts what `part` may see of the node's state directory.
+fn mount_node_state(state: &Path, part: Part) -> Result<(), SandboxError> {
+    fs::write(NODE_MARKER, "").map_err(io_error(format!("create {NODE_MARKER}")))?;
+
+    make_dir(Path::new(NODE_STATE))?;
+    let inside = if part == Part::Host { Path::new(SHARED) } else { state };
+    bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;
+    // A relative link also works in a container that mounts all of `/run`.
+    link(&format!("{}/docker.sock", NODE_STATE.trim_start_matches("/run/")), "/run/docker.sock")?;
+
+    if part != Part::Host {
+        make_dir(&state.join(state::DAEMON_ONLY))?;
+        make_dir(Path::new(DAEMON_STATE))?;
+        bind_read_only(&state.join(state::DAEMON_ONLY), Path::new(DAEMON_STATE))?;
     }
     Ok(())
 }
@@ -140,10 +162,13 @@ fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), Sandbox
 fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
+
+    // Recreate the top level of the sandbox's root, with the content of the directories that a node may see.
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
         let name = entry.file_name();
         let Some(name) = name.to_str() else { continue };
-        let (source, destination) = (entry.path(), root.join(name));
+        let source = entry.path();
+        let destination = root.join(name);
         match fs::read_link(&source) {
             Ok(target) => symlink(target, &destination).map_err(io_error(format!("link /{name}")))?,
             Err(_) => make_dir(&destination)?,
@@ -153,6 +178,8 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
             bind(&source, &destination, MsFlags::empty())?;
         }
     }
+
+    // Carry over the mounts that the spec asks for.
     let layers = (spec.image_layers.is_some() && part != Part::Host).then_some(Path::new(IMAGE_LAYERS));
     let host_dir = spec.host_dir.is_some().then_some(Path::new(HOST_DIR));
     for inside in spec.binds.iter().map(|(_, inside)| inside.as_path()).chain(layers).chain(host_dir) {
@@ -160,6 +187,7 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
         bind(inside, &below(root, inside), MsFlags::empty())?;
     }
     copy_tools(Path::new(TOOLS), &below(root, Path::new(TOOLS)))?;
+
     let dev = root.join("dev");
     make_dev(Path::new(STATE), &dev)?;
     bind(Path::new("/dev/pts"), &dev.join("pts"), MsFlags::empty())?;
@@ -169,6 +197,7 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
     if groups.is_dir() {
         bind(Path::new(CGROUP), &groups, MsFlags::empty())?;
     }
+
     pivot(root)
 }
 
@@ -225,17 +254,8 @@ fn bashrc(node: &str) -> String {
 
 /// Puts a writable overlay on `/etc`, so that the node has its own `hosts`, `hostname` and `resolv.conf`.
 fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
-    let mut hosts = String::from("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n");
-    for other in &spec.nodes {
-        hosts.push_str(&format!("{}\t{}\n", other.address, other.name));
-    }
-    // Without a DNS server, point the resolver at localhost, where nothing is listening, so that lookups fail immediately
-    // instead of hanging.
-    let resolver = match spec.internet {
-        Some(_) => format!("nameserver {}\n", internet::NAME_SERVER),
-        None => "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned(),
-    };
-    let files = [("hosts", hosts), ("hostname", format!("{}\n", node.name)), ("resolv.conf", resolver)];
+    let files = network_files(spec, node);
+
     let layer = Path::new("/run/.etc");
     make_dir(layer)?;
     mount_tmpfs(layer, "mode=755")?;
@@ -245,6 +265,7 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     for (name, text) in &files {
         fs::write(layer.join("upper").join(name), text).map_err(io_error(format!("write {name}")))?;
     }
+
     let options = |extra: &str| format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra}");
     let overlay =
         |options: String| mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()));
@@ -260,6 +281,23 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
         }
         return Ok(());
     }
+
     umount2(layer, MntFlags::MNT_DETACH).map_err(io_error("unmount the temporary directory /run/.etc"))?;
     fs::remove_dir(layer).map_err(io_error("remove the temporary directory /run/.etc"))
+}
+
+/// Returns the name and content of each file in `/etc` that is specific to the node.
+fn network_files(spec: &SandboxSpec, node: &NodeSpec) -> [(&'static str, String); 3] {
+    let mut hosts = String::from("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n");
+    for other in &spec.nodes {
+        hosts.push_str(&format!("{}\t{}\n", other.address, other.name));
+    }
+
+    // Without a DNS server, point the resolver at localhost, where nothing is listening, so that lookups fail immediately
+    // instead of hanging.
+    let resolver = match spec.internet {
+        Some(_) => format!("nameserver {}\n", internet::NAME_SERVER),
+        None => "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned(),
+    };
+    [("hosts", hosts), ("hostname", format!("{}\n", node.name)), ("resolv.conf", resolver)]
 }

@@ -13,12 +13,13 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::libc;
 use nix::mount::{MsFlags, mount};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::PollTimeout;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
+use crate::protocol::Readable;
 use crate::{SandboxError, cgroup, io_error, process};
 
 /// The variable that names the descriptor on which the daemon signals readiness.
@@ -43,32 +44,42 @@ const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGH
 /// Fails if the namespaces can't be created. Errors from starting the daemon are printed to stderr.
 pub fn run(daemon: Command, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxError> {
     fs::create_dir_all(PINS).map_err(io_error(format!("create {PINS}")))?;
+
     let mut signals: SigSet = STOP_SIGNALS.into_iter().collect();
     signals.add(Signal::SIGCHLD);
     signals.thread_block().map_err(io_error("block signals"))?;
     let signal_fd = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
+
     let (ready_read, ready_write) = process::pipe()?;
     let init = || run_init(daemon, ready_write, &signals);
     let (first, ready_read) = process::fork_into(libc::CLONE_NEWNS | libc::CLONE_NEWPID, ready_read, init)
         .map_err(io_error("create the namespaces of the node's processes"))?;
-    let (mut ready_read, mut stopping) = (Some(ready_read), false);
+
+    await_exit(first, &signal_fd, ready_read, on_ready)
+}
+
+/// Passes stop signals on to the node's `first` process until it exits, and returns its exit code.
+fn await_exit(first: Pid, signal_fd: &SignalFd, ready_read: fs::File, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxError> {
+    let mut ready_read = Some(ready_read);
+    let mut stopping = false;
     loop {
-        let mut fds = vec![PollFd::new(signal_fd.as_fd(), PollFlags::POLLIN)];
-        fds.extend(ready_read.as_ref().map(|ready_read| PollFd::new(ready_read.as_fd(), PollFlags::POLLIN)));
-        match poll(&mut fds, PollTimeout::NONE) {
-            Ok(_) | Err(Errno::EINTR) => {}
+        let mut fds = vec![signal_fd.as_fd()];
+        fds.extend(ready_read.as_ref().map(AsFd::as_fd));
+        let readable = match Readable::poll(&fds, PollTimeout::NONE) {
+            Ok(readable) => readable,
+            Err(Errno::EINTR) => continue,
             Err(errno) => return Err(io_error("wait for the daemon")(errno)),
-        }
-        let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+        };
+
         // The daemon writes one byte to this pipe when it is ready. End of file means that the daemon has exited; that
         // case is handled below, when SIGCHLD arrives.
-        if ready.get(1) == Some(&true)
-            && let Some(mut ready_read) = ready_read.take()
+        if let Some(mut ready_read) = ready_read.take_if(|pipe| readable.has(pipe))
             && ready_read.read(&mut [0]).is_ok_and(|count| count == 1)
         {
             on_ready();
         }
-        if !ready[0] {
+
+        if !readable.has(signal_fd) {
             continue;
         }
         let signal = signal_fd.read_signal().map_err(io_error("listen for signals"))?;
@@ -106,6 +117,7 @@ fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Res
     // Leave the terminal's session, so that Ctrl-C reaches only the process that launched the node. That process
     // forwards the signal.
     nix::unistd::setsid().map_err(io_error("create a session"))?;
+
     let none = None::<&str>;
     // Let mounts that are later made on the machine appear in this namespace, but not the other way around.
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("isolate the node's mounts"))?;
@@ -121,7 +133,12 @@ fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Res
     unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
     let child = daemon.spawn().map_err(|source| SandboxError::Io { what: "start the daemon".into(), source })?;
     drop(ready_write);
-    let daemon = Pid::from_raw(child.id().cast_signed());
+
+    Ok(reap_until_exit(Pid::from_raw(child.id().cast_signed()), signals))
+}
+
+/// Forwards termination signals and reaps orphans until the daemon exits. Returns its exit code.
+fn reap_until_exit(daemon: Pid, signals: &SigSet) -> i32 {
     loop {
         if signals.wait() != Ok(Signal::SIGCHLD) {
             let _ = kill(daemon, Signal::SIGTERM);
@@ -132,7 +149,7 @@ fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Res
                 Ok(WaitStatus::StillAlive) | Err(_) => break,
                 Ok(status) if status.pid() == Some(daemon) => {
                     if let Some(code) = exit_code(status) {
-                        return Ok(code);
+                        return code;
                     }
                 }
                 Ok(_) => {}
@@ -160,6 +177,7 @@ impl Groups {
                 folders.map(|entry| entry.path()).filter(|path| path.join("cgroup.procs").exists()).collect()
             }
         };
+
         let mut groups = Self { name: format!("swarmlab-node-{:08x}", cgroup::path_hash(state)), created: Vec::new() };
         for hierarchy in hierarchies {
             let group = hierarchy.join(&groups.name);

@@ -5,7 +5,7 @@
 //! error. `swarmlab doctor` explains the results.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{ExitCode, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -32,6 +32,7 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
     let base = state::base_dir()?;
     // Lock the directory, so that a sandbox that starts at the same time doesn't remove it as stale.
     let (dir, lock) = state::create_locked(&base, &name)?;
+
     let output = std::process::Command::new("/proc/self/exe")
         .args(["sandbox-init", "probe"])
         .arg(&dir)
@@ -43,6 +44,7 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
     let removed = state::remove(&dir);
     let output = output.map_err(io_error("start the process that tests kernel features"))?;
     removed?;
+
     let text = String::from_utf8_lossy(&output.stdout);
     Ok(text
         .lines()
@@ -56,17 +58,10 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
 
 /// The entry point of `swarmlab sandbox-init probe DIR`.
 pub fn main(dir: &Path) -> ExitCode {
-    let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    if !state::privileged() {
-        let unshared = unshare(CloneFlags::CLONE_NEWUSER).map_err(std::io::Error::from).and_then(|()| {
-            fs::write("/proc/self/setgroups", "deny")?;
-            fs::write("/proc/self/uid_map", format!("0 {uid} 1\n"))?;
-            fs::write("/proc/self/gid_map", format!("0 {gid} 1\n"))
-        });
-        if !report("user-namespaces", unshared) {
-            return ExitCode::FAILURE;
-        }
+    if !state::privileged() && !report("user-namespaces", enter_user_namespace()) {
+        return ExitCode::FAILURE;
     }
+
     let all = CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWPID
@@ -75,21 +70,17 @@ pub fn main(dir: &Path) -> ExitCode {
     if !report("namespaces", unshare(all)) {
         return ExitCode::FAILURE;
     }
-    let private = mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>);
-    let mount_point = dir.join("tmpfs");
-    let tmpfs = private
-        .map_err(std::io::Error::from)
-        .and_then(|()| fs::create_dir(&mount_point))
-        .and_then(|()| Ok(mount(Some("tmpfs"), &mount_point, Some("tmpfs"), MsFlags::empty(), None::<&str>)?));
-    if !report("mount", tmpfs) {
+    if !report("mount", mount_tmpfs(dir)) {
         return ExitCode::FAILURE;
     }
+
     report("overlayfs", overlay(dir));
     in_child(|| {
         for kind in ["proc", "sysfs", "devpts"] {
             report(kind, mount_fresh(dir, kind));
         }
     });
+
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             for (name, result) in runtime.block_on(overlay_network::probe()) {
@@ -103,6 +94,24 @@ pub fn main(dir: &Path) -> ExitCode {
     ExitCode::SUCCESS
 }
 
+fn enter_user_namespace() -> std::io::Result<()> {
+    let uid = nix::unistd::geteuid();
+    let gid = nix::unistd::getegid();
+    unshare(CloneFlags::CLONE_NEWUSER)?;
+
+    fs::write("/proc/self/setgroups", "deny")?;
+    fs::write("/proc/self/uid_map", format!("0 {uid} 1\n"))?;
+    fs::write("/proc/self/gid_map", format!("0 {gid} 1\n"))
+}
+
+fn mount_tmpfs(dir: &Path) -> std::io::Result<()> {
+    mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)?;
+    let mount_point = dir.join("tmpfs");
+    fs::create_dir(&mount_point)?;
+    Ok(mount(Some("tmpfs"), &mount_point, Some("tmpfs"), MsFlags::empty(), None::<&str>)?)
+}
+
+/// Prints a feature's line, and returns whether the feature is available.
 fn report<E: std::fmt::Display>(name: &str, result: Result<(), E>) -> bool {
     match &result {
         Ok(()) => println!("{name}\tok"),
@@ -114,13 +123,11 @@ fn report<E: std::fmt::Display>(name: &str, result: Result<(), E>) -> bool {
 /// Tests overlayfs: mounts an overlay on the file system that will hold container layers, and deletes a file in the
 /// overlay.
 fn overlay(dir: &Path) -> Result<(), std::io::Error> {
-    let folder = |name: &str| -> Result<PathBuf, std::io::Error> {
-        let path = dir.join(name);
-        fs::create_dir(&path)?;
-        Ok(path)
-    };
-    let (lower, upper, work, merged) = (folder("lower")?, folder("upper")?, folder("work")?, folder("merged")?);
+    let folders = ["lower", "upper", "work", "merged"].map(|name| dir.join(name));
+    folders.iter().try_for_each(fs::create_dir)?;
+    let [lower, upper, work, merged] = folders;
     fs::write(lower.join("file"), "lower")?;
+
     let options = |extra: &str| {
         format!("lowerdir={},upperdir={},workdir={}{extra}", lower.display(), upper.display(), work.display())
     };
@@ -136,7 +143,8 @@ fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
     if kind != "devpts" {
         return Ok(mounts::try_mount_kernel(&mount_point, kind)?);
     }
-    let (flags, options) = (MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, "newinstance,ptmxmode=0666");
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC;
+    let options = "newinstance,ptmxmode=0666";
     Ok(mount(Some(kind), &mount_point, Some(kind), flags, Some(options))?)
 }
 

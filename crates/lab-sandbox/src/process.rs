@@ -6,6 +6,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::signal::{SigSet, SigmaskHow, Signal, sigprocmask};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::{ForkResult, Pid};
 
 use crate::{SandboxError, io_error};
@@ -30,6 +32,13 @@ pub fn privileged() -> bool {
 pub fn pipe() -> Result<(fs::File, OwnedFd), SandboxError> {
     let (read, write) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create a pipe"))?;
     Ok((fs::File::from(read), write))
+}
+
+/// Blocks exactly these signals, and returns a non-blocking descriptor that delivers them.
+pub fn signal_fd(signals: &[Signal]) -> Result<SignalFd, SandboxError> {
+    let mask: SigSet = signals.iter().copied().collect();
+    sigprocmask(SigmaskHow::SIG_SETMASK, Some(&mask), None).map_err(io_error("block signals"))?;
+    SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK).map_err(io_error("create signalfd"))
 }
 
 /// Forks, and returns `None` in the child. The caller must be single-threaded.
@@ -62,6 +71,7 @@ pub fn fork_into<T>(namespaces: i32, parents: T, child: impl FnOnce()) -> nix::R
         unsafe { (*run.cast::<&mut dyn FnMut()>())() };
         1
     }
+
     // The child has its own copy of the memory, so it can use the rest of this stack, starting in `reserved`. This function
     // must have its own frame, so that the child overwrites nothing that it still needs.
     #[inline(never)]
@@ -71,6 +81,7 @@ pub fn fork_into<T>(namespaces: i32, parents: T, child: impl FnOnce()) -> nix::R
         // SAFETY: `top` is aligned for a stack, and `run` is valid in the child's copy of the memory.
         Errno::result(unsafe { libc::clone(start, top, flags, std::ptr::from_mut(run).cast()) }).map(Pid::from_raw)
     }
+
     let mut both = Some((parents, child));
     let mut run: &mut dyn FnMut() = &mut || {
         if let Some((parents, child)) = both.take() {

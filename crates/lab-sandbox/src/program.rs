@@ -32,6 +32,7 @@ pub fn put(dir: &Path) -> Result<PathBuf, SandboxError> {
         // the erased copy boots a sandbox inside each node's container.
         return Ok(PathBuf::from("/proc/self/exe"));
     }
+
     let here = dir.join(PROGRAM);
     let cache = cache().filter(|cache| allows_programs(cache));
     if cache.is_none() && !allows_programs(dir) {
@@ -41,6 +42,7 @@ pub fn put(dir: &Path) -> Result<PathBuf, SandboxError> {
             dir.parent().unwrap_or(dir).display()
         )));
     }
+
     Ok(match install(cache.as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
@@ -55,9 +57,11 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     /// When several sandboxes boot concurrently, as during grading, this lock ensures that only one thread copies the
     /// binary while the others wait.
     static COPYING: Mutex<()> = Mutex::new(());
+
     let Some(cache) = cache else { return copy_to(here) };
     let id = build_id()?;
     let copy = cache.join(format!("{COPY}{id}"));
+
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
     if !copy.exists() {
         let next = cache.join(format!(".{COPY}{id}.{}", std::process::id()));
@@ -69,9 +73,11 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
         remove_other_builds(cache, &copy);
     }
     drop(copying);
+
     if fs::hard_link(&copy, here).is_ok() {
         return Ok(());
     }
+
     // Hard links can't cross file systems, and the state directory is often on a tmpfs. Create the hard link in the
     // cache instead, and symlink to it from the state directory.
     let link = cache.join(super::cgroup::id_of(dir));
@@ -129,10 +135,12 @@ fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
         let mut words = line.split_whitespace();
         let (start, end) = words.next()?.split_once('-')?;
         let offset = hex(words.nth(1)?)?;
-        let (start, end) = (hex(start)?, hex(end)?);
+        let start = hex(start)?;
+        let end = hex(end)?;
         let inside = (start..end).contains(&from) && from + bytes.len() as u64 <= end;
         inside.then(|| offset + (from - start))
     });
+
     let start =
         found.ok_or_else(|| io::Error::other("couldn't locate the embedded workbook in the swarmlab binary"))?;
     Ok(start..start + bytes.len() as u64)
@@ -183,9 +191,11 @@ mod tests {
         let cache = folder.path().join("cache");
         fs::create_dir(&cache).unwrap();
         let exe_len = fs::metadata("/proc/self/exe").unwrap().len();
+
         std::thread::scope(|scope| {
             for number in 0..8 {
-                let (dir, cache) = (folder.path().join(number.to_string()), &cache);
+                let dir = folder.path().join(number.to_string());
+                let cache = &cache;
                 scope.spawn(move || {
                     fs::create_dir(&dir).unwrap();
                     install(Some(cache), &dir, &dir.join(PROGRAM)).unwrap();

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::{Fault, Protocol};
 use crate::forwarded::Forwards;
-use crate::{SandboxError, io_error};
+use crate::{SandboxError, io_error, json_error};
 
 /// The maximum message size, below the kernel's default socket buffer size. Longer command lines are refused.
 const MAX_MESSAGE: usize = 160 * 1024;
@@ -104,6 +104,15 @@ pub enum Reply {
     Refused { message: String },
 }
 
+impl From<SandboxError> for Reply {
+    fn from(error: SandboxError) -> Self {
+        match error {
+            SandboxError::Refused(message) => Self::Refused { message },
+            error => Self::Failed { message: error.to_string() },
+        }
+    }
+}
+
 /// A lab's active faults and the nodes that are down.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultState {
@@ -130,16 +139,16 @@ pub fn pair() -> Result<(OwnedFd, OwnedFd), SandboxError> {
 
 /// Listens at `path`, replacing any existing socket.
 pub fn listen_at(path: &Path) -> Result<OwnedFd, SandboxError> {
-    let what = format!("listen on {}", path.display());
-    let make = || -> nix::Result<OwnedFd> {
-        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-        let fd = socket(AddressFamily::Unix, SockType::SeqPacket, flags, None)?;
-        let _ = nix::unistd::unlink(path);
-        bind(fd.as_raw_fd(), &UnixAddr::new(path)?)?;
-        listen(&fd, Backlog::new(64)?)?;
-        Ok(fd)
-    };
-    make().map_err(io_error(what))
+    bind_listener(path).map_err(io_error(format!("listen on {}", path.display())))
+}
+
+fn bind_listener(path: &Path) -> nix::Result<OwnedFd> {
+    let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+    let fd = socket(AddressFamily::Unix, SockType::SeqPacket, flags, None)?;
+    let _ = nix::unistd::unlink(path);
+    bind(fd.as_raw_fd(), &UnixAddr::new(path)?)?;
+    listen(&fd, Backlog::new(64)?)?;
+    Ok(fd)
 }
 
 /// Accepts a pending connection.
@@ -159,13 +168,14 @@ pub fn connect(path: &Path) -> io::Result<OwnedFd> {
 /// Sends one message with files.
 pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'_>]) -> Result<(), SandboxError> {
     let bytes =
-        serde_json::to_vec(message).map_err(|error| SandboxError::Remote(format!("encode message: {error}")))?;
+        serde_json::to_vec(message).map_err(json_error("encode message"))?;
     if bytes.len() > MAX_MESSAGE {
         return Err(SandboxError::Refused(format!(
             "the command is too long: {} bytes, and the limit is {MAX_MESSAGE}; put it in a script file",
             bytes.len()
         )));
     }
+
     let raw: Vec<RawFd> = files.iter().map(AsRawFd::as_raw_fd).collect();
     let rights = [ControlMessage::ScmRights(&raw)];
     let control = if raw.is_empty() { &[][..] } else { &rights[..] };
@@ -181,29 +191,30 @@ pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<Ow
     let size = await_message(fd)?.min(MAX_MESSAGE + 1);
     let mut bytes = vec![0u8; size];
     let mut control = nix::cmsg_space!([RawFd; MAX_FILES]);
-    let (length, files) = {
-        let mut slices = [IoSliceMut::new(&mut bytes)];
-        let message = loop {
-            match recvmsg::<()>(fd.as_raw_fd(), &mut slices, Some(&mut control), MsgFlags::MSG_CMSG_CLOEXEC) {
-                Err(Errno::EINTR) => continue,
-                Err(Errno::ECONNRESET) => return Ok(None),
-                other => break other.map_err(io_error("receive a message from the sandbox"))?,
-            }
-        };
-        let mut files = Vec::new();
-        for item in message.cmsgs().map_err(io_error("receive files"))? {
-            if let ControlMessageOwned::ScmRights(raw) = item {
-                // SAFETY: The kernel has just installed these descriptors, and nothing else owns them.
-                files.extend(raw.iter().map(|fd| unsafe { OwnedFd::from_raw_fd(*fd) }));
-            }
+
+    let mut slices = [IoSliceMut::new(&mut bytes)];
+    let message = loop {
+        match recvmsg::<()>(fd.as_raw_fd(), &mut slices, Some(&mut control), MsgFlags::MSG_CMSG_CLOEXEC) {
+            Err(Errno::EINTR) => continue,
+            Err(Errno::ECONNRESET) => return Ok(None),
+            other => break other.map_err(io_error("receive a message from the sandbox"))?,
         }
-        (message.bytes, files)
     };
+
+    let mut files = Vec::new();
+    for item in message.cmsgs().map_err(io_error("receive files"))? {
+        if let ControlMessageOwned::ScmRights(raw) = item {
+            // SAFETY: The kernel has just installed these descriptors, and nothing else owns them.
+            files.extend(raw.iter().map(|fd| unsafe { OwnedFd::from_raw_fd(*fd) }));
+        }
+    }
+
+    let length = message.bytes;
     if length == 0 {
         return Ok(None);
     }
     let message = serde_json::from_slice(&bytes[..length])
-        .map_err(|error| SandboxError::Remote(format!("unreadable message: {error}")))?;
+        .map_err(json_error("unreadable message"))?;
     Ok(Some((message, files)))
 }
 
@@ -227,6 +238,25 @@ pub fn recv_timeout<T: DeserializeOwned>(
         return Err(SandboxError::Remote(format!("no reply within {} s", timeout.as_secs())));
     }
     recv(fd)
+}
+
+/// The descriptors that a poll found readable, or closed by their peer.
+pub struct Readable(Vec<RawFd>);
+
+impl Readable {
+    /// Waits until at least one of `fds` is readable, or `timeout` has passed.
+    pub fn poll(fds: &[BorrowedFd<'_>], timeout: PollTimeout) -> nix::Result<Self> {
+        let mut polled: Vec<_> = fds.iter().map(|fd| PollFd::new(*fd, PollFlags::POLLIN)).collect();
+        nix::poll::poll(&mut polled, timeout)?;
+
+        let ready = polled.iter().filter(|fd| fd.any().unwrap_or(false));
+        Ok(Self(ready.map(|fd| fd.as_fd().as_raw_fd()).collect()))
+    }
+
+    /// Returns whether `fd` was polled and is readable. It must have been open since the poll.
+    pub fn has(&self, fd: &impl AsFd) -> bool {
+        self.0.contains(&fd.as_fd().as_raw_fd())
+    }
 }
 
 /// Waits until `fd` is readable or its peer has closed it. Returns `false` if the deadline passes first.

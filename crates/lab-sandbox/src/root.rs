@@ -60,11 +60,34 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
     change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
     let root = dir.join("root");
     mount_tmpfs(&root, "mode=755")?;
+
+    mount_machine_dirs(&root, spec)?;
+    for name in ["proc", "sys", "dev", "tmp", "run", "var", "root", "home", "mnt", "swarmlab/bin"] {
+        make_dir(&root.join(name))?;
+    }
+    install_tools(dir, &root, spec)?;
+    mount_binds(&root, spec)?;
+
+    make_dev(dir, &root.join("dev"))?;
+    mount_devpts(&root.join("dev"))?;
+    mount_kernel(&root.join("proc"), "proc")?;
+    mount_kernel(&root.join("sys"), "sysfs")?;
+    mount_cgroups(&below(&root, Path::new(CGROUP)), cgroups)?;
+    mount_tmpfs(&root.join("tmp"), "mode=1777")?;
+
+    make_dir(&below(&root, Path::new(SHARED)))?;
+    mount_state(dir, &root, spec)?;
+    pivot(&root)
+}
+
+/// Makes the machine's programs, libraries and `/etc` available below `root`.
+fn mount_machine_dirs(root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
         let name = entry.file_name();
         let Some(name) = name.to_str() else { continue };
         let here = root.join(name);
         let kind = entry.file_type().map_err(io_error("list /"))?;
+
         if kind.is_symlink() {
             if let Ok(target) = fs::read_link(entry.path()) {
                 symlink(target, &here).map_err(io_error(format!("link /{name}")))?;
@@ -77,44 +100,48 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
             bind_read_only(&entry.path(), &here)?;
         }
     }
+
     // NixOS and Guix have no `/sbin`. Mounting their programs there puts them on the `PATH` of nodes and containers.
     let profile = SYSTEM_PROFILES.iter().map(Path::new).find(|profile| profile.is_dir());
-    if let Some(profile) = profile.filter(|_| fs::symlink_metadata("/sbin").is_err()) {
+    if let Some(profile) = profile && fs::symlink_metadata("/sbin").is_err() {
         make_dir(&root.join("sbin"))?;
         bind_read_only(profile, &root.join("sbin"))?;
     }
-    for name in ["proc", "sys", "dev", "tmp", "run", "var", "root", "home", "mnt", "swarmlab/bin"] {
-        make_dir(&root.join(name))?;
-    }
-    install_tools(dir, &root, spec)?;
+    Ok(())
+}
+
+/// Mounts the files and directories that the spec names.
+fn mount_binds(root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     let layers = spec.image_layers.iter().map(|outside| (outside.clone(), IMAGE_LAYERS.into()));
     for (outside, inside) in &spec.binds.iter().cloned().chain(layers).collect::<Vec<_>>() {
-        let here = below(&root, inside);
+        let here = below(root, inside);
         make_mount_point(outside, &here)?;
         bind_read_only(outside, &here)?;
     }
+
     if let Some(outside) = &spec.host_dir {
-        make_dir(&below(&root, Path::new(HOST_DIR)))?;
-        bind(outside, &below(&root, Path::new(HOST_DIR)), MsFlags::empty())?;
+        make_dir(&below(root, Path::new(HOST_DIR)))?;
+        bind(outside, &below(root, Path::new(HOST_DIR)), MsFlags::empty())?;
     }
-    make_dev(dir, &root.join("dev"))?;
-    mount_devpts(&root.join("dev"))?;
-    mount_kernel(&root.join("proc"), "proc")?;
-    mount_kernel(&root.join("sys"), "sysfs")?;
-    mount_cgroups(&below(&root, Path::new(CGROUP)), cgroups)?;
-    mount_tmpfs(&root.join("tmp"), "mode=1777")?;
-    make_dir(&below(&root, Path::new(SHARED)))?;
-    let state = below(&root, Path::new(STATE));
+    Ok(())
+}
+
+/// Mounts the state directory `dir` at [`STATE`], and in it any disks and sockets that are stored elsewhere.
+fn mount_state(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
+    let state = below(root, Path::new(STATE));
     make_dir(&state)?;
     bind(dir, &state, MsFlags::empty())?;
+
     if let Some(disks) = &spec.disks {
         for node in &spec.nodes {
-            let (from, to) = (state::node_dir(disks, &node.name), state::node_dir(&state, &node.name));
+            let from = state::node_dir(disks, &node.name);
+            let to = state::node_dir(&state, &node.name);
             state::DISKS.iter().try_for_each(|disk| bind(&from.join(disk), &to.join(disk), MsFlags::empty()))?;
         }
     }
+
     if let Some(share) = &spec.share {
-        let doors = below(&root, &doors());
+        let doors = below(root, &doors());
         make_dir(&doors)?;
         bind(&share.doors, &doors, MsFlags::empty())?;
         for name in crate::share::SOCKET_DIRS {
@@ -123,10 +150,11 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
             bind(&doors.join(name), &mount_point, MsFlags::empty())?;
         }
     }
+
     if let Some(disk) = spec.budget.and_then(|budget| budget.disk) {
         size_disks(&state, spec, &disk)?;
     }
-    pivot(&root)
+    Ok(())
 }
 
 /// Moves the nodes' disks to a single tmpfs of the given size.
@@ -135,7 +163,8 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
     mount_tmpfs(&disks, &budget::size(disk))?;
     for node in &spec.nodes {
         for name in state::DISKS {
-            let (disk, sized) = (state::node_dir(state, &node.name).join(name), disks.join(&node.name).join(name));
+            let disk = state::node_dir(state, &node.name).join(name);
+            let sized = disks.join(&node.name).join(name);
             make_dir(&disks.join(&node.name))?;
             // Copy the disk's existing contents to the tmpfs. There are only files to copy if the sandbox boots from a
             // snapshot.
@@ -154,6 +183,7 @@ fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sand
     let installed = installed.into_iter().find(|path| same_file(path));
     let path =
         installed.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
+
     fs::write(&mount_point, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
     if same_file(&path) {
         bind_read_only(&path, &mount_point)?;
@@ -163,6 +193,7 @@ fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sand
         let executable = fs::Permissions::from_mode(0o755);
         fs::set_permissions(&mount_point, executable).map_err(io_error("copy the swarmlab binary"))?;
     }
+
     for applet in lab_programs::APPLETS {
         link_at(Path::new("swarmlab"), &tools.join(applet))?;
     }
@@ -186,10 +217,13 @@ pub fn make_dev(dir: &Path, dev: &Path) -> Result<(), SandboxError> {
     for name in DEVICES {
         bind_device(Path::new("/dev"), name, dev)?;
     }
+
+    // Prefer the guard's copy of the TUN/TAP device, which every user can open.
     make_dir(&dev.join("net"))?;
-    let shown = dir.join(users::STAGING);
-    let shows = shown.join("net/tun").exists();
-    bind_device(if shows { &shown } else { Path::new("/dev") }, "net/tun", dev)?;
+    let staging = dir.join(users::STAGING);
+    let is_staged = staging.join("net/tun").exists();
+    bind_device(if is_staged { &staging } else { Path::new("/dev") }, "net/tun", dev)?;
+
     for (target, name) in [
         ("/proc/self/fd", "fd"),
         ("/proc/self/fd/0", "stdin"),
@@ -231,6 +265,7 @@ pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Resul
     if !mount_point.is_dir() {
         return Ok(());
     }
+
     // Mount a tmpfs first, even on a system with only cgroup v2. A node inherits the sandbox's cgroup mount at this
     // path, and the kernel refuses to mount the same file system directly on top of it.
     mount_tmpfs(mount_point, "mode=755")?;
@@ -241,6 +276,7 @@ pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Resul
             if hierarchy.options.is_empty() { ("cgroup2", None) } else { ("cgroup", Some(hierarchy.options.as_str())) };
         mount(Some(kind), &target, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC, options)
             .map_err(io_error(format!("mount cgroup {}", hierarchy.folder)))?;
+
         // Programs expect `/sys/fs/cgroup/cpu` even if `cpu` and `cpuacct` are mounted together.
         if hierarchy.folder.contains(',') {
             for controller in hierarchy.folder.split(',') {

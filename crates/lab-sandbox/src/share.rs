@@ -51,23 +51,7 @@ pub struct Share {
 /// The entry point of `swarmlab sandbox-init machine DIR`. Boots the sandbox that the lab's coordinator (`switch`)
 /// requests, and runs until the coordinator disconnects.
 pub fn machine(socket_dir: &Path) -> ExitCode {
-    let serve = || -> Result<(), SandboxError> {
-        let switch = protocol::connect(&socket_dir.join(SWITCH_SOCKET))
-            .map_err(io_error("connect to the process that coordinates the lab's nodes"))?;
-        // The disks stay locked until this machine exits, even if the coordinator is killed.
-        let Some((spec, _disk_lock)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
-        let sandbox = match Sandbox::boot(&spec) {
-            Ok(sandbox) => sandbox,
-            Err(error) => {
-                return protocol::send(switch.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
-            }
-        };
-        protocol::send(switch.as_fd(), &Reply::Done, &[])?;
-        // The coordinator sends no further messages, so this call returns when it disconnects.
-        let _ = protocol::recv::<Reply>(switch.as_fd());
-        sandbox.shutdown()
-    };
-    match serve() {
+    match serve(socket_dir) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = fs::write(socket_dir.join(LOG), error.to_string());
@@ -75,6 +59,25 @@ pub fn machine(socket_dir: &Path) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn serve(socket_dir: &Path) -> Result<(), SandboxError> {
+    let switch = protocol::connect(&socket_dir.join(SWITCH_SOCKET))
+        .map_err(io_error("connect to the process that coordinates the lab's nodes"))?;
+    // The disks stay locked until this machine exits, even if the coordinator is killed.
+    let Some((spec, _disk_lock)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
+
+    let sandbox = match Sandbox::boot(&spec) {
+        Ok(sandbox) => sandbox,
+        Err(error) => {
+            return protocol::send(switch.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
+        }
+    };
+    protocol::send(switch.as_fd(), &Reply::Done, &[])?;
+
+    // The coordinator sends no further messages, so this call returns when it disconnects.
+    let _ = protocol::recv::<Reply>(switch.as_fd());
+    sandbox.shutdown()
 }
 
 /// Makes `path` accessible to every user who can reach its directory.
@@ -94,5 +97,5 @@ pub fn move_uplink(share: &Share, init: Pid) -> Result<(), SandboxError> {
     };
     runtime
         .block_on(moved)
-        .map_err(|error| SandboxError::Remote(format!("couldn't move the network interface into the sandbox: {error}")))
+        .map_err(|source| SandboxError::Network { what: "couldn't move the network interface into the sandbox", source: source.into() })
 }

@@ -15,7 +15,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::Pid;
 
 pub use crate::process::privileged;
-use crate::{SandboxError, SandboxSpec, budget, cgroup, container_disks, io_error, mapped_root, program, protocol};
+use crate::{SandboxError, SandboxSpec, budget, cgroup, container_disks, io_error, json_error, mapped_root, program, protocol};
 
 /// The name of a file whose presence tells the cleanup to keep a sandbox's disks after the sandbox exits. The engine
 /// defines the file's contents.
@@ -56,6 +56,7 @@ pub fn base_dir() -> Result<PathBuf, SandboxError> {
             .map(|dir| dir.join("swarmlab"))
             .unwrap_or_else(|| PathBuf::from(format!("/tmp/swarmlab-{uid}")))
     });
+
     match fs::DirBuilder::new().mode(0o700).create(&base) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -106,6 +107,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
             dir.display()
         )));
     }
+
     if !spec.resume {
         discard(base, &spec.name)?;
     }
@@ -118,8 +120,9 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     for mount_point in [dir.join("root"), budget::disks(&dir)] {
         fs::create_dir(mount_point).map_err(io_error("create a mount point"))?;
     }
+
     let text =
-        serde_json::to_vec_pretty(spec).map_err(|error| SandboxError::Remote(format!("encode spec: {error}")))?;
+        serde_json::to_vec_pretty(spec).map_err(json_error("encode spec"))?;
     fs::write(dir.join(SPEC), text).map_err(io_error("write sandbox.json"))?;
     Ok((dir, lock))
 }
@@ -153,6 +156,7 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
         }
         Err(error) => return Err(io_error(format!("create {}", dir.display()))(error)),
     }
+
     let lock = OpenOptions::new()
         .create(true)
         .truncate(false)
@@ -186,23 +190,25 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
     // The cgroups still exist if the guard process, which normally removes them, was killed together with the sandbox.
     cgroup::remove_recorded(dir);
     program::forget(dir);
-    let clear = |folder: &Path, stays: &[&str]| -> io::Result<()> {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            if stays.iter().any(|name| entry.file_name() == *name) {
-                continue;
-            }
-            match entry.file_type()?.is_dir() {
-                true => fs::remove_dir_all(entry.path())?,
-                false => fs::remove_file(entry.path())?,
-            }
-        }
-        Ok(())
-    };
+
     let nodes = dir.join("nodes");
-    clear(dir, &["nodes", "lock", BACKUP, KEPT, container_disks::MARKER])
-        .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| clear(&node?.path(), &DISKS)))
+    remove_all_but(dir, &["nodes", "lock", BACKUP, KEPT, container_disks::MARKER])
+        .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| remove_all_but(&node?.path(), &DISKS)))
         .map_err(io_error(format!("clean up {}", dir.display())))
+}
+
+fn remove_all_but(folder: &Path, stays: &[&str]) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if stays.iter().any(|name| entry.file_name() == *name) {
+            continue;
+        }
+        match entry.file_type()?.is_dir() {
+            true => fs::remove_dir_all(entry.path())?,
+            false => fs::remove_file(entry.path())?,
+        }
+    }
+    Ok(())
 }
 
 /// Takes the lock that keeps state directories from being created while stale ones are being removed. Without it, a new
@@ -303,6 +309,7 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
 
     cgroup::remove_recorded(dir);
     program::forget(dir);
+
     // Rename the directory before deleting it. A new sandbox can then use the same name immediately, and this deletion
     // can't remove the new sandbox's files.
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
@@ -312,6 +319,7 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(_) => dir,
     };
+
     if remove_tree(dir).is_ok() {
         return Ok(());
     }
@@ -335,17 +343,21 @@ fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
 pub fn remove_tree(dir: &Path) -> io::Result<()> {
     let mut moved = 0u64;
     let mut again = true;
-    while std::mem::take(&mut again) {
+    while again {
+        again = false;
         let entries = match fs::read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             entries => entries?,
         };
+
         for entry in entries {
             let entry = entry?;
             if !entry.file_type()?.is_dir() {
                 fs::remove_file(entry.path())?;
                 continue;
             }
+
+            // Empty this directory. Its subdirectories move to the top, for the next round.
             for inner in fs::read_dir(entry.path())? {
                 let inner = inner?;
                 if inner.file_type()?.is_dir() {

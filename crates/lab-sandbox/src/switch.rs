@@ -9,11 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use nix::poll::{PollFd, PollFlags};
-
 use crate::fault::Fault;
 use crate::forwarded::Forwards;
-use crate::protocol::{self, FaultState, Reply, Request};
+use crate::protocol::{self, FaultState, Readable, Reply, Request};
 use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SOCKET_DIRS, SWITCH_SOCKET, Share, make_world_accessible};
 use crate::{SandboxError, SandboxSpec, disks, etc, guard, io_error, process, program, root, state};
 
@@ -85,6 +83,17 @@ struct Machine {
     connection: OwnedFd,
 }
 
+impl Machine {
+    fn await_boot(&self) -> Result<(), SandboxError> {
+        let why = match protocol::recv_timeout::<Reply>(self.connection.as_fd(), MACHINE_TIMEOUT)? {
+            Some((Reply::Done, _)) => return Ok(()),
+            Some((Reply::Failed { message } | Reply::Refused { message }, _)) => message,
+            _ => read_log(&self.doors),
+        };
+        Err(SandboxError::Remote(format!("the machine for {} failed to boot: {}", self.node, why.trim())))
+    }
+}
+
 struct Switch {
     machines: Vec<Machine>,
     /// The forwarder's connection and its latest report.
@@ -109,6 +118,8 @@ impl Switch {
             doors.push((node.name.clone(), folder));
         }
         machines.start(spec, &doors)?;
+
+        // Send every machine its spec before waiting for any, so that they boot in parallel.
         let mut started = Vec::new();
         for (number, ((node, doors), listener)) in doors.into_iter().zip(&listeners).enumerate() {
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
@@ -116,6 +127,7 @@ impl Switch {
             }
             let connection =
                 protocol::accept(listener.as_fd()).map_err(io_error("accept the connection from a node's machine"))?;
+
             // Every node's machine sees its socket directory at the same path.
             let inner_dir = PathBuf::from(DOORS);
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: inner_dir };
@@ -123,18 +135,8 @@ impl Switch {
             protocol::send(connection.as_fd(), &machine_spec, &[disk_lock])?;
             started.push(Machine { node, doors, connection });
         }
-        for machine in &started {
-            let why = match protocol::recv_timeout::<Reply>(machine.connection.as_fd(), MACHINE_TIMEOUT)? {
-                Some((Reply::Done, _)) => continue,
-                Some((Reply::Failed { message } | Reply::Refused { message }, _)) => message,
-                _ => read_log(&machine.doors),
-            };
-            return Err(SandboxError::Remote(format!(
-                "the machine for {} failed to boot: {}",
-                machine.node,
-                why.trim()
-            )));
-        }
+
+        started.iter().try_for_each(Machine::await_boot)?;
         Ok(Self { machines: started, forwards: Mutex::default() })
     }
 
@@ -158,6 +160,7 @@ impl Switch {
     ) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
         let machine = self.machines.iter().find(|machine| machine.node == node);
         let machine = machine.ok_or_else(|| SandboxError::Remote(format!("no node named {node:?}")))?;
+
         let socket = protocol::connect(&machine.doors.join(SANDBOX_SOCKET))
             .map_err(io_error(format!("connect to the machine for {node} (has it exited?)")))?;
         protocol::send(socket.as_fd(), request, &files.iter().map(AsFd::as_fd).collect::<Vec<_>>())?;
@@ -223,6 +226,7 @@ impl Switch {
         let before: Vec<Fault> = self.fault_state()?.faults;
         let mut nodes: Vec<&str> = self.machines.iter().map(|machine| machine.node.as_str()).collect();
         nodes.sort_by_key(|node| Some(*node) != first);
+
         for (done, node) in nodes.iter().enumerate() {
             let Err(error) = self.forward(node, request) else { continue };
             for node in &nodes[..done] {
@@ -274,33 +278,33 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd, is_orphaned
     let shutdown_pipe = Arc::new(shutdown_pipe);
     let mut attached = true;
     loop {
-        let mut fds =
-            vec![PollFd::new(end.as_fd(), PollFlags::POLLIN), PollFd::new(listener.as_fd(), PollFlags::POLLIN)];
+        let mut fds = vec![end.as_fd(), listener.as_fd()];
+        fds.extend(switch.machines.iter().map(|machine| machine.connection.as_fd()));
         if attached {
-            fds.push(PollFd::new(runner.as_fd(), PollFlags::POLLIN));
+            fds.push(runner.as_fd());
         }
-        // A machine sends nothing after its boot, so its connection becomes readable only when it exits.
-        let first_machine = fds.len();
-        fds.extend(switch.machines.iter().map(|machine| PollFd::new(machine.connection.as_fd(), PollFlags::POLLIN)));
-
-        match nix::poll::poll(&mut fds, protocol::poll_timeout(guard::ORPHAN_CHECK)) {
-            Ok(_) => {}
+        let ready = match Readable::poll(&fds, protocol::poll_timeout(guard::ORPHAN_CHECK)) {
+            Ok(ready) => ready,
             Err(nix::errno::Errno::EINTR) => continue,
             Err(_) => return,
-        }
-        let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
-        if ready[0] || ready[first_machine..].contains(&true) || is_orphaned() {
+        };
+
+        // A machine sends nothing after its boot, so its connection becomes readable only when it exits.
+        let has_lost_machine = switch.machines.iter().any(|machine| ready.has(&machine.connection));
+        if ready.has(&end) || has_lost_machine || is_orphaned() {
             return;
         }
-        if attached && ready[2] {
+
+        if ready.has(runner) {
             let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
             attached = false;
             let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
         }
-        if ready[1]
+        if ready.has(listener)
             && let Ok(client) = protocol::accept(listener.as_fd())
         {
-            let (switch, shutdown_pipe) = (Arc::clone(switch), Arc::clone(&shutdown_pipe));
+            let switch = Arc::clone(switch);
+            let shutdown_pipe = Arc::clone(&shutdown_pipe);
             std::thread::spawn(move || serve_client(&switch, &client, &shutdown_pipe));
         }
     }
@@ -308,13 +312,11 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd, is_orphaned
 
 fn serve_client(switch: &Switch, client: &OwnedFd, shutdown_pipe: &OwnedFd) {
     while let Ok(Some((request, files))) = protocol::recv::<Request>(client.as_fd()) {
-        let (reply, files) =
-            switch.handle_request(client.as_raw_fd(), &request, &files).unwrap_or_else(|error| match error {
-                SandboxError::Refused(message) => (Reply::Refused { message }, Vec::new()),
-                error => (Reply::Failed { message: error.to_string() }, Vec::new()),
-            });
+        let handled = switch.handle_request(client.as_raw_fd(), &request, &files);
+        let (reply, files) = handled.unwrap_or_else(|error| (error.into(), Vec::new()));
         let files: Vec<_> = files.iter().map(AsFd::as_fd).collect();
         let sent = protocol::send(client.as_fd(), &reply, &files);
+
         if matches!(request, Request::Shutdown) {
             let _ = nix::unistd::write(shutdown_pipe, b"e");
         }
@@ -322,6 +324,7 @@ fn serve_client(switch: &Switch, client: &OwnedFd, shutdown_pipe: &OwnedFd) {
             break;
         }
     }
+
     let mut forwards = switch.forwards.lock().unwrap_or_else(PoisonError::into_inner);
     forwards.take_if(|(owner_fd, _)| *owner_fd == client.as_raw_fd());
 }
@@ -338,7 +341,8 @@ pub struct Parts {
 pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     let mut parts = Parts { shown: Vec::new(), links: Vec::new() };
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         if !name.to_str().is_some_and(|name| root::is_visible(name) && !matches!(name, "etc" | "opt")) {
             continue;
         }
@@ -347,6 +351,7 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
             Err(_) => parts.shown.push((path.clone(), path)),
         }
     }
+
     let etc = dir.join("etc");
     fs::create_dir(&etc)
         .and_then(|()| etc::copy(Path::new("/etc"), &etc))
@@ -355,6 +360,7 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
         .and_then(|()| ["hosts", "hostname", "resolv.conf"].iter().try_for_each(|name| fs::write(etc.join(name), "")))
         .map_err(io_error("copy files from /etc"))?;
     parts.shown.push((etc, "/etc".into()));
+
     let program =
         [dir.join(program::PROGRAM), "/proc/self/exe".into()].into_iter().find_map(|path| path.canonicalize().ok());
     let program = program.ok_or_else(|| {

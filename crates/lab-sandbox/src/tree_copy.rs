@@ -30,34 +30,49 @@ pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
 /// Like [`copy_tree`], but translates user and group IDs with `owner`.
 pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::Result<()> {
     let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-    let mut pending = vec![(from.to_owned(), to.to_owned())];
-    let mut copied: Vec<(PathBuf, PathBuf, Metadata)> = Vec::new();
-    let mut hard_links: HashMap<u64, PathBuf> = HashMap::new();
-    while let Some((source, target)) = pending.pop() {
-        let mut copy = || -> io::Result<()> {
-            let metadata = fs::symlink_metadata(&source)?;
-            if metadata.is_dir() {
-                for entry in fs::read_dir(&source)? {
-                    let name = entry?.file_name();
-                    pending.push((source.join(&name), target.join(name)));
-                }
-            } else if let Some(first) = hard_links.get(&metadata.ino()) {
-                return fs::hard_link(first, &target);
-            } else if metadata.nlink() > 1 {
-                hard_links.insert(metadata.ino(), target.clone());
-            }
-            create(&source, &target, &metadata)?;
-            copied.push((source.clone(), target.clone(), metadata));
-            Ok(())
-        };
-        copy().map_err(|error| named(&source, error))?;
+    let mut walk = Walk { pending: vec![(from.to_owned(), to.to_owned())], ..Walk::default() };
+    while let Some((source, target)) = walk.pending.pop() {
+        walk.copy(&source, &target).map_err(|error| named(&source, error))?;
     }
+
     // Copy the metadata last, and in reverse order so that each directory comes after its contents. Adding files
     // changes a directory's modification time, and the directory's final mode may forbid access to its contents.
-    for (source, target, metadata) in copied.iter().rev() {
+    for (source, target, metadata) in walk.copied.iter().rev() {
         copy_metadata(source, target, metadata, owner).map_err(|error| named(source, error))?;
     }
     Ok(())
+}
+
+/// The state of copying a tree's contents.
+#[derive(Default)]
+struct Walk {
+    /// The source and target of each entry that is still to be copied.
+    pending: Vec<(PathBuf, PathBuf)>,
+    /// The source and target of each copied entry, with the metadata that the target still lacks.
+    copied: Vec<(PathBuf, PathBuf, Metadata)>,
+    /// The first copy of each file that has several links, by inode.
+    hard_links: HashMap<u64, PathBuf>,
+}
+
+impl Walk {
+    /// Copies one entry. A directory's contents are only queued.
+    fn copy(&mut self, source: &Path, target: &Path) -> io::Result<()> {
+        let metadata = fs::symlink_metadata(source)?;
+        if metadata.is_dir() {
+            for entry in fs::read_dir(source)? {
+                let name = entry?.file_name();
+                self.pending.push((source.join(&name), target.join(name)));
+            }
+        } else if let Some(first) = self.hard_links.get(&metadata.ino()) {
+            return fs::hard_link(first, target);
+        } else if metadata.nlink() > 1 {
+            self.hard_links.insert(metadata.ino(), target.to_owned());
+        }
+
+        create(source, target, &metadata)?;
+        self.copied.push((source.to_owned(), target.to_owned(), metadata));
+        Ok(())
+    }
 }
 
 fn create(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
@@ -109,12 +124,14 @@ fn copy_attributes(source: &CStr, target: &CStr) -> io::Result<()> {
         Err(Errno::EOPNOTSUPP) => return Ok(()),
         length => names.truncate(length?.cast_unsigned()),
     }
+
     for name in names.split_inclusive(|byte| *byte == 0) {
         let name = CStr::from_bytes_with_nul(name).map_err(io::Error::other)?;
         // Security modules such as SELinux label a file according to its location, so don't copy their labels.
         if name.to_bytes().starts_with(b"security.") && name != c"security.capability" {
             continue;
         }
+
         let mut value = vec![0u8; MAX_ATTRIBUTE_BYTES];
         // SAFETY: as above.
         let length = unsafe { libc::lgetxattr(source.as_ptr(), name.as_ptr(), value.as_mut_ptr().cast(), value.len()) };
@@ -139,17 +156,20 @@ mod tests {
     #[test]
     fn a_copy_keeps_links_holes_modes_times_whiteouts_and_attributes() {
         let top = tempfile::tempdir().unwrap();
-        let (from, to) = (top.path().join("from"), top.path().join("to"));
+        let from = top.path().join("from");
+        let to = top.path().join("to");
         fs::create_dir_all(from.join("opaque")).unwrap();
         fs::write(from.join("opaque/file"), "text").unwrap();
         fs::set_permissions(from.join("opaque/file"), fs::Permissions::from_mode(0o4750)).unwrap();
         fs::hard_link(from.join("opaque/file"), from.join("twin")).unwrap();
         std::os::unix::fs::symlink("/nowhere", from.join("link")).unwrap();
         mknod(&from.join("whiteout"), SFlag::S_IFCHR, Mode::empty(), 0).unwrap();
+
         let sparse = File::create(from.join("sparse")).unwrap();
         sparse.write_all_at(b"middle", 1 << 29).unwrap();
         sparse.set_len(1 << 30).unwrap();
-        let (name, directory) = (c"user.overlay.opaque", c_path(&from.join("opaque")).unwrap());
+        let name = c"user.overlay.opaque";
+        let directory = c_path(&from.join("opaque")).unwrap();
         // SAFETY: all strings are NUL-terminated, and the value has one byte.
         assert_eq!(unsafe { libc::lsetxattr(directory.as_ptr(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) }, 0);
 
@@ -164,11 +184,14 @@ mod tests {
         assert_eq!(copy("twin").ino(), copy("opaque/file").ino());
         assert_eq!(fs::read_link(to.join("link")).unwrap(), Path::new("/nowhere"));
         assert!(copy("whiteout").file_type().is_char_device());
+
         let mut middle = [0; 6];
         File::open(to.join("sparse")).unwrap().read_exact_at(&mut middle, 1 << 29).unwrap();
         assert_eq!((&middle, copy("sparse").len()), (b"middle", 1 << 30));
         assert!(copy("sparse").blocks() < 1 << 14);
-        let (directory, mut value) = (c_path(&to.join("opaque")).unwrap(), 0u8);
+
+        let directory = c_path(&to.join("opaque")).unwrap();
+        let mut value = 0u8;
         // SAFETY: as above.
         let length = unsafe { libc::lgetxattr(directory.as_ptr(), name.as_ptr(), (&raw mut value).cast(), 1) };
         assert_eq!((length, value), (1, b'y'));

@@ -54,6 +54,7 @@ impl Users {
             (FIRST_RESERVED_ID..FIRST_RESERVED_ID + MAX_RANGES * IDS_PER_SANDBOX).contains(uid)
                 && uid % IDS_PER_SANDBOX == 0
         });
+
         match (state::privileged(), spec.trusted) {
             (false, _) => Self::Caller,
             (true, true) => Self::Machine,
@@ -80,6 +81,7 @@ impl Users {
     /// and cgroups.
     pub fn own(self, dir: &Path, spec: &SandboxSpec, groups: &[PathBuf]) -> Result<(), SandboxError> {
         let Self::Reserved { first } = self else { return Ok(()) };
+
         let mut folders = vec![dir.to_owned(), dir.join("root"), dir.join("nodes")];
         for node in fs::read_dir(dir.join("nodes")).map_err(io_error("list nodes"))?.flatten() {
             folders.extend(state::seen(&node.path()));
@@ -92,6 +94,7 @@ impl Users {
                 folders.push(node);
             }
         }
+
         for path in folders.into_iter().chain(cgroup::delegated(groups)) {
             chown(&path, Some(first), Some(first))
                 .map_err(io_error(format!("change the owner of {} to the sandbox's root user", path.display())))?;
@@ -124,16 +127,18 @@ impl Users {
         if !matches!(self, Self::Reserved { .. }) {
             return Ok(());
         }
-        let (user, group) = (Uid::from_raw(0), Gid::from_raw(0));
-        let switch_ids = || {
-            nix::unistd::setgroups(&[])?;
-            nix::unistd::setresgid(group, group, group)?;
-            nix::unistd::setresuid(user, user, user)?;
-            // Changing users clears the dumpable flag, which locks the process out of its own `/proc` files.
-            nix::sys::prctl::set_dumpable(true)
-        };
-        switch_ids().map_err(io_error("switch to the sandbox's root user"))
+        switch_to_root().map_err(io_error("switch to the sandbox's root user"))
     }
+}
+
+fn switch_to_root() -> nix::Result<()> {
+    let user = Uid::from_raw(0);
+    let group = Gid::from_raw(0);
+    nix::unistd::setgroups(&[])?;
+    nix::unistd::setresgid(group, group, group)?;
+    nix::unistd::setresuid(user, user, user)?;
+    // Changing users clears the dumpable flag, which locks the process out of its own `/proc` files.
+    nix::sys::prctl::set_dumpable(true)
 }
 
 /// Returns an ID map onto the range that starts at `first`, in which `owner` is root. No ID in the range maps back to the
@@ -162,34 +167,53 @@ impl StagingMounts {
         unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create a mount namespace"))?;
         // From here on, every return path drops `shown`, which leaves the namespace.
         let shown = Self { original_namespace };
-        let mount = |source: Option<&Path>, target: &Path, kind: Option<&str>, flags| {
-            mount(source, target, kind, flags, None::<&str>)
-                .map_err(io_error(format!("mount {}", source.unwrap_or(target).display())))
-        };
-        mount(None, Path::new("/"), None, MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
+        mount_at(None, Path::new("/"), None, MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
+
         let mount_point = dir.join(STAGING);
         fs::DirBuilder::new()
             .mode(0o755)
             .recursive(true)
             .create(&mount_point)
             .map_err(io_error("create a mount point"))?;
-        mount(None, &mount_point, Some("tmpfs"), MsFlags::MS_NOSUID)?;
+        mount_at(None, &mount_point, Some("tmpfs"), MsFlags::MS_NOSUID)?;
+
         create_tap_device(&mount_point)?;
+        stage_program(dir, &mount_point)?;
+        stage_directories(spec, users, &mount_point)?;
+        nix::unistd::chdir(dir).map_err(io_error("enter the state directory"))?;
+        Ok(shown)
+    }
+}
+
+fn mount_at(source: Option<&Path>, target: &Path, kind: Option<&str>, flags: MsFlags) -> Result<(), SandboxError> {
+    mount(source, target, kind, flags, None::<&str>)
+        .map_err(io_error(format!("mount {}", source.unwrap_or(target).display())))
+    }
+
+    /// Mounts the swarmlab binary below `mount_point`.
+    fn stage_program(dir: &Path, mount_point: &Path) -> Result<(), SandboxError> {
         let installed = dir.join(program::PROGRAM);
         let exe = if installed.exists() { installed } else { PathBuf::from("/proc/self/exe") };
+
         // The path can't be resolved if the binary was replaced after this process started. In that case, skip the
         // mount: the sandbox then copies the binary from `/proc/self/exe`.
         if let Ok(exe) = exe.canonicalize() {
             let program = mount_point.join(program::PROGRAM);
             fs::write(&program, "").map_err(io_error("create the mount point for the swarmlab binary"))?;
-            mount(Some(&exe), &program, None, MsFlags::MS_BIND)?;
+            mount_at(Some(&exe), &program, None, MsFlags::MS_BIND)?;
         }
+        Ok(())
+    }
+
+    /// Mounts everything that `spec` names below `mount_point`, and makes its paths relative to the state directory.
+    fn stage_directories(spec: &mut SandboxSpec, users: Users, mount_point: &Path) -> Result<(), SandboxError> {
         for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
             let name = number.to_string();
             crate::mounts::make_mount_point(outside, &mount_point.join(&name))?;
-            mount(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
+            mount_at(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *outside = Path::new(STAGING).join(name);
         }
+
         if let Some(layers) = spec.image_layers.take() {
             fs::create_dir(mount_point.join("layers")).map_err(io_error("create a mount point"))?;
             match idmapped_mount::bind(&layers, &mount_point.join("layers"), &|child| users.map(child)) {
@@ -197,6 +221,7 @@ impl StagingMounts {
                 Err(error) => eprintln!("each node will have its own copy of an image: {error}"),
             }
         }
+
         if let Some(host_dir) = &mut spec.host_dir {
             fs::create_dir(mount_point.join("host")).map_err(io_error("create a mount point"))?;
             let owner = fs::metadata(&host_dir).map_err(io_error(format!("open {}", host_dir.display())))?;
@@ -208,16 +233,15 @@ impl StagingMounts {
                 })?;
             *host_dir = Path::new(STAGING).join("host");
         }
+
         if let Some(disks) = &mut spec.disks {
             let nodes = mount_point.join("nodes");
             fs::create_dir(&nodes).map_err(io_error("create a mount point"))?;
-            mount(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
+            mount_at(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *disks = PathBuf::from(STAGING);
         }
-        nix::unistd::chdir(dir).map_err(io_error("enter the state directory"))?;
-        Ok(shown)
+        Ok(())
     }
-}
 
 /// Creates a copy of the TUN/TAP device node that every user can open. The copy is needed on machines without udev,
 /// where only root can open the original. udev grants the same access, which is safe because a process can only use the
