@@ -314,7 +314,7 @@ fn common_mistakes(class: &ClassGrades) -> Markup {
                 @for mistake in all.iter().take(20) {
                     details {
                         summary {
-                            b { (mistake.count) @if mistake.count == 1 { " student" } @else { " students" } }
+                            b { (lab::count(mistake.count, "student")) }
                             ", " (mistake.exercise + 1) ". " (title(mistake.exercise)) ": " (message(mistake.words))
                         }
                         @for example in &mistake.examples {

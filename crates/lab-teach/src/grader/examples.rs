@@ -4,7 +4,7 @@
 use classroom::Files;
 use classroom::assignment::Exercise;
 use lab::report::CheckReport;
-use lab::{Example, Status};
+use lab::{Example, Status, count};
 
 use lab_runner::replay::{Answer, Replayer};
 use lab_runner::worker_pool::{self, Jobs};
@@ -141,7 +141,6 @@ pub fn lines(outcome: &Outcome) -> String {
 /// Returns a summary such as `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`. A mutant is a slightly altered
 /// solution, and a survivor is a mutant that still passes.
 pub fn summary(outcomes: &[Outcome]) -> String {
-    use lab_runner::report::count;
     let of_kind = |kind: &'static str| outcomes.iter().filter(move |outcome| outcome.example.kind.name() == kind);
     let mut parts =
         vec![count(of_kind("wrong").count(), "wrong answer"), count(of_kind("alternative").count(), "alternative")];

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
+use lab::count;
 use lab_runner::replay::ReplayTiming;
-use lab_runner::report::count;
 use lab_runner::worker_pool::Jobs;
 
 /// The minimum interval between progress lines if there is no terminal.
