@@ -93,7 +93,7 @@ pub fn save(class: &Class) -> Result<(), CliError> {
     Assignment::read_frozen(&folder::read(dir)?, frozen.as_bytes()).map_err(|found| CliError::diagnostics(&found))?;
 
     let path = dir.join(FROZEN);
-    let io = |error| CliError::usage(format!("cannot write {}: {error}", path.display()));
+    let io = |error| CliError::caused_by(format!("cannot write {}", path.display()), error);
     match fs::read(&path) {
         Ok(old) if old == frozen.as_bytes() => return Ok(()),
         Ok(old) => versioned_file::replace(&dir.join(PREVIOUS), &old).map_err(io)?,

@@ -375,5 +375,5 @@ fn as_replayed(command: &Command) -> String {
 
 /// Writes the files of a handout or report under `folder`, creating it if necessary.
 pub fn write_files(files: &Files, folder: &Path) -> Result<(), CliError> {
-    write(files, folder).map_err(|error| CliError::usage(format!("{}: {error}", folder.display())))
+    write(files, folder).map_err(|error| CliError::caused_by(folder.display().to_string(), error))
 }

@@ -99,7 +99,7 @@ impl Download {
     /// # Errors
     /// Fails if there is no file at all, or if the download exceeds a limit.
     pub fn open(path: &Path, class: &mut Class, expected: Expectation<'_>) -> Result<Self, CliError> {
-        let path = path.canonicalize().map_err(|error| CliError::usage(format!("{}: {error}", path.display())))?;
+        let path = path.canonicalize().map_err(|error| CliError::caused_by(path.display().to_string(), error))?;
         let name = decode_name(path.file_name().unwrap_or_default().as_encoded_bytes());
         let root = Node::Disk(path.clone());
         let gradescope = metadata::gradescope_run(&path);
