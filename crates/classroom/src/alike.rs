@@ -151,7 +151,12 @@ fn similar_pairs(students: &[StudentFeatures<'_>], all: &[Weighted<'_>]) -> Vec<
 }
 
 /// Compares two sheets. Returns `None` if they share too little to be reported.
-fn overlap(first: &StudentFeatures<'_>, second: &StudentFeatures<'_>, all: &[Weighted<'_>], threshold: u32) -> Option<Overlap> {
+fn overlap(
+    first: &StudentFeatures<'_>,
+    second: &StudentFeatures<'_>,
+    all: &[Weighted<'_>],
+    threshold: u32,
+) -> Option<Overlap> {
     let shared: Vec<_> = common(&first.shared, &second.shared).map(|at| &all[at]).collect();
     if shared.iter().map(|one| one.weight).sum::<u32>() < threshold {
         return None;

@@ -64,7 +64,10 @@ impl<'a> Export<'a> {
         if self.book.moodle().is_none() {
             return BTreeMap::new();
         }
-        self.rows.iter().filter_map(|&(row, grade)| Some((grade?.student.id.as_str(), row.number.as_deref()?))).collect()
+        self.rows
+            .iter()
+            .filter_map(|&(row, grade)| Some((grade?.student.id.as_str(), row.number.as_deref()?)))
+            .collect()
     }
 }
 

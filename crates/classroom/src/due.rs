@@ -162,7 +162,8 @@ impl LateRule {
 impl Lateness {
     /// Formats the delay for display, such as `2 days 3 hours`.
     pub fn shown(&self) -> String {
-        let parts = [(self.seconds / 86_400, "day"), (self.seconds / 3600 % 24, "hour"), (self.seconds / 60 % 60, "minute")];
+        let parts =
+            [(self.seconds / 86_400, "day"), (self.seconds / 3600 % 24, "hour"), (self.seconds / 60 % 60, "minute")];
         let largest = parts.into_iter().filter(|(number, _)| *number > 0).take(2);
         largest.map(|(number, unit)| count(number as usize, unit)).collect::<Vec<_>>().join(" ")
     }

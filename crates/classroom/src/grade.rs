@@ -167,7 +167,8 @@ impl Assignment {
             let hints = sheet.hints.get(&exercise.id).copied().unwrap_or(0);
             let replay = replays.iter().find(|replay| replay.exercise == exercise.id);
             let cost = hints.saturating_mul(self.hint_costs);
-            let grade = if answered { grade_exercise(exercise, replay, hints, cost) } else { unanswered(exercise, hints) };
+            let grade =
+                if answered { grade_exercise(exercise, replay, hints, cost) } else { unanswered(exercise, hints) };
             exercises.push(grade);
         }
 
@@ -311,58 +312,58 @@ fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost
     grade.commands =
         ran.map(|ran| Ran { output: cut(&steady(&ran.output), limits::SHOWN_CHARS), ..ran.clone() }).collect();
 
-        grade.status = tally.status();
-        grade.points = match grade.status {
-            Status::Error | Status::Skip => None,
-            _ if !tally.has_real_pass => Some(Points::NONE),
-            _ => Some(Unrounded::from(exercise.points).share(tally.passed, tally.all).less_percent(cost).round()),
-        };
-        grade.trouble = if grade.status == Status::Skip { tally.skipped } else { tally.trouble };
-        grade
-    }
+    grade.status = tally.status();
+    grade.points = match grade.status {
+        Status::Error | Status::Skip => None,
+        _ if !tally.has_real_pass => Some(Points::NONE),
+        _ => Some(Unrounded::from(exercise.points).share(tally.passed, tally.all).less_percent(cost).round()),
+    };
+    grade.trouble = if grade.status == Status::Skip { tally.skipped } else { tally.trouble };
+    grade
+}
 
-    /// The sum of an exercise's checks.
-    #[derive(Default)]
-    struct Tally {
-        /// The weight of the checks that passed.
-        passed: u64,
-        /// The weight of the checks that passed or failed.
-        all: u64,
-        /// Whether a check passed that doesn't also pass before the exercise.
-        has_real_pass: bool,
-        /// The first infrastructure error.
-        trouble: Option<String>,
-        /// Why the last skipped check was skipped.
-        skipped: Option<String>,
-    }
+/// The sum of an exercise's checks.
+#[derive(Default)]
+struct Tally {
+    /// The weight of the checks that passed.
+    passed: u64,
+    /// The weight of the checks that passed or failed.
+    all: u64,
+    /// Whether a check passed that doesn't also pass before the exercise.
+    has_real_pass: bool,
+    /// The first infrastructure error.
+    trouble: Option<String>,
+    /// Why the last skipped check was skipped.
+    skipped: Option<String>,
+}
 
-    impl Tally {
-        fn add(&mut self, weighted: &Weighed, report: &CheckReport) {
-            let weight = u64::from(weighted.weight);
-            match report.status {
-                Status::Pass => {
-                    self.passed += weight;
-                    self.all += weight;
-                    self.has_real_pass |= weighted.check.always.is_none() && weight > 0;
-                }
-                Status::Fail => self.all += weight,
-                Status::Error => drop(self.trouble.get_or_insert_with(|| report.seen.clone())),
-                Status::Skip => self.skipped = Some(report.seen.clone()),
+impl Tally {
+    fn add(&mut self, weighted: &Weighed, report: &CheckReport) {
+        let weight = u64::from(weighted.weight);
+        match report.status {
+            Status::Pass => {
+                self.passed += weight;
+                self.all += weight;
+                self.has_real_pass |= weighted.check.always.is_none() && weight > 0;
             }
-        }
-
-        fn status(&self) -> Status {
-            if self.trouble.is_some() {
-                Status::Error
-            } else if self.all == 0 {
-                Status::Skip
-            } else if self.has_real_pass && self.passed == self.all {
-                Status::Pass
-            } else {
-                Status::Fail
-            }
+            Status::Fail => self.all += weight,
+            Status::Error => drop(self.trouble.get_or_insert_with(|| report.seen.clone())),
+            Status::Skip => self.skipped = Some(report.seen.clone()),
         }
     }
+
+    fn status(&self) -> Status {
+        if self.trouble.is_some() {
+            Status::Error
+        } else if self.all == 0 {
+            Status::Skip
+        } else if self.has_real_pass && self.passed == self.all {
+            Status::Pass
+        } else {
+            Status::Fail
+        }
+    }
+}
 
 /// Reports lines that were read as a command's output, but that the replay didn't print. They may be commands without a prompt.
 fn unprinted_output(name: &str, command: &lab::Command, ran: &Ran) -> Option<Diagnostic> {
@@ -385,10 +386,9 @@ fn advice_for(name: &str, ran: &Ran) -> Option<Diagnostic> {
     let command = cut(ran.command.lines().next().unwrap_or_default(), 80);
     let (found, expected) = match &ran.end {
         End::Exit(_) => return None,
-        End::TimedOut(seconds) => (
-            format!("`{command}` did not finish within {seconds} s"),
-            advice_after_timeout(&ran.command),
-        ),
+        End::TimedOut(seconds) => {
+            (format!("`{command}` did not finish within {seconds} s"), advice_after_timeout(&ran.command))
+        }
         End::Flooded(bytes) => {
             (format!("`{command}` printed more than {} KiB", bytes >> 10), "a command with less output")
         }

@@ -177,34 +177,34 @@ impl Script {
     fn token(&mut self, rest: &str, offset: usize) -> usize {
         let Some(first) = rest.chars().next() else { return 1 };
         if self.contexts.is_empty()
-        && let Some(length) = self.operator(rest, first, offset)
-    {
-        return length;
+            && let Some(length) = self.operator(rest, first, offset)
+        {
+            return length;
+        }
+
+        // A backslash at the end of a line continues the line.
+        if rest == "\\" && self.contexts.last() != Some(&Context::SingleQuotes) {
+            self.escaped = true;
+            return 1;
+        }
+
+        let (length, text) = self.word_part(rest, first);
+        self.extend_call(offset..offset + length);
+        self.word.get_or_insert_default().push_str(text);
+        length
     }
 
-    // A backslash at the end of a line continues the line.
-    if rest == "\\" && self.contexts.last() != Some(&Context::SingleQuotes) {
-        self.escaped = true;
-        return 1;
-    }
+    /// Reads the next part of a word, which starts with `first`, and opens or closes quotes and substitutions. Returns
+    /// the number of bytes read and the text that they add to the word. The outermost quotes add nothing.
+    fn word_part<'t>(&mut self, rest: &'t str, first: char) -> (usize, &'t str) {
+        use Context::*;
+        let context = self.contexts.last().copied();
+        let depth = self.contexts.len();
+        let second = rest.chars().nth(1);
+        let mut length = first.len_utf8();
+        let mut text = rest.get(..length).unwrap_or_default();
 
-    let (length, text) = self.word_part(rest, first);
-    self.extend_call(offset..offset + length);
-    self.word.get_or_insert_default().push_str(text);
-    length
-}
-
-/// Reads the next part of a word, which starts with `first`, and opens or closes quotes and substitutions. Returns
-/// the number of bytes read and the text that they add to the word. The outermost quotes add nothing.
-fn word_part<'t>(&mut self, rest: &'t str, first: char) -> (usize, &'t str) {
-    use Context::*;
-    let context = self.contexts.last().copied();
-    let depth = self.contexts.len();
-    let second = rest.chars().nth(1);
-    let mut length = first.len_utf8();
-    let mut text = rest.get(..length).unwrap_or_default();
-
-    // The order matters: each kind of quotes turns off all the syntax below its empty arm.
+        // The order matters: each kind of quotes turns off all the syntax below its empty arm.
         match (context, first, second) {
             (Some(SingleQuotes | EscapeQuotes), '\'', _) | (Some(DoubleQuotes), '"', _) => {
                 self.contexts.pop();

@@ -134,7 +134,8 @@ pub fn fits<'a>(
     let has = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))
     };
-    let weight = |values: &Values| bits(choices, relevant.iter().copied().filter(|name| values.get(*name).is_some_and(has)));
+    let weight =
+        |values: &Values| bits(choices, relevant.iter().copied().filter(|name| values.get(*name).is_some_and(has)));
 
     // Another student's values must match with more bits than the submitter's own, and with at least 8.
     let mut best = weight(own_values).max(7);

@@ -98,7 +98,7 @@ fn set_limit(groups: &[PathBuf], what: &str, limit: u64, files: &[&str]) -> Resu
 
     fs::write(&file, limit.to_string())
         .map_err(io_error(format!("limit the lab's {what} by writing {limit} to {}", file.display())))
-    }
+}
 
 /// Returns the mount options for a tmpfs of this size.
 pub fn size(disk: &Disk) -> String {

@@ -74,30 +74,30 @@ fn parse_mount(line: &str, groups: &str) -> Option<Hierarchy> {
 
     // Each line of `groups` is `ID:CONTROLLERS:PATH`.
     let mut memberships = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
-    let (controllers, path) = memberships.find(|(controllers, _)| mounts_controllers(kind, super_options, controllers))?;
+    let (controllers, path) =
+        memberships.find(|(controllers, _)| mounts_controllers(kind, super_options, controllers))?;
 
     let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
     let folder = Path::new(mount)
         .strip_prefix("/sys/fs/cgroup")
         .map(|folder| folder.to_string_lossy().into_owned())
         .unwrap_or_else(|_| controllers.trim_start_matches("name=").to_owned());
-        Some(Hierarchy {
-            folder,
-            options: controllers.to_owned(),
-            current: Path::new(mount).join(below),
-            mount: PathBuf::from(mount),
-        })
-    }
+    Some(Hierarchy {
+        folder,
+        options: controllers.to_owned(),
+        current: Path::new(mount).join(below),
+        mount: PathBuf::from(mount),
+    })
+}
 
-    /// Returns whether a mount is the hierarchy with these controllers. That of v2 lists none.
-    fn mounts_controllers(kind: &str, super_options: &str, controllers: &str) -> bool {
-        if kind == "cgroup2" {
-            return controllers.is_empty();
-        }
-        // The mount options list the controllers (or `name=systemd`) among unrelated options.
-        !controllers.is_empty()
-            && controllers.split(',').all(|c| super_options.split(',').any(|option| option == c))
-        }
+/// Returns whether a mount is the hierarchy with these controllers. That of v2 lists none.
+fn mounts_controllers(kind: &str, super_options: &str, controllers: &str) -> bool {
+    if kind == "cgroup2" {
+        return controllers.is_empty();
+    }
+    // The mount options list the controllers (or `name=systemd`) among unrelated options.
+    !controllers.is_empty() && controllers.split(',').all(|c| super_options.split(',').any(|option| option == c))
+}
 
 /// Creates the sandbox's subtrees and records them in its state directory. A delegated `scope` takes the place of the
 /// machine's hierarchies.
@@ -108,8 +108,7 @@ pub fn create(dir: &Path, id: &str, scope: Option<PathBuf>) -> Result<Vec<PathBu
     };
 
     let paths: Vec<PathBuf> = tops.iter().map(|hierarchy| hierarchy.base(id)).collect();
-    let record =
-        serde_json::to_vec(&paths).map_err(json_error(format!("encode {RECORD}")))?;
+    let record = serde_json::to_vec(&paths).map_err(json_error(format!("encode {RECORD}")))?;
     fs::write(dir.join(RECORD), record).map_err(io_error(format!("write {RECORD}")))?;
 
     let mut created = Vec::new();
@@ -165,7 +164,8 @@ pub fn make_group(path: &Path) -> io::Result<()> {
 
     // A v1 cpuset starts empty, and no process can join an empty cpuset.
     for file in ["cpuset.cpus", "cpuset.mems"] {
-        if let Some(parent) = path.parent() && path.join("cgroup.procs").exists()
+        if let Some(parent) = path.parent()
+            && path.join("cgroup.procs").exists()
             && let Ok(value) = fs::read_to_string(parent.join(file))
             && !value.trim().is_empty()
         {

@@ -47,7 +47,8 @@ fn map_ranges(child: Pid, uid: Uid, gid: Gid) -> Option<()> {
     let (gid_start, gid_count) = sub_range("/etc/subgid", &user, uid.as_raw())?;
 
     // Map the groups first: if that fails, nothing is mapped yet and the single-ID fallback still works.
-    let is_mapped = run_mapper("newgidmap", child, gid.as_raw(), gid_start, gid_count) && run_mapper("newuidmap", child, uid.as_raw(), uid_start, uid_count);
+    let is_mapped = run_mapper("newgidmap", child, gid.as_raw(), gid_start, gid_count)
+        && run_mapper("newuidmap", child, uid.as_raw(), uid_start, uid_count);
     is_mapped.then_some(())
 }
 

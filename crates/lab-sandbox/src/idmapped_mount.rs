@@ -60,14 +60,7 @@ fn mount(source: &Path, target: &Path, namespace: &File) -> std::io::Result<()> 
             &raw const attributes,
             size,
         ))?;
-        Errno::result(libc::syscall(
-            libc::SYS_move_mount,
-            fd,
-            empty,
-            cwd,
-            target.as_ptr(),
-            MOVE_MOUNT_F_EMPTY_PATH,
-        ))?;
+        Errno::result(libc::syscall(libc::SYS_move_mount, fd, empty, cwd, target.as_ptr(), MOVE_MOUNT_F_EMPTY_PATH))?;
     }
     Ok(())
 }

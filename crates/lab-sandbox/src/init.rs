@@ -103,7 +103,9 @@ struct Starting {
 impl<'a> Init<'a> {
     fn build(dir: &Path, spec: &'a SandboxSpec, with_cgroups: bool) -> Result<Self, SandboxError> {
         let mut hierarchies = with_cgroups.then(cgroup::hierarchies);
-        if !spec.trusted && let Some(hierarchies) = &mut hierarchies {
+        if !spec.trusted
+            && let Some(hierarchies) = &mut hierarchies
+        {
             // Leave out the `devices` cgroup controller, which only the machine's root user can use. An untrusted
             // sandbox doesn't need the controller, because its users can't create device nodes.
             hierarchies.retain(|hierarchy| hierarchy.options != "devices");
@@ -471,11 +473,15 @@ impl<'a> Init<'a> {
     }
 
     /// Runs `copy` between the data directory of a node that is switched off and the archive in `files`.
-    fn copy_backup(&self, node: &str, mut files: Vec<OwnedFd>, copy: fn(&str, &Path, fs::File) -> Result<(), SandboxError>) -> Result<Reply, SandboxError> {
+    fn copy_backup(
+        &self,
+        node: &str,
+        mut files: Vec<OwnedFd>,
+        copy: fn(&str, &Path, fs::File) -> Result<(), SandboxError>,
+    ) -> Result<Reply, SandboxError> {
         if self.nodes[self.index(node)?].state != State::Dead {
-            let why = format!(
-                "{node} must be switched off for a backup or restore: run `swarmlab fault kill {node}` first"
-            );
+            let why =
+                format!("{node} must be switched off for a backup or restore: run `swarmlab fault kill {node}` first");
             return Err(SandboxError::Refused(why));
         }
 
@@ -495,8 +501,8 @@ impl<'a> Init<'a> {
             return Err(SandboxError::Refused(why));
         }
 
-        let wanted = fault::add(&self.faults, fault.clone())
-            .map_err(|error| SandboxError::Refused(error.to_string()))?;
+        let wanted =
+            fault::add(&self.faults, fault.clone()).map_err(|error| SandboxError::Refused(error.to_string()))?;
         self.set_faults(wanted)
     }
 
@@ -654,7 +660,13 @@ fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, Sandbo
 /// Returns the interface names of a node's bridge port and of the devices that are used to delay its packets.
 fn line_names(index: usize) -> LineNames {
     let named = |kind: &str| format!("{kind}{}", index + 1);
-    LineNames { port: named("port"), bridge: BRIDGE.into(), between: named("slow"), near: named("near"), far: named("far") }
+    LineNames {
+        port: named("port"),
+        bridge: BRIDGE.into(),
+        between: named("slow"),
+        near: named("near"),
+        far: named("far"),
+    }
 }
 
 /// Runs the process that delays packets, until the sandbox's init process kills it.

@@ -140,7 +140,9 @@ impl Server {
             };
 
             // While the daemon is down, turn its clients away.
-            if let Some(socket) = unattended && ready.has(&socket) {
+            if let Some(socket) = unattended
+                && ready.has(&socket)
+            {
                 drop(protocol::accept(socket));
             }
             self.restart_daemon_if_due();
@@ -148,7 +150,9 @@ impl Server {
             for mut client in std::mem::take(&mut self.clients) {
                 if !ready.has(&client.socket) || self.on_client(&mut client) {
                     self.clients.push(client);
-                } else if !client.keep && let Some(pid) = client.program {
+                } else if !client.keep
+                    && let Some(pid) = client.program
+                {
                     let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
                 }
             }

@@ -59,7 +59,12 @@ pub fn run(daemon: Command, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxEr
 }
 
 /// Passes stop signals on to the node's `first` process until it exits, and returns its exit code.
-fn await_exit(first: Pid, signal_fd: &SignalFd, ready_read: fs::File, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxError> {
+fn await_exit(
+    first: Pid,
+    signal_fd: &SignalFd,
+    ready_read: fs::File,
+    on_ready: &mut dyn FnMut(),
+) -> Result<i32, SandboxError> {
     let mut ready_read = Some(ready_read);
     let mut stopping = false;
     loop {

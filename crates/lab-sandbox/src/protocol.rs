@@ -167,8 +167,7 @@ pub fn connect(path: &Path) -> io::Result<OwnedFd> {
 
 /// Sends one message with files.
 pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'_>]) -> Result<(), SandboxError> {
-    let bytes =
-        serde_json::to_vec(message).map_err(json_error("encode message"))?;
+    let bytes = serde_json::to_vec(message).map_err(json_error("encode message"))?;
     if bytes.len() > MAX_MESSAGE {
         return Err(SandboxError::Refused(format!(
             "the command is too long: {} bytes, and the limit is {MAX_MESSAGE}; put it in a script file",
@@ -213,8 +212,7 @@ pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<Ow
     if length == 0 {
         return Ok(None);
     }
-    let message = serde_json::from_slice(&bytes[..length])
-        .map_err(json_error("unreadable message"))?;
+    let message = serde_json::from_slice(&bytes[..length]).map_err(json_error("unreadable message"))?;
     Ok(Some((message, files)))
 }
 

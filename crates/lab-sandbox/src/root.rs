@@ -103,7 +103,9 @@ fn mount_machine_dirs(root: &Path, spec: &SandboxSpec) -> Result<(), SandboxErro
 
     // NixOS and Guix have no `/sbin`. Mounting their programs there puts them on the `PATH` of nodes and containers.
     let profile = SYSTEM_PROFILES.iter().map(Path::new).find(|profile| profile.is_dir());
-    if let Some(profile) = profile && fs::symlink_metadata("/sbin").is_err() {
+    if let Some(profile) = profile
+        && fs::symlink_metadata("/sbin").is_err()
+    {
         make_dir(&root.join("sbin"))?;
         bind_read_only(profile, &root.join("sbin"))?;
     }

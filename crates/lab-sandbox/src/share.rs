@@ -95,7 +95,8 @@ pub fn move_uplink(share: &Share, init: Pid) -> Result<(), SandboxError> {
         let target = NetNamespace::of_pid(init.as_raw().cast_unsigned())?;
         NetNamespace::current()?.move_link(&share.uplink, &target).await
     };
-    runtime
-        .block_on(moved)
-        .map_err(|source| SandboxError::Network { what: "couldn't move the network interface into the sandbox", source: source.into() })
+    runtime.block_on(moved).map_err(|source| SandboxError::Network {
+        what: "couldn't move the network interface into the sandbox",
+        source: source.into(),
+    })
 }

@@ -15,7 +15,9 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::Pid;
 
 pub use crate::process::privileged;
-use crate::{SandboxError, SandboxSpec, budget, cgroup, container_disks, io_error, json_error, mapped_root, program, protocol};
+use crate::{
+    SandboxError, SandboxSpec, budget, cgroup, container_disks, io_error, json_error, mapped_root, program, protocol,
+};
 
 /// The name of a file whose presence tells the cleanup to keep a sandbox's disks after the sandbox exits. The engine
 /// defines the file's contents.
@@ -121,8 +123,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
         fs::create_dir(mount_point).map_err(io_error("create a mount point"))?;
     }
 
-    let text =
-        serde_json::to_vec_pretty(spec).map_err(json_error("encode spec"))?;
+    let text = serde_json::to_vec_pretty(spec).map_err(json_error("encode spec"))?;
     fs::write(dir.join(SPEC), text).map_err(io_error("write sandbox.json"))?;
     Ok((dir, lock))
 }

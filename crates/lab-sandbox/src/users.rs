@@ -188,60 +188,59 @@ impl StagingMounts {
 fn mount_at(source: Option<&Path>, target: &Path, kind: Option<&str>, flags: MsFlags) -> Result<(), SandboxError> {
     mount(source, target, kind, flags, None::<&str>)
         .map_err(io_error(format!("mount {}", source.unwrap_or(target).display())))
+}
+
+/// Mounts the swarmlab binary below `mount_point`.
+fn stage_program(dir: &Path, mount_point: &Path) -> Result<(), SandboxError> {
+    let installed = dir.join(program::PROGRAM);
+    let exe = if installed.exists() { installed } else { PathBuf::from("/proc/self/exe") };
+
+    // The path can't be resolved if the binary was replaced after this process started. In that case, skip the
+    // mount: the sandbox then copies the binary from `/proc/self/exe`.
+    if let Ok(exe) = exe.canonicalize() {
+        let program = mount_point.join(program::PROGRAM);
+        fs::write(&program, "").map_err(io_error("create the mount point for the swarmlab binary"))?;
+        mount_at(Some(&exe), &program, None, MsFlags::MS_BIND)?;
+    }
+    Ok(())
+}
+
+/// Mounts everything that `spec` names below `mount_point`, and makes its paths relative to the state directory.
+fn stage_directories(spec: &mut SandboxSpec, users: Users, mount_point: &Path) -> Result<(), SandboxError> {
+    for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
+        let name = number.to_string();
+        crate::mounts::make_mount_point(outside, &mount_point.join(&name))?;
+        mount_at(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
+        *outside = Path::new(STAGING).join(name);
     }
 
-    /// Mounts the swarmlab binary below `mount_point`.
-    fn stage_program(dir: &Path, mount_point: &Path) -> Result<(), SandboxError> {
-        let installed = dir.join(program::PROGRAM);
-        let exe = if installed.exists() { installed } else { PathBuf::from("/proc/self/exe") };
-
-        // The path can't be resolved if the binary was replaced after this process started. In that case, skip the
-        // mount: the sandbox then copies the binary from `/proc/self/exe`.
-        if let Ok(exe) = exe.canonicalize() {
-            let program = mount_point.join(program::PROGRAM);
-            fs::write(&program, "").map_err(io_error("create the mount point for the swarmlab binary"))?;
-            mount_at(Some(&exe), &program, None, MsFlags::MS_BIND)?;
+    if let Some(layers) = spec.image_layers.take() {
+        fs::create_dir(mount_point.join("layers")).map_err(io_error("create a mount point"))?;
+        match idmapped_mount::bind(&layers, &mount_point.join("layers"), &|child| users.map(child)) {
+            Ok(()) => spec.image_layers = Some(Path::new(STAGING).join("layers")),
+            Err(error) => eprintln!("each node will have its own copy of an image: {error}"),
         }
-        Ok(())
     }
 
-    /// Mounts everything that `spec` names below `mount_point`, and makes its paths relative to the state directory.
-    fn stage_directories(spec: &mut SandboxSpec, users: Users, mount_point: &Path) -> Result<(), SandboxError> {
-        for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
-            let name = number.to_string();
-            crate::mounts::make_mount_point(outside, &mount_point.join(&name))?;
-            mount_at(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
-            *outside = Path::new(STAGING).join(name);
-        }
-
-        if let Some(layers) = spec.image_layers.take() {
-            fs::create_dir(mount_point.join("layers")).map_err(io_error("create a mount point"))?;
-            match idmapped_mount::bind(&layers, &mount_point.join("layers"), &|child| users.map(child)) {
-                Ok(()) => spec.image_layers = Some(Path::new(STAGING).join("layers")),
-                Err(error) => eprintln!("each node will have its own copy of an image: {error}"),
-            }
-        }
-
-        if let Some(host_dir) = &mut spec.host_dir {
-            fs::create_dir(mount_point.join("host")).map_err(io_error("create a mount point"))?;
-            let owner = fs::metadata(&host_dir).map_err(io_error(format!("open {}", host_dir.display())))?;
-            idmapped_mount::bind(host_dir, &mount_point.join("host"), &|child| users.map_as_root(child, &owner))
-                .map_err(|error| {
-                    SandboxError::Refused(format!(
-                        "{error}: share another directory, or run swarmlab as an ordinary user"
-                    ))
-                })?;
-            *host_dir = Path::new(STAGING).join("host");
-        }
-
-        if let Some(disks) = &mut spec.disks {
-            let nodes = mount_point.join("nodes");
-            fs::create_dir(&nodes).map_err(io_error("create a mount point"))?;
-            mount_at(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
-            *disks = PathBuf::from(STAGING);
-        }
-        Ok(())
+    if let Some(host_dir) = &mut spec.host_dir {
+        fs::create_dir(mount_point.join("host")).map_err(io_error("create a mount point"))?;
+        let owner = fs::metadata(&host_dir).map_err(io_error(format!("open {}", host_dir.display())))?;
+        idmapped_mount::bind(host_dir, &mount_point.join("host"), &|child| users.map_as_root(child, &owner)).map_err(
+            |error| {
+                SandboxError::Refused(format!("{error}: share another directory, or run swarmlab as an ordinary user"))
+            },
+        )?;
+        *host_dir = Path::new(STAGING).join("host");
     }
+
+    if let Some(disks) = &mut spec.disks {
+        let nodes = mount_point.join("nodes");
+        fs::create_dir(&nodes).map_err(io_error("create a mount point"))?;
+        mount_at(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
+        *disks = PathBuf::from(STAGING);
+    }
+    Ok(())
+}
 
 /// Creates a copy of the TUN/TAP device node that every user can open. The copy is needed on machines without udev,
 /// where only root can open the original. udev grants the same access, which is safe because a process can only use the

@@ -57,8 +57,8 @@ fn random_secret() -> Result<[u8; 32], CliError> {
     File::open("/dev/urandom")
         .and_then(|mut file| file.read_exact(&mut random))
         .map_err(CliError::io("cannot read /dev/urandom"))?;
-        Ok(random)
-    }
+    Ok(random)
+}
 
 /// Returns the IANA name of this machine's time zone, or `UTC` if it's unknown.
 fn local_time_zone() -> String {

@@ -70,7 +70,6 @@ impl Revision {
             }
         };
 
-
         // Tasks that were handed out are superseded, so that their sheets stay valid.
         let mut replaced = None;
         if matches!(basis, Basis::Frozen | Basis::Release(_)) {

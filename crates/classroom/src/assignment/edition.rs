@@ -74,25 +74,33 @@ impl Assignment {
     }
 
     /// Gives an exercise's checks the weights that the teacher listed, or else the lab's `defaults`.
-    fn weigh(&self, plan: &Plan, visible: &[Check], hidden: Vec<Check>, defaults: &[u32], found: &mut Vec<Diagnostic>) -> Vec<Weighed> {
+    fn weigh(
+        &self,
+        plan: &Plan,
+        visible: &[Check],
+        hidden: Vec<Check>,
+        defaults: &[u32],
+        found: &mut Vec<Diagnostic>,
+    ) -> Vec<Weighed> {
         let listed = self.listed_weights(plan, visible.len(), hidden.len());
         let visible = visible.iter().map(|check| Weighed { check: check.clone(), weight: 1, hidden: false });
         let hidden = hidden.into_iter().map(|check| Weighed { check, weight: 1, hidden: true });
         let mut checks: Vec<Weighed> = visible.chain(hidden).collect();
 
-        if let Some(weights) = &listed && weights.len() != checks.len() {
-            let text =
-                format!("{} weights are listed for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
-                let list: String = checks.iter().map(|weighed| format!("\n  {}", weighed.check.words)).collect();
-                let expected = format!("one weight for each check, with hidden checks last:{list}");
-                found.push(Diagnostic::new(FILE, plan.line, text, expected));
-            }
-
-            for (check, weight) in checks.iter_mut().zip(listed.as_deref().unwrap_or(defaults)) {
-                check.weight = *weight;
-            }
-            checks
+        if let Some(weights) = &listed
+            && weights.len() != checks.len()
+        {
+            let text = format!("{} weights are listed for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
+            let list: String = checks.iter().map(|weighed| format!("\n  {}", weighed.check.words)).collect();
+            let expected = format!("one weight for each check, with hidden checks last:{list}");
+            found.push(Diagnostic::new(FILE, plan.line, text, expected));
         }
+
+        for (check, weight) in checks.iter_mut().zip(listed.as_deref().unwrap_or(defaults)) {
+            check.weight = *weight;
+        }
+        checks
+    }
 
     /// Returns the teacher's weights. A list for a chapter's [`earlier_checks`](super::Chapter::earlier_checks) is extended as
     /// release 0.2.0 did it: each added check gets the smallest nonzero weight.

@@ -155,7 +155,8 @@ impl Assignment {
     /// Returns whether the teacher has set a student's points for an exercise.
     pub(crate) fn sets_points_of(&self, student: &str, exercise: &str) -> bool {
         let mut adjustments = self.exceptions.adjustments.iter();
-        adjustments.any(|one| one.student() == student && one.exercise.as_deref() == Some(exercise) && one.points.is_some())
+        adjustments
+            .any(|one| one.student() == student && one.exercise.as_deref() == Some(exercise) && one.points.is_some())
     }
 
     /// Gives a student the deadline that a course system has for them, unless `assignment.toml` already has a later one.

@@ -150,7 +150,6 @@ impl Assignment {
             return (is_same_book && self.is_called(edition)).then(Vec::new);
         };
 
-
         // With other placeholder values, every exercise counts as changed.
         let now = self.asked();
         let values = self.values(student);

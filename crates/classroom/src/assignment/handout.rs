@@ -266,21 +266,19 @@ fn is_riddle(check: &Value) -> bool {
 fn advice(step: &Table) -> Vec<Value> {
     let handed_out: Vec<i64> =
         (1..).zip(list(step, "check")).filter(|(_, check)| !is_riddle(check)).map(|(n, _)| n).collect();
-        list(step, "wrong").filter_map(|wrong_answer| renumbered_advice(wrong_answer, &handed_out)).collect()
-    }
+    list(step, "wrong").filter_map(|wrong_answer| renumbered_advice(wrong_answer, &handed_out)).collect()
+}
 
-    /// Returns the advice for one wrong answer. `handed_out` has the original numbers of the checks in the handout.
-    fn renumbered_advice(wrong_answer: &Value, handed_out: &[i64]) -> Option<Value> {
-        let fails = wrong_answer.get("fails")?;
-        let first = fails.get(0).unwrap_or(fails).as_integer()?;
-        let (number, _) = (1_i64..).zip(handed_out).find(|(_, number)| **number == first)?;
+/// Returns the advice for one wrong answer. `handed_out` has the original numbers of the checks in the handout.
+fn renumbered_advice(wrong_answer: &Value, handed_out: &[i64]) -> Option<Value> {
+    let fails = wrong_answer.get("fails")?;
+    let first = fails.get(0).unwrap_or(fails).as_integer()?;
+    let (number, _) = (1_i64..).zip(handed_out).find(|(_, number)| **number == first)?;
 
-        let mut entry = Table::from_iter([
-            ("fails".to_owned(), number.into()),
-            ("say".to_owned(), wrong_answer.get("say")?.clone()),
-        ]);
-        entry.extend(wrong_answer.get("when").map(|when| ("when".to_owned(), when.clone())));
-        Some(Value::Table(entry))
+    let mut entry =
+        Table::from_iter([("fails".to_owned(), number.into()), ("say".to_owned(), wrong_answer.get("say")?.clone())]);
+    entry.extend(wrong_answer.get("when").map(|when| ("when".to_owned(), when.clone())));
+    Some(Value::Table(entry))
 }
 
 /// Returns the command lines of a step's `solution` value, without prompts. Every TOML form of the value is accepted.

@@ -411,12 +411,7 @@ fn weights(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<u32>> {
     let value = table.raw("weights")?;
     let list: Option<Vec<u32>> = value.get_ref().as_array().and_then(|list| list.iter().map(weight).collect());
     if !list.as_ref().is_some_and(|list| list.iter().any(|weight| *weight > 0)) {
-        table.wrong(
-            "weights",
-            value,
-            "a list with a whole number for each check, such as `weights = [2, 1]`",
-            sink,
-        );
+        table.wrong("weights", value, "a list with a whole number for each check, such as `weights = [2, 1]`", sink);
     }
     list
 }

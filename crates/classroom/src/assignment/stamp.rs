@@ -50,9 +50,8 @@ pub(super) fn head_lines(sheet: &str) -> impl Iterator<Item = &str> + Clone {
 }
 
 fn is_field(line: &str) -> bool {
-    head_key(line)
-        .is_some_and(|(key, _)| ["assignment", "edition", "release", "variant", "student"].contains(&&*key))
-    }
+    head_key(line).is_some_and(|(key, _)| ["assignment", "edition", "release", "variant", "student"].contains(&&*key))
+}
 
 /// Splits a header line into its lowercased key and its value.
 pub(super) fn head_key(line: &str) -> Option<(String, &str)> {

@@ -55,20 +55,8 @@ const HEADERS: &[(&str, &str)] = &[
 ];
 
 /// The header of the group column in Moodle's worksheet, in each language.
-const MOODLE_GROUP: [&str; 12] = [
-    "group",
-    "gruppe",
-    "groupe",
-    "grupo",
-    "gruppo",
-    "groep",
-    "grupa",
-    "группа",
-    "グループ",
-    "小组",
-    "그룹",
-    "모둠",
-];
+const MOODLE_GROUP: [&str; 12] =
+    ["group", "gruppe", "groupe", "grupo", "gruppo", "groep", "grupa", "группа", "グループ", "小组", "그룹", "모둠"];
 
 /// Each recognized header's key and rank.
 static KNOWN: LazyLock<BTreeMap<&str, (&str, usize)>> = LazyLock::new(|| {
@@ -240,7 +228,9 @@ impl<'a> Header<'a> {
     fn candidates(&self, key: &str) -> Vec<(usize, usize)> {
         let mut ranked = Vec::new();
         for (at, meaning) in self.meanings.iter().enumerate() {
-            if let Some((found, rank)) = *meaning && found == key {
+            if let Some((found, rank)) = *meaning
+                && found == key
+            {
                 ranked.push((rank, at));
             }
         }
@@ -257,8 +247,11 @@ impl<'a> Header<'a> {
         }
 
         let ranked = self.candidates(key);
-        if key == "id" && let [(rank, one), (other_rank, other), ..] = ranked[..] && rank == other_rank
-        && self.rows.iter().any(|row| row.cells.get(one) != row.cells.get(other)) {
+        if key == "id"
+            && let [(rank, one), (other_rank, other), ..] = ranked[..]
+            && rank == other_rank
+            && self.rows.iter().any(|row| row.cells.get(one) != row.cells.get(other))
+        {
             return Err(HeaderError::TwoIds(one + 1, other + 1));
         }
         Ok(ranked.first().map(|(_, at)| *at))

@@ -182,7 +182,9 @@ impl Directory {
         if let Some(members) = self.groups.get(&label.owner).filter(|members| !members.is_empty()) {
             return Match::Found(members.iter().copied().collect());
         }
-        if label.system == System::Moodle && let Some(groups) = self.course_groups.get(&folder_key(&label.owner)) {
+        if label.system == System::Moodle
+            && let Some(groups) = self.course_groups.get(&folder_key(&label.owner))
+        {
             let members = groups.values().flatten().copied().collect();
             return if groups.len() == 1 { Match::Found(members) } else { Match::Ambiguous(members) };
         }

@@ -232,7 +232,8 @@ fn is_test_account(system: Option<System>, name: &str, ids: &[String]) -> bool {
         Some(System::Canvas) => {
             // The test student's login is a hash.
             let is_hash = |id: &String| id.len() == 40 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-            matches!(name, "Student, Test" | "Test Student") || (ids.iter().any(is_hash) && name.to_lowercase().contains("test"))
+            matches!(name, "Student, Test" | "Test Student")
+                || (ids.iter().any(is_hash) && name.to_lowercase().contains("test"))
         }
         Some(System::Blackboard) => ids.iter().any(|id| id.ends_with("_previewuser")),
         _ => false,

@@ -118,8 +118,8 @@ fn guess_separator(file: &str, text: &str, format: &RosterFormat) -> u8 {
     let start: String = text.chars().take(HEAD_CHARS).collect();
     let score =
         |separator: &u8| find_header(&csv::read_separated(file, &start, *separator).0, format).map(|found| found.1);
-        std::iter::once(likely).chain(others).rev().max_by_key(score).unwrap_or(likely)
-    }
+    std::iter::once(likely).chain(others).rev().max_by_key(score).unwrap_or(likely)
+}
 
 fn guess_encoding(bytes: &[u8]) -> &'static Encoding {
     // A known column name is better evidence than the statistics of a few personal names.

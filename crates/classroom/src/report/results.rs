@@ -120,7 +120,10 @@ impl Results {
                 self.remarks.entry(id.clone()).or_default().push(remark);
             }
 
-            if sets_points && let Some(late) = &grade.late && (late.closed || late.percent == 100) {
+            if sets_points
+                && let Some(late) = &grade.late
+                && (late.closed || late.percent == 100)
+            {
                 self.questions.push(format!(
                     "the adjustment for `{id}` loses {}% to [late], because the work is {} late. Set the total instead, by \
                      leaving out `exercise`, or list the student under [extensions]",
@@ -303,7 +306,10 @@ fn unknown_times(assignment: &Assignment, class: &ClassGrades) -> Vec<String> {
     }
 
     let mut warnings = Vec::new();
-    for (ids, what) in [(marked, "Canvas says that the work is late, but not by how much"), (unknown, "the time of submission is unknown")] {
+    for (ids, what) in [
+        (marked, "Canvas says that the work is late, but not by how much"),
+        (unknown, "the time of submission is unknown"),
+    ] {
         let Some(example) = ids.first() else { continue };
         warnings.push(format!(
             "[late] was not applied to {}, because {what}. List the times in `submitted.csv`, as in `{example},2026-10-05 21:59`",

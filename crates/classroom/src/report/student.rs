@@ -88,12 +88,7 @@ fn headline(grade: &Grade) -> String {
 fn note_item(note: &Diagnostic) -> String {
     let help = note.help.as_ref().map(|help| format!(" ({})", prose(help))).unwrap_or_default();
     let location = format!("{}:{}", note.file, note.line);
-    format!(
-        "- {}: {}. Expected: {}{help}.\n",
-        code(&location),
-        prose(&note.found),
-        prose(&note.expected)
-    )
+    format!("- {}: {}. Expected: {}{help}.\n", code(&location), prose(&note.found), prose(&note.expected))
 }
 
 fn points(exercise: &ExerciseGrade) -> String {
@@ -160,8 +155,7 @@ fn exercise_section(assignment: &Assignment, definition: &Exercise, exercise: &E
 /// Formats a command and its output as a terminal shows them.
 fn transcript(ran: &Ran) -> String {
     let end = ending(&ran.end).map(|end| end + "\n").unwrap_or_default();
-    let output =
-        if ran.output.trim().is_empty() { String::new() } else { format!("{}\n", ran.output.trim_end()) };
+    let output = if ran.output.trim().is_empty() { String::new() } else { format!("{}\n", ran.output.trim_end()) };
     format!("{}$ {}\n{output}{end}", ran.node, ran.command.replace('\n', "\n> "))
 }
 

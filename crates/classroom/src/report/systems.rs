@@ -114,25 +114,19 @@ fn exercism_test(exercise: &ExerciseGrade, check: &CheckGrade, task_id: usize) -
         Status::Fail => "fail",
         Status::Error => "error",
     };
-    let details = if check.riddle {
-        report.words.clone()
-    } else {
-        format!("expected {}\nseen {}", report.expected, report.seen)
-    };
-    let ran = exercise
-        .commands
-        .iter()
-        .map(|ran| format!("{}$ {}\n{}\n", ran.node, ran.command, ran.output.trim_end()));
+    let details =
+        if check.riddle { report.words.clone() } else { format!("expected {}\nseen {}", report.expected, report.seen) };
+    let ran = exercise.commands.iter().map(|ran| format!("{}$ {}\n{}\n", ran.node, ran.command, ran.output.trim_end()));
 
-        json!({
-            "name": report.words,
-            "status": status,
-            "message": if status == "pass" { Value::Null } else { details.into() },
-            "output": cut(&ran.collect::<String>(), 499),
-            "test_code": if check.riddle { "" } else { &report.command },
-            "task_id": task_id,
-        })
-    }
+    json!({
+        "name": report.words,
+        "status": status,
+        "message": if status == "pass" { Value::Null } else { details.into() },
+        "output": cut(&ran.collect::<String>(), 499),
+        "test_code": if check.riddle { "" } else { &report.command },
+        "task_id": task_id,
+    })
+}
 
 /// Renders the `result.json` of the Classroom 50 grading system (`classroom50/result/v1`). That format only accepts
 /// integers, so scores are in hundredths of a point.

@@ -140,7 +140,10 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     let mut lists = vec![
         ("Technical problem: grade these again", per_student(class, &rows, technical_problem)),
         ("Unreadable submissions: ask these students to resubmit", per_student(class, &rows, why_unreadable)),
-        ("Answers that match another student's version of the exercises", per_student(class, &rows, |grade| other_variant(grade, &rows))),
+        (
+            "Answers that match another student's version of the exercises",
+            per_student(class, &rows, |grade| other_variant(grade, &rows)),
+        ),
         ("Suspiciously similar", similar(class, &rows)),
         ("Stuck: several failed attempts", stuck(class, &rows)),
         ("Late", per_student(class, &rows, lateness)),
@@ -166,7 +169,11 @@ fn needs_attention(class: &ClassGrades) -> Markup {
 }
 
 /// Lists the items that `describe` returns for each grade, each after a link to the student.
-fn per_student<I: IntoIterator<Item = Markup>>(class: &ClassGrades, rows: &Rows<'_>, describe: impl Fn(&Grade) -> I) -> Vec<Markup> {
+fn per_student<I: IntoIterator<Item = Markup>>(
+    class: &ClassGrades,
+    rows: &Rows<'_>,
+    describe: impl Fn(&Grade) -> I,
+) -> Vec<Markup> {
     let mut lines = Vec::new();
     for grade in &class.grades {
         for item in describe(grade) {

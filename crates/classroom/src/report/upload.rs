@@ -38,27 +38,27 @@ pub enum ExportError {
     #[error(
         "none of its students is in the roster. Check that it's this assignment's; with anonymous submissions whose \
          sheets name no students, save the worksheet as the roster"
-     )]
-     NoKnownStudent,
-     /// Moodle grades the assignment on a scale, or not at all.
-     #[error("the worksheet has no maximum grade; set the grade type in Moodle to Point, and download it again")]
-     NoMaximum,
-     /// The worksheet is another assignment's.
-     #[error("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster")]
-     OtherParticipants,
-     /// No column, or more than one, has the assignment's title.
-     #[error(
+    )]
+    NoKnownStudent,
+    /// Moodle grades the assignment on a scale, or not at all.
+    #[error("the worksheet has no maximum grade; set the grade type in Moodle to Point, and download it again")]
+    NoMaximum,
+    /// The worksheet is another assignment's.
+    #[error("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster")]
+    OtherParticipants,
+    /// No column, or more than one, has the assignment's title.
+    #[error(
          "no single column is called `{title}`. Create the assignment in the course system and export the grades again, or name its column \
           under [roster], as `grade = \"HEADER\"`. The columns for grades are `{}`",
           .headers.join("`, `")
       )]
-      NoColumn {
-          /// The title that was looked for.
-          title: String,
-          /// The headers of the columns for grades.
-          headers: Vec<String>,
-      },
-  }
+    NoColumn {
+        /// The title that was looked for.
+        title: String,
+        /// The headers of the columns for grades.
+        headers: Vec<String>,
+    },
+}
 
 /// What a file to upload does to each student's grade.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -126,7 +126,9 @@ impl<'a> Export<'a> {
     /// Fails if the gradebook has no place for the grades.
     pub fn grade_file(&self) -> Result<Option<GradeFile>, ExportError> {
         match self.book.system() {
-            Some(System::Moodle) if self.rows.iter().all(|(_, grade)| grade.is_none()) => Err(ExportError::NoKnownStudent),
+            Some(System::Moodle) if self.rows.iter().all(|(_, grade)| grade.is_none()) => {
+                Err(ExportError::NoKnownStudent)
+            }
             Some(System::Moodle) => self.moodle().map(Some),
             Some(System::Canvas) => self.canvas().map(Some),
             Some(System::Blackboard) => self.blackboard().map(Some),
@@ -280,15 +282,17 @@ impl<'a> Export<'a> {
                 let needs_reason = grade.standing == Standing::Unreadable
                     && cells[column].is_empty()
                     && !self.results.is_withheld(&grade.student.id);
-                    if let Some(at) = feedback && (cell.is_some() || needs_reason) {
-                        cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
-                    }
-                    if let Some(cell) = cell {
-                        cells[column] = cell;
-                    }
-                } else if !has_hidden_credit && cells[column].is_empty() && self.is_anonymous_and_overdue(enrolled) {
-                    cells[column] = "0".into();
+                if let Some(at) = feedback
+                    && (cell.is_some() || needs_reason)
+                {
+                    cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
                 }
+                if let Some(cell) = cell {
+                    cells[column] = cell;
+                }
+            } else if !has_hidden_credit && cells[column].is_empty() && self.is_anonymous_and_overdue(enrolled) {
+                cells[column] = "0".into();
+            }
             text.push_str(&row(cells.iter().map(String::as_str)));
         }
 
@@ -350,7 +354,8 @@ impl<'a> Export<'a> {
     /// Returns the positions of the candidates whose title, or whole header, is `title`.
     fn columns_titled(&self, title: &str, candidates: &[(usize, &str)]) -> Vec<usize> {
         let wanted = words(title);
-        let matching = candidates.iter().filter(|(at, own)| words(own) == wanted || words(&self.book.header[*at]) == wanted);
+        let matching =
+            candidates.iter().filter(|(at, own)| words(own) == wanted || words(&self.book.header[*at]) == wanted);
         matching.map(|(at, _)| *at).collect()
     }
 
@@ -397,7 +402,8 @@ impl<'a> Export<'a> {
 
     fn blackboard(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
-        let candidates: Vec<_> = (0..header.len()).filter_map(|at| Some((at, blackboard_title(&header[at])?))).collect();
+        let candidates: Vec<_> =
+            (0..header.len()).filter_map(|at| Some((at, blackboard_title(&header[at])?))).collect();
         // Blackboard would create a new column as text, worth no points.
         let column = self.column(&candidates)?.ok_or_else(|| self.no_column(&candidates))?;
         let points = header[column].rsplit_once('[').map_or("", |(_, points)| points);

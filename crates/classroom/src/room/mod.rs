@@ -95,7 +95,9 @@ pub enum Presence {
 #[non_exhaustive]
 pub enum Rejection {
     /// A real client wouldn't have sent it.
-    #[error("the student's progress update was rejected: it has an invalid student id, an invalid chapter id or too many steps")]
+    #[error(
+        "the student's progress update was rejected: it has an invalid student id, an invalid chapter id or too many steps"
+    )]
     Malformed,
     /// The student has left the class.
     #[error("this student has left the class")]

@@ -325,7 +325,13 @@ fn share(
 }
 
 /// Copies a submission for its authors, their teammates and the partners on its sheet. It must have an author.
-fn share_with_group(directory: &Directory, submission: &Submission, owners: &Owners, origin: &Origin, record: &mut FileRecord) -> Vec<(Submission, Origin)> {
+fn share_with_group(
+    directory: &Directory,
+    submission: &Submission,
+    owners: &Owners,
+    origin: &Origin,
+    record: &mut FileRecord,
+) -> Vec<(Submission, Origin)> {
     let students = &directory.roster().students;
     let author = owners.authors[0];
     let team: BTreeSet<usize> = owners.authors.iter().flat_map(|author| directory.teammates(*author)).collect();

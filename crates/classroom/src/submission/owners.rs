@@ -136,7 +136,14 @@ impl Owners {
 
     /// Credits the other students on the sheet of the submission `file`. `is_guess` means that its name merely contains
     /// the author's name or id.
-    fn add_partners(&mut self, directory: &Directory, file: &str, claimed: &Claimed, is_guess: bool, group_size: usize) {
+    fn add_partners(
+        &mut self,
+        directory: &Directory,
+        file: &str,
+        claimed: &Claimed,
+        is_guess: bool,
+        group_size: usize,
+    ) {
         let Claimed { students, unknown, .. } = claimed;
         let team: Vec<usize> = self.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
         let names_team = students.iter().any(|at| team.contains(at));
@@ -148,8 +155,11 @@ impl Owners {
         self.partners = students.iter().filter(|at| !team.contains(at)).copied().collect();
         if !self.partners.is_empty() && students.len() > group_size {
             self.partners.clear();
-            self.problems.push(format!("the sheet names {} students, but `group_size` is {group_size}", students.len()));
-        } else if (names_team || is_guess) && let Some(name) = unknown.first() {
+            self.problems
+                .push(format!("the sheet names {} students, but `group_size` is {group_size}", students.len()));
+        } else if (names_team || is_guess)
+            && let Some(name) = unknown.first()
+        {
             self.problems.push(format!("the sheet names `{}`, which doesn't identify one student", shown(name)));
         }
 
@@ -170,25 +180,27 @@ impl Owners {
         let expected = "the sheet's student id to match the file or folder name; the grade goes to the student that the file or \
                         folder is named after";
 
-                        let reasons = if is_guess { &mut self.problems } else { &mut self.remarks };
-                        reasons.push(what.clone());
-                        self.is_foreign = true;
-                        self.note = Some(Diagnostic::new(file, 1, what, expected));
-                    }
+        let reasons = if is_guess { &mut self.problems } else { &mut self.remarks };
+        reasons.push(what.clone());
+        self.is_foreign = true;
+        self.note = Some(Diagnostic::new(file, 1, what, expected));
+    }
 
-                    /// Reports the first student that the course system lists for the submission, but the roster doesn't have.
-                    fn note_unlisted(&mut self, directory: &Directory, unknown: &[String], claim: Option<&str>) {
-                        for other in unknown {
-                            // The sheet's id settles a name that the course system lists with another email address.
-                            if let Some(at) = directory.search(other).one() && self.authors.contains(&at)
-                            && claim.is_some_and(|claim| directory.roster().students[at].id.eq_ignore_ascii_case(claim)) {
-                                continue;
-                            }
+    /// Reports the first student that the course system lists for the submission, but the roster doesn't have.
+    fn note_unlisted(&mut self, directory: &Directory, unknown: &[String], claim: Option<&str>) {
+        for other in unknown {
+            // The sheet's id settles a name that the course system lists with another email address.
+            if let Some(at) = directory.search(other).one()
+                && self.authors.contains(&at)
+                && claim.is_some_and(|claim| directory.roster().students[at].id.eq_ignore_ascii_case(claim))
+            {
+                continue;
+            }
 
-                            self.problems.push(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
-                            return;
-                        }
-                    }
+            self.problems.push(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
+            return;
+        }
+    }
 
     /// Accounts for the sheets that aren't graded, each with its path and `Student` line. If the upload's owner is uncertain, a
     /// classmate's sheet may mean that it holds the work of several students. If the graded sheet is a classmate's, the

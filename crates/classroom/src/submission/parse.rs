@@ -180,42 +180,43 @@ impl Submission {
 
         // A blank sheet earns a zero only if nothing suggests that the answers are elsewhere.
         if has_blocks && sheet.is_blank() {
-            let elsewhere = files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content));
+            let elsewhere =
+                files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content));
             if let Some((path, _)) = elsewhere {
                 let found =
                     format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
-                    self.notes.push(Diagnostic::new(&self.sheet_path, 1, found, "the commands in the sheet's code blocks"));
-                }
-                is_usable &= self.notes.is_empty();
+                self.notes.push(Diagnostic::new(&self.sheet_path, 1, found, "the commands in the sheet's code blocks"));
             }
+            is_usable &= self.notes.is_empty();
+        }
 
-            if !is_usable {
-                self.sheet = None;
-            }
+        if !is_usable {
+            self.sheet = None;
         }
     }
+}
 
-    /// Returns whether a submission is or contains an archive, judging by file names.
-    fn has_archive(name: &str, content: &Content) -> bool {
-        match content {
-            Content::File(_) => is_packed(name),
-            Content::Folder(entries) => entries.iter().any(|(path, _)| is_packed(path)),
-        }
+/// Returns whether a submission is or contains an archive, judging by file names.
+fn has_archive(name: &str, content: &Content) -> bool {
+    match content {
+        Content::File(_) => is_packed(name),
+        Content::Folder(entries) => entries.iter().any(|(path, _)| is_packed(path)),
     }
+}
 
-    fn is_packed(path: &str) -> bool {
-        [".zip", ".gz", ".tgz", ".tar", ".rar", ".7z", ".xz"].iter().any(|end| path.to_lowercase().ends_with(end))
-    }
+fn is_packed(path: &str) -> bool {
+    [".zip", ".gz", ".tgz", ".tar", ".rar", ".7z", ".xz"].iter().any(|end| path.to_lowercase().ends_with(end))
+}
 
-    /// Returns the path and `Student` line of each sheet other than `chosen`.
-    fn other_sheets(files: &Files, chosen: Option<&str>, assignment: &Assignment) -> Vec<(String, Option<String>)> {
-        let mut others = Vec::new();
-        for (path, content) in files.iter().filter(|(path, content)| Some(*path) != chosen && is_sheet(path, content)) {
-            let text = text::decode(path, content).unwrap_or_default();
-            others.push((path.to_owned(), Sheet::read_head(&text, assignment).student));
-        }
-        others
+/// Returns the path and `Student` line of each sheet other than `chosen`.
+fn other_sheets(files: &Files, chosen: Option<&str>, assignment: &Assignment) -> Vec<(String, Option<String>)> {
+    let mut others = Vec::new();
+    for (path, content) in files.iter().filter(|(path, content)| Some(*path) != chosen && is_sheet(path, content)) {
+        let text = text::decode(path, content).unwrap_or_default();
+        others.push((path.to_owned(), Sheet::read_head(&text, assignment).student));
     }
+    others
+}
 
 /// Returns the `Student` line of a submission's sheet.
 pub fn claim_of(assignment: &Assignment, edition: &Edition, upload: RawSubmission) -> Option<String> {
@@ -265,33 +266,32 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
 fn open_folder(name: &str, mut entries: Vec<(String, Entry)>) -> (Files, Vec<Diagnostic>) {
     // Photos must not use up the size limit before the sheet and its scripts are added.
     entries.sort_by_key(|(_, entry)| matches!(entry, Entry::File(bytes) if bytes.len() > SMALL_BYTES));
-    let has_sheet =
-        entries.iter().any(|(path, entry)| matches!(entry, Entry::File(bytes) if is_sheet(path, bytes)));
+    let has_sheet = entries.iter().any(|(path, entry)| matches!(entry, Entry::File(bytes) if is_sheet(path, bytes)));
 
-        let mut files = Files::new();
-        let mut notes = Vec::new();
-        for (path, entry) in entries.into_iter().take(limits::ENTRIES) {
-            match entry {
-                // Apply the per-file size limit to the files inside an archive, not to the archive itself.
-                Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
-                    notes.extend(unpack_into(&mut files, name, &path, &bytes));
-                }
-                Entry::File(bytes) => notes.extend(files.add(name, &path, bytes).err()),
-                Entry::Link => notes.push(not_regular_file(name, &path, "a link")),
-                Entry::NoFile => notes.push(not_regular_file(name, &path, "not a readable file")),
+    let mut files = Files::new();
+    let mut notes = Vec::new();
+    for (path, entry) in entries.into_iter().take(limits::ENTRIES) {
+        match entry {
+            // Apply the per-file size limit to the files inside an archive, not to the archive itself.
+            Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
+                notes.extend(unpack_into(&mut files, name, &path, &bytes));
             }
+            Entry::File(bytes) => notes.extend(files.add(name, &path, bytes).err()),
+            Entry::Link => notes.push(not_regular_file(name, &path, "a link")),
+            Entry::NoFile => notes.push(not_regular_file(name, &path, "not a readable file")),
         }
-        (files, notes)
     }
+    (files, notes)
+}
 
-    /// Adds the content of the archive at `path` in the submission `name` to `files`, and returns the problems.
-    fn unpack_into(files: &mut Files, name: &str, path: &str, bytes: &[u8]) -> Vec<Diagnostic> {
-        let (inner, mut notes) = unpack(&format!("{name}/{path}"), bytes);
-        for (path, content) in inner.iter() {
-            notes.extend(files.add(name, path, content.to_vec()).err());
-        }
-        notes
+/// Adds the content of the archive at `path` in the submission `name` to `files`, and returns the problems.
+fn unpack_into(files: &mut Files, name: &str, path: &str, bytes: &[u8]) -> Vec<Diagnostic> {
+    let (inner, mut notes) = unpack(&format!("{name}/{path}"), bytes);
+    for (path, content) in inner.iter() {
+        notes.extend(files.add(name, path, content.to_vec()).err());
     }
+    notes
+}
 
 fn is_markdown(path: &str) -> bool {
     let path = path.to_lowercase();

@@ -109,7 +109,10 @@ pub fn parcel(student: &Student, assignment: &Assignment) -> Option<RawSubmissio
     let values = assignment.values(student.of.as_ref().unwrap_or(&student.id));
     let answers =
         [("once", &student.once), ("mailer", &student.mailer), ("coupons", &student.coupons), ("shop", &student.shop)];
-    let answers = answers.into_iter().map(|(id, lines)| (id.to_owned(), typed(lines.as_deref().unwrap_or_default(), &values))).collect();
+    let answers = answers
+        .into_iter()
+        .map(|(id, lines)| (id.to_owned(), typed(lines.as_deref().unwrap_or_default(), &values)))
+        .collect();
     let text = sheet::write(assignment, &edition, Some(&student.id), &answers, &student.hints);
 
     let mut files = Files::new();

@@ -93,83 +93,91 @@ impl Autograder<'_> {
         let images: Vec<String> =
             self.class.assignment.images.iter().map(|image| format!("'{}'", image.replace('\'', r"'\''"))).collect();
 
-            let mut files = Files::new();
-            for (path, template) in templates {
-                let text = template.replace("@SHARDS@", &self.shards.to_string()).replace("@NUMBERS@", &numbers.join(", "))
-                .replace("@URL@", &url).replace("@IMAGES@", &images.join(" ")).replace("@ARCHIVE@", &archive);
-                files.add("", path, text.into_bytes()).map_err(|error| CliError::usage(error.to_string()))?;
-            }
-            Ok(files)
+        let mut files = Files::new();
+        for (path, template) in templates {
+            let text = template
+                .replace("@SHARDS@", &self.shards.to_string())
+                .replace("@NUMBERS@", &numbers.join(", "))
+                .replace("@URL@", &url)
+                .replace("@IMAGES@", &images.join(" "))
+                .replace("@ARCHIVE@", &archive);
+            files.add("", path, text.into_bytes()).map_err(|error| CliError::usage(error.to_string()))?;
+        }
+        Ok(files)
+    }
+
+    /// Writes the archive that Gradescope expects, and returns instructions for the teacher.
+    fn pack_for_gradescope(&self, out: &Path) -> Result<String, CliError> {
+        if self.shards > 1 {
+            return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
         }
 
-        /// Writes the archive that Gradescope expects, and returns instructions for the teacher.
-        fn pack_for_gradescope(&self, out: &Path) -> Result<String, CliError> {
-            if self.shards > 1 {
-                return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
-            }
+        let files = self.fill(&[
+            ("setup.sh", include_str!("ci/setup.sh")),
+            ("trial.md", &trial_sheet(self.class)),
+            ("run_autograder", include_str!("ci/run_autograder")),
+        ])?;
 
-            let files = self.fill(&[("setup.sh", include_str!("ci/setup.sh")), ("trial.md", &trial_sheet(self.class)), ("run_autograder", include_str!("ci/run_autograder"))])?;
+        let extra = self.extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice()));
+        let own = self.assignment.iter().chain(extra);
+        let own: Vec<(String, &[u8])> = own.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
+        let mut large: Vec<(&str, &[u8])> = own.iter().map(|(path, content)| (path.as_str(), *content)).collect();
+        large.push(("swarmlab", &self.program));
 
-            let extra = self.extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice()));
-            let own = self.assignment.iter().chain(extra);
-            let own: Vec<(String, &[u8])> =
-                own.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
-                let mut large: Vec<(&str, &[u8])> = own.iter().map(|(path, content)| (path.as_str(), *content)).collect();
-                large.push(("swarmlab", &self.program));
-
-                let zip = out.join("autograder.zip");
-                replace(&zip, &archive::pack_with("", &files, &large)).map_err(CliError::io("cannot write the autograder"))?;
-                Ok(format!(
-                    "{}: upload this file to Gradescope as the assignment's autograder. If Gradescope's containers don't allow namespaces, \
+        let zip = out.join("autograder.zip");
+        replace(&zip, &archive::pack_with("", &files, &large)).map_err(CliError::io("cannot write the autograder"))?;
+        Ok(format!(
+            "{}: upload this file to Gradescope as the assignment's autograder. If Gradescope's containers don't allow namespaces, \
                      its setup fails and names the alternative",
-                    zip.display()
-                ))
-            }
+            zip.display()
+        ))
+    }
 
-            /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.
-            fn write_folder(&self, path: &str, template: &str, out: &Path) -> Result<(), CliError> {
-                let io = CliError::io("cannot write the autograder");
-                let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program));
-                let files = self.fill(&[(path, template), ("grade.sh", include_str!("ci/grade.sh")), ("swarmlab.sha256", &checksum)])?;
+    /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.
+    fn write_folder(&self, path: &str, template: &str, out: &Path) -> Result<(), CliError> {
+        let io = CliError::io("cannot write the autograder");
+        let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program));
+        let files =
+            self.fill(&[(path, template), ("grade.sh", include_str!("ci/grade.sh")), ("swarmlab.sha256", &checksum)])?;
 
-                write_files(&files, out)?;
-                write_files(&self.assignment, out)?;
-                for (name, content) in &self.extra_files {
-                    replace(&out.join(name), content).map_err(&io)?;
-                }
-                // `Files` is meant for students' submissions, and drops any `.gitignore`.
-                fs::write(out.join(".gitignore"), "/grades/\n/shards/\n/submissions/\n/swarmlab\n").map_err(&io)?;
-
-                // The link lets the teacher try grade.sh here. It stays out of the repository.
-                let _ = fs::remove_file(out.join("swarmlab"));
-                std::env::current_exe().and_then(|program| symlink(program, out.join("swarmlab"))).map_err(&io)
-            }
+        write_files(&files, out)?;
+        write_files(&self.assignment, out)?;
+        for (name, content) in &self.extra_files {
+            replace(&out.join(name), content).map_err(&io)?;
         }
+        // `Files` is meant for students' submissions, and drops any `.gitignore`.
+        fs::write(out.join(".gitignore"), "/grades/\n/shards/\n/submissions/\n/swarmlab\n").map_err(&io)?;
 
-        /// Returns the frozen copy and the rosters, by name. They may exceed the size that [`Files`] allows.
-        fn extra_files(class: &Class, basis: &Basis) -> Result<Vec<(String, Vec<u8>)>, CliError> {
-            let mut extra_files = Vec::new();
-            if *basis != Basis::Draft {
-                extra_files.push((FROZEN.to_owned(), class.assignment.frozen().into_bytes()));
-            }
+        // The link lets the teacher try grade.sh here. It stays out of the repository.
+        let _ = fs::remove_file(out.join("swarmlab"));
+        std::env::current_exe().and_then(|program| symlink(program, out.join("swarmlab"))).map_err(&io)
+    }
+}
 
-            for (book, _) in &class.gradebooks {
-                let name = class.assignment.exceptions.roster.file.clone().unwrap_or_else(|| book.file.clone());
-                if Path::new(&name).file_name() != Some(name.as_ref()) {
-                    return Err(CliError::usage(format!(
-                        "an autograder needs the roster in the assignment's own folder; copy {name} there"
-                    )));
-                }
-                let roster = fs::read(class.folder.join(&name)).map_err(CliError::io("cannot read the roster"))?;
-                extra_files.push((name, roster));
-            }
-            Ok(extra_files)
+/// Returns the frozen copy and the rosters, by name. They may exceed the size that [`Files`] allows.
+fn extra_files(class: &Class, basis: &Basis) -> Result<Vec<(String, Vec<u8>)>, CliError> {
+    let mut extra_files = Vec::new();
+    if *basis != Basis::Draft {
+        extra_files.push((FROZEN.to_owned(), class.assignment.frozen().into_bytes()));
+    }
+
+    for (book, _) in &class.gradebooks {
+        let name = class.assignment.exceptions.roster.file.clone().unwrap_or_else(|| book.file.clone());
+        if Path::new(&name).file_name() != Some(name.as_ref()) {
+            return Err(CliError::usage(format!(
+                "an autograder needs the roster in the assignment's own folder; copy {name} there"
+            )));
         }
+        let roster = fs::read(class.folder.join(&name)).map_err(CliError::io("cannot read the roster"))?;
+        extra_files.push((name, roster));
+    }
+    Ok(extra_files)
+}
 
-        /// Returns the file name of this release's archive.
-        fn archive_name() -> String {
-            format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH)
-        }
+/// Returns the file name of this release's archive.
+fn archive_name() -> String {
+    format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH)
+}
 
 /// Returns a sheet with an answer that does nothing. Grading it shows whether a machine can grade.
 fn trial_sheet(class: &Class) -> String {

@@ -49,10 +49,15 @@ impl<'a> Feedback<'a> {
         if is_group {
             // Moodle would deliver the default group's report to everyone who has no group.
             let has_group = row.is_none_or(|row| row.group.is_some());
-            if has_group && !self.is_adjusted(id) && let Some(label) = label {
+            if has_group
+                && !self.is_adjusted(id)
+                && let Some(label) = label
+            {
                 self.add_for(&label, grade, &["Your own grade in Moodle includes any extension or adjustment.".into()]);
             }
-        } else if self.worksheet.is_some_and(Gradebook::is_anonymous) && let Some(label) = &label {
+        } else if self.worksheet.is_some_and(Gradebook::is_anonymous)
+            && let Some(label) = &label
+        {
             self.add_for(label, grade, self.results.remarks_of(id));
         } else {
             // The worksheet may be another assignment's, so the download's own number comes first.

@@ -67,7 +67,8 @@ pub struct GradeOptions {
 impl GradeOptions {
     /// Returns whether the teacher asked to grade this student's answer to this exercise.
     fn selects(&self, student: &str, exercise: &str) -> bool {
-        self.student.as_ref().is_none_or(|id| student.eq_ignore_ascii_case(id)) && self.exercise.as_ref().is_none_or(|id| id == exercise)
+        self.student.as_ref().is_none_or(|id| student.eq_ignore_ascii_case(id))
+            && self.exercise.as_ref().is_none_or(|id| id == exercise)
     }
 }
 
@@ -133,194 +134,198 @@ pub fn grade(
     // List the answers of the submissions that count.
     let (counted, origins): (Vec<_>, Vec<_>) =
         intake.submissions.iter().zip(&intake.origins).filter(|(one, _)| one.counts).unzip();
-        let editions = editions(class, origins.iter().map(|origin| &origin.variant))?;
-        let attempts = attempts(&counted, &editions, &assignment.images);
+    let editions = editions(class, origins.iter().map(|origin| &origin.variant))?;
+    let attempts = attempts(&counted, &editions, &assignment.images);
 
-        // Replay those that aren't cached.
-        let mut replays = Replays::open(options)?;
-        let pending = replays.load_cached(&attempts);
-        let todo = replays.schedule(&attempts, &pending)?;
-        if !todo.is_empty() {
-            replays.run(&todo, Replayer::new(engine, content, &assignment.images)?);
-        }
-
-        // Turn the replays into points.
-        let variants = assignment.variants(roster);
-        let grades = attempts.iter().map(|one| assignment.grade(one.edition, &variants, one.submission, &replays.of(one)));
-        let mut results = Results::new(assignment, any, roster, &intake, grades.collect());
-
-        // Add what the teacher has to know or decide.
-        results.class.notes.extend(notes.iter().cloned());
-        results.warnings.append(&mut download.warnings);
-        results.verify_stamps(assignment, &intake);
-        if !options.decisions.accept_replays {
-            replays.report_doubts(class, &attempts, &mut results);
-        }
-        if !download.is_single {
-            compare_with_records(class, &download, options.decisions, &mut results);
-        }
-        Ok(Graded { results, left_out: replays.left_out })
+    // Replay those that aren't cached.
+    let mut replays = Replays::open(options)?;
+    let pending = replays.load_cached(&attempts);
+    let todo = replays.schedule(&attempts, &pending)?;
+    if !todo.is_empty() {
+        replays.run(&todo, Replayer::new(engine, content, &assignment.images)?);
     }
 
-    /// Returns the assignment's version for each of these student ids.
-    fn editions<'a>(class: &Class, variants: impl Iterator<Item = &'a String>) -> Result<Vec<Edition>, CliError> {
-        let editions: Result<_, Vec<Diagnostic>> = variants.map(|id| class.assignment.edition_of(id)).collect();
-        editions.map_err(|found| CliError::usage(found.iter().map(|item| format!("{item}\n")).collect::<String>()))
+    // Turn the replays into points.
+    let variants = assignment.variants(roster);
+    let grades = attempts.iter().map(|one| assignment.grade(one.edition, &variants, one.submission, &replays.of(one)));
+    let mut results = Results::new(assignment, any, roster, &intake, grades.collect());
+
+    // Add what the teacher has to know or decide.
+    results.class.notes.extend(notes.iter().cloned());
+    results.warnings.append(&mut download.warnings);
+    results.verify_stamps(assignment, &intake);
+    if !options.decisions.accept_replays {
+        replays.report_doubts(class, &attempts, &mut results);
     }
+    if !download.is_single {
+        compare_with_records(class, &download, options.decisions, &mut results);
+    }
+    Ok(Graded { results, left_out: replays.left_out })
+}
 
-    /// Pairs each submission with its edition, and finds its answers.
-    fn attempts<'a>(submissions: &[&'a Submission], editions: &'a [Edition], images: &[String]) -> Vec<Attempt<'a>> {
-        let mut labs = LabHashes::default();
-        let mut attempts = Vec::new();
-        for (&submission, edition) in submissions.iter().zip(editions) {
-            let mut tasks = Vec::new();
-            for exercise in &edition.exercises {
-                let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
-                let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
+/// Returns the assignment's version for each of these student ids.
+fn editions<'a>(class: &Class, variants: impl Iterator<Item = &'a String>) -> Result<Vec<Edition>, CliError> {
+    let editions: Result<_, Vec<Diagnostic>> = variants.map(|id| class.assignment.edition_of(id)).collect();
+    editions.map_err(|found| CliError::usage(found.iter().map(|item| format!("{item}\n")).collect::<String>()))
+}
 
-                let fixtures = edition.fixtures.get(&exercise.lab.id);
-                let answer = Answer { exercise, fixtures, commands, files: &submission.files };
-                let key = labs.key(&answer, images);
-                tasks.push(Task { answer, key });
-            }
-            attempts.push(Attempt { submission, edition, tasks });
+/// Pairs each submission with its edition, and finds its answers.
+fn attempts<'a>(submissions: &[&'a Submission], editions: &'a [Edition], images: &[String]) -> Vec<Attempt<'a>> {
+    let mut labs = LabHashes::default();
+    let mut attempts = Vec::new();
+    for (&submission, edition) in submissions.iter().zip(editions) {
+        let mut tasks = Vec::new();
+        for exercise in &edition.exercises {
+            let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
+            let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
+
+            let fixtures = edition.fixtures.get(&exercise.lab.id);
+            let answer = Answer { exercise, fixtures, commands, files: &submission.files };
+            let key = labs.key(&answer, images);
+            tasks.push(Task { answer, key });
         }
-        attempts
+        attempts.push(Attempt { submission, edition, tasks });
+    }
+    attempts
+}
+
+/// The replays of one run of grading. Identical answers have the same cache key, so they share one replay.
+struct Replays<'o> {
+    options: &'o GradeOptions,
+    cache: ReplayCache,
+    /// The caches of the shards that are merged.
+    merged: Vec<ReplayCache>,
+    by_key: BTreeMap<String, Replayed>,
+    /// See [`Graded::left_out`].
+    left_out: usize,
+}
+
+impl<'o> Replays<'o> {
+    fn open(options: &'o GradeOptions) -> Result<Self, CliError> {
+        let io = CliError::io("cannot create the grading cache");
+        let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
+        let merged: Vec<ReplayCache> = options.merged.iter().cloned().map(ReplayCache::existing).collect();
+        Ok(Self { options, cache, merged, by_key: BTreeMap::new(), left_out: 0 })
     }
 
-    /// The replays of one run of grading. Identical answers have the same cache key, so they share one replay.
-    struct Replays<'o> {
-        options: &'o GradeOptions,
-        cache: ReplayCache,
-        /// The caches of the shards that are merged.
-        merged: Vec<ReplayCache>,
-        by_key: BTreeMap<String, Replayed>,
-        /// See [`Graded::left_out`].
-        left_out: usize,
-    }
-
-    impl<'o> Replays<'o> {
-        fn open(options: &'o GradeOptions) -> Result<Self, CliError> {
-            let io = CliError::io("cannot create the grading cache");
-            let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
-            let merged: Vec<ReplayCache> = options.merged.iter().cloned().map(ReplayCache::existing).collect();
-            Ok(Self { options, cache, merged, by_key: BTreeMap::new(), left_out: 0 })
-        }
-
-        /// Loads the cached replays, and returns the keys of the selected answers that still have to run.
-        fn load_cached(&mut self, attempts: &[Attempt<'_>]) -> BTreeSet<String> {
-            let mut pending = BTreeSet::new();
-            for attempt in attempts {
-                for Task { answer, key } in &attempt.tasks {
-                    let is_selected = self.options.selects(&attempt.submission.student.id, &answer.exercise.id);
-                    let must_run_again = is_selected && self.options.again;
-                    if !must_run_again && let Some(replay) = self.cached(key) {
-                        self.by_key.insert(key.clone(), replay);
-                    } else if is_selected {
-                        pending.insert(key.clone());
-                    } else {
-                        self.left_out += 1;
-                    }
+    /// Loads the cached replays, and returns the keys of the selected answers that still have to run.
+    fn load_cached(&mut self, attempts: &[Attempt<'_>]) -> BTreeSet<String> {
+        let mut pending = BTreeSet::new();
+        for attempt in attempts {
+            for Task { answer, key } in &attempt.tasks {
+                let is_selected = self.options.selects(&attempt.submission.student.id, &answer.exercise.id);
+                let must_run_again = is_selected && self.options.again;
+                if !must_run_again && let Some(replay) = self.cached(key) {
+                    self.by_key.insert(key.clone(), replay);
+                } else if is_selected {
+                    pending.insert(key.clone());
+                } else {
+                    self.left_out += 1;
                 }
             }
-            pending
         }
+        pending
+    }
 
-        /// Looks up a replay. One that comes from a shard is copied to this run's cache.
-        fn cached(&self, key: &str) -> Option<Replayed> {
-            if let Some(replay) = self.by_key.get(key) {
-                return Some(replay.clone());
-            }
-            if let Some(replay) = self.merged.iter().find_map(|shard| shard.get(key)) {
-                let _ = self.cache.put(key, &replay);
-                return Some(replay);
-            }
-            self.cache.get(key)
+    /// Looks up a replay. One that comes from a shard is copied to this run's cache.
+    fn cached(&self, key: &str) -> Option<Replayed> {
+        if let Some(replay) = self.by_key.get(key) {
+            return Some(replay.clone());
         }
+        if let Some(replay) = self.merged.iter().find_map(|shard| shard.get(key)) {
+            let _ = self.cache.put(key, &replay);
+            return Some(replay);
+        }
+        self.cache.get(key)
+    }
 
-        /// Returns this shard's part of the `pending` answers, slowest first.
-        fn schedule<'a>(&mut self, attempts: &'a [Attempt<'a>], pending: &BTreeSet<String>) -> Result<Vec<&'a Task<'a>>, CliError> {
-            let mut seen = BTreeSet::new();
-            let tasks = attempts.iter().flat_map(|attempt| &attempt.tasks);
-            let mut distinct: Vec<&Task<'_>> = tasks.filter(|task| seen.insert(&task.key)).collect();
-            distinct.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
+    /// Returns this shard's part of the `pending` answers, slowest first.
+    fn schedule<'a>(
+        &mut self,
+        attempts: &'a [Attempt<'a>],
+        pending: &BTreeSet<String>,
+    ) -> Result<Vec<&'a Task<'a>>, CliError> {
+        let mut seen = BTreeSet::new();
+        let tasks = attempts.iter().flat_map(|attempt| &attempt.tasks);
+        let mut distinct: Vec<&Task<'_>> = tasks.filter(|task| seen.insert(&task.key)).collect();
+        distinct.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
 
-            // Dealing out all answers, cached or not, gives every shard the same division and a similar load.
-            let shard = self.options.shard.unwrap_or(Shard { number: 1, count: 1 });
-            let dealt = distinct.into_iter().skip(shard.number - 1).step_by(shard.count);
-            let todo: Vec<_> = dealt.filter(|task| pending.contains(&task.key)).collect();
-            self.left_out += pending.len() - todo.len();
+        // Dealing out all answers, cached or not, gives every shard the same division and a similar load.
+        let shard = self.options.shard.unwrap_or(Shard { number: 1, count: 1 });
+        let dealt = distinct.into_iter().skip(shard.number - 1).step_by(shard.count);
+        let todo: Vec<_> = dealt.filter(|task| pending.contains(&task.key)).collect();
+        self.left_out += pending.len() - todo.len();
 
-            if !self.merged.is_empty() && !todo.is_empty() {
-                return Err(CliError::usage(format!(
-                    "{} of the answers are in none of the shards. Every shard must finish, with the same submissions, assignment and build of \
+        if !self.merged.is_empty() && !todo.is_empty() {
+            return Err(CliError::usage(format!(
+                "{} of the answers are in none of the shards. Every shard must finish, with the same submissions, assignment and build of \
                      swarmlab as this command. To run the missing answers here, repeat it without --merge",
-                    todo.len()
-                )));
-            }
-            Ok(todo)
+                todo.len()
+            )));
         }
+        Ok(todo)
+    }
 
-        /// Replays the answers in parallel, and caches each replay that had no infrastructure error.
-        fn run(&mut self, todo: &[&Task<'_>], mut replayer: Replayer<'_>) {
-            let options = self.options;
-            let mut progress = Progress::new(todo.len(), options.jobs);
-            replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
+    /// Replays the answers in parallel, and caches each replay that had no infrastructure error.
+    fn run(&mut self, todo: &[&Task<'_>], mut replayer: Replayer<'_>) {
+        let options = self.options;
+        let mut progress = Progress::new(todo.len(), options.jobs);
+        replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
 
-            let mut cache_error = None;
-            let work = |task: &&Task<'_>| replayer.replay(&task.answer);
-            worker_pool::run_parallel(options.jobs, todo, work, |task, (replay, took)| {
-                progress.done(&task.answer.exercise.id, took);
-                if replay.replay.trouble.is_none()
-                    && let Err(error) = self.cache.put(&task.key, &replay)
-                {
-                    cache_error = Some(error);
-                }
-                self.by_key.insert(task.key.clone(), replay);
-            });
-            progress.end();
-
-            if let Some(error) = cache_error {
-                eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.cache_dir.display());
+        let mut cache_error = None;
+        let work = |task: &&Task<'_>| replayer.replay(&task.answer);
+        worker_pool::run_parallel(options.jobs, todo, work, |task, (replay, took)| {
+            progress.done(&task.answer.exercise.id, took);
+            if replay.replay.trouble.is_none()
+                && let Err(error) = self.cache.put(&task.key, &replay)
+            {
+                cache_error = Some(error);
             }
-        }
+            self.by_key.insert(task.key.clone(), replay);
+        });
+        progress.end();
 
-        /// Returns the replays of an attempt's answers, with the line numbers of its own sheet.
-        fn of(&self, attempt: &Attempt<'_>) -> Vec<Replay> {
-            let found = attempt.tasks.iter().filter_map(|task| {
-                let replay = self.by_key.get(&task.key)?.replay.clone();
-                Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
-            });
-            found.collect()
-        }
-
-        /// Asks the teacher about each replay that may differ from what the student did.
-        fn report_doubts(&self, class: &Class, attempts: &[Attempt<'_>], results: &mut Results) {
-            for Attempt { submission, tasks, .. } in attempts {
-                for Task { answer, key } in tasks {
-                    let Some(doubt) = self.by_key.get(key).and_then(|replayed| replayed.doubt.as_ref()) else { continue };
-                    let why = doubt.describe(answer.commands);
-                    results.doubt_answer(&class.assignment, &submission.student.id, answer.exercise, &why);
-                }
-            }
+        if let Some(error) = cache_error {
+            eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.cache_dir.display());
         }
     }
 
-    /// Compares a whole class's grades with the listed times, the unfetched repositories and Moodle's worksheet.
-    fn compare_with_records(class: &Class, download: &Download, decisions: Decisions, results: &mut Results) {
-        for grade in download.times.keys().filter_map(|at| results.class.grades.get(*at)) {
-            if grade.submission.is_empty() {
-                results.warnings.push(download::unused_time(&grade.student.id));
+    /// Returns the replays of an attempt's answers, with the line numbers of its own sheet.
+    fn of(&self, attempt: &Attempt<'_>) -> Vec<Replay> {
+        let found = attempt.tasks.iter().filter_map(|task| {
+            let replay = self.by_key.get(&task.key)?.replay.clone();
+            Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
+        });
+        found.collect()
+    }
+
+    /// Asks the teacher about each replay that may differ from what the student did.
+    fn report_doubts(&self, class: &Class, attempts: &[Attempt<'_>], results: &mut Results) {
+        for Attempt { submission, tasks, .. } in attempts {
+            for Task { answer, key } in tasks {
+                let Some(doubt) = self.by_key.get(key).and_then(|replayed| replayed.doubt.as_ref()) else { continue };
+                let why = doubt.describe(answer.commands);
+                results.doubt_answer(&class.assignment, &submission.student.id, answer.exercise, &why);
             }
         }
+    }
+}
 
-        for (student, why) in &download.unfetched {
-            results.mark_unfetched(student, why);
-        }
-        if let Some((book, links)) = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some()) {
-            results.compare_with(&class.assignment, book, links, decisions, jiff::Timestamp::now());
+/// Compares a whole class's grades with the listed times, the unfetched repositories and Moodle's worksheet.
+fn compare_with_records(class: &Class, download: &Download, decisions: Decisions, results: &mut Results) {
+    for grade in download.times.keys().filter_map(|at| results.class.grades.get(*at)) {
+        if grade.submission.is_empty() {
+            results.warnings.push(download::unused_time(&grade.student.id));
         }
     }
+
+    for (student, why) in &download.unfetched {
+        results.mark_unfetched(student, why);
+    }
+    if let Some((book, links)) = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some()) {
+        results.compare_with(&class.assignment, book, links, decisions, jiff::Timestamp::now());
+    }
+}
 
 /// Estimates the relative cost of grading an answer, based on the steps that must run before the exercise. Steps that
 /// inject faults take longest.

@@ -79,7 +79,13 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &
 }
 
 /// Writes the file of grades for each course system, and returns a warning for each that isn't possible.
-fn write_uploads(class: &Class, results: &mut Results, decisions: Decisions, folder: &Path, written: &mut Written) -> io::Result<Vec<String>> {
+fn write_uploads(
+    class: &Class,
+    results: &mut Results,
+    decisions: Decisions,
+    folder: &Path,
+    written: &mut Written,
+) -> io::Result<Vec<String>> {
     // An outdated file must not be uploaded by mistake.
     UPLOADS.iter().for_each(|name| drop(fs::remove_file(folder.join(name))));
 

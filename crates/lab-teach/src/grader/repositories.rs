@@ -96,7 +96,7 @@ fn slug(name: &str) -> String {
         .filter(|part| !part.is_empty())
         .collect::<Vec<_>>()
         .join("-")
-    }
+}
 
 enum FetchError {
     NoGit,

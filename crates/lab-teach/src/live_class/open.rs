@@ -87,7 +87,10 @@ async fn run_server(
     announce: &dyn Fn(&Opened),
 ) -> Result<(), CliError> {
     let (listen, listeners) = bind(saved.listen).await.map_err(|error| {
-        CliError::usage(format!("cannot listen on {}: {error}; choose another port or local address with `--listen`", saved.listen))
+        CliError::usage(format!(
+            "cannot listen on {}: {error}; choose another port or local address with `--listen`",
+            saved.listen
+        ))
     })?;
     saved.listen = listen;
 

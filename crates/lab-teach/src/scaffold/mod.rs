@@ -78,7 +78,7 @@ fn example_exercise(name: &str, toml: &mut String) -> Result<Files, CliError> {
     // Every check names the service, so a copy earns nothing. The range makes it unlikely that two students share a name.
     let number = format!("{}_number", name.replace('-', "_"));
     let definitions =
-    format!("{placeholder} = {{ from = 2, to = 6 }}\n{number} = {{ from = 1000000, to = 9999999 }}\n");
+        format!("{placeholder} = {{ from = 2, to = 6 }}\n{number} = {{ from = 1000000, to = 9999999 }}\n");
 
     toml.push_str(&(exercise_table(name, name) + include_str!("hidden.toml")));
     *toml = with_placeholders(toml, &definitions);
@@ -127,7 +127,8 @@ pub fn new_lab(dir: &Path, name: &str) -> Result<(), CliError> {
     } else {
         "# Summary\n\n".into()
     };
-    let summary = format!("{}\n{}", summary.strip_suffix('\n').unwrap_or(&summary), fill("- [TITLE](NAME.md)\n", name, ""));
+    let summary =
+        format!("{}\n{}", summary.strip_suffix('\n').unwrap_or(&summary), fill("- [TITLE](NAME.md)\n", name, ""));
     let mut texts = vec![(chapter, example_chapter(name)), (lab, example_lab(name)), (contents.to_owned(), summary)];
 
     // Add the files that all chapters share, unless the book has them already.

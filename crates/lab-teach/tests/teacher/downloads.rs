@@ -52,8 +52,7 @@ fn upload(layout: &str, at: usize, work: &Work) -> (String, Vec<u8>) {
         return (path.replace("FILE", "sheet.md"), own);
     }
 
-    let mut files: Files =
-        work.extras.iter().map(|(path, id)| (path.replace("ID", id), sheet(id, "wrong"))).collect();
+    let mut files: Files = work.extras.iter().map(|(path, id)| (path.replace("ID", id), sheet(id, "wrong"))).collect();
     files.push((work.sheet_path.into(), own));
     (path.replace("FILE", "work.zip"), zip(&files))
 }

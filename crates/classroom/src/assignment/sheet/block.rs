@@ -77,10 +77,12 @@ impl Block<'_> {
         let before = notes.len();
         let commands = self.commands(notes);
         let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
-        if commands.is_empty() && notes.len() == before && let Some(line_index) = self.lines.iter().position(is_filled) {
+        if commands.is_empty()
+            && notes.len() == before
+            && let Some(line_index) = self.lines.iter().position(is_filled)
+        {
             self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
         }
-
 
         // Keep what stands between each command and the next, without empty prompts.
         let ends = commands.iter().skip(1).map(|next| next.line_index).chain([self.lines.len()]);
@@ -91,7 +93,6 @@ impl Block<'_> {
                 below.insert(self.first_line + command.line_index, lines.join("\n"));
             }
         }
-
 
         // Write each command on its original lines, and leave all other lines empty.
         let mut out = vec![String::new(); self.lines.len()];
@@ -115,7 +116,8 @@ impl Block<'_> {
     /// Finds the commands among the block's lines.
     fn commands(&self, notes: &mut Vec<Diagnostic>) -> Vec<Found> {
         let is_bare = self.is_bare();
-        let mut reading = Reading { is_bare, commands: Vec::new(), node: self.default_node.to_owned(), output: Output::None };
+        let mut reading =
+            Reading { is_bare, commands: Vec::new(), node: self.default_node.to_owned(), output: Output::None };
 
         let mut next = 0;
         while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
@@ -133,7 +135,8 @@ impl Block<'_> {
             }
 
             let text = self.clean(&whole, line_index, notes);
-            if is_bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';']) {
+            if is_bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';'])
+            {
                 self.note(
                     notes,
                     line_index,
@@ -142,7 +145,8 @@ impl Block<'_> {
                 );
             }
 
-            reading.output = if !is_bare && prompt::may_print_commands(&text) { Output::Ambiguous } else { Output::Plain };
+            reading.output =
+                if !is_bare && prompt::may_print_commands(&text) { Output::Ambiguous } else { Output::Plain };
             let found = Found { line_index, node: reading.node.clone(), text };
             reading.commands.extend(self.place(found, &mut reading.node));
         }
@@ -150,7 +154,13 @@ impl Block<'_> {
     }
 
     /// Switches to the prompt's node and returns the command after the prompt, or `None` if the node is unknown.
-    fn read_prompted<'l>(&self, prompt: Prompt<'l>, line_index: usize, reading: &mut Reading, notes: &mut Vec<Diagnostic>) -> Option<&'l str> {
+    fn read_prompted<'l>(
+        &self,
+        prompt: Prompt<'l>,
+        line_index: usize,
+        reading: &mut Reading,
+        notes: &mut Vec<Diagnostic>,
+    ) -> Option<&'l str> {
         let prompt = self.merge_second_prompt(prompt);
         match prompt.host {
             Some(host) if self.is_node(&host) => reading.node = host,
@@ -186,7 +196,13 @@ impl Block<'_> {
     }
 
     /// Returns the command on a line without a prompt, or `None` if the line is output or a comment.
-    fn read_unprompted<'l>(&self, line: &'l str, line_index: usize, reading: &mut Reading, notes: &mut Vec<Diagnostic>) -> Option<&'l str> {
+    fn read_unprompted<'l>(
+        &self,
+        line: &'l str,
+        line_index: usize,
+        reading: &mut Reading,
+        notes: &mut Vec<Diagnostic>,
+    ) -> Option<&'l str> {
         let text = line.trim();
         let in_output = reading.output != Output::None;
         let ambiguous = reading.output == Output::Ambiguous;
@@ -257,7 +273,8 @@ impl Block<'_> {
         while let Some(line) = self.lines.get(*next + lines.len() - 1) {
             // A line continues the command if it starts with `>`, or if the shell would ask for more.
             let marked = if *line == ">" { Some("") } else { line.strip_prefix("> ") };
-            let is_prompt = prompt::standard(line).is_some() || (!script.in_here_document() && self.prompt(line).is_some());
+            let is_prompt =
+                prompt::standard(line).is_some() || (!script.in_here_document() && self.prompt(line).is_some());
             let is_needed = script.is_open() && !is_prompt && lines.len() < confirmed_len + MAX_CONTINUATION;
             let more = match marked {
                 Some(more) => more,
@@ -302,7 +319,10 @@ impl Block<'_> {
 
             let is_syntax = script.is_syntax(offset);
             let rest = &text[offset..];
-            if is_syntax && calls_program(&out, rest, "sudo") && let Some(command) = after_sudo(rest) {
+            if is_syntax
+                && calls_program(&out, rest, "sudo")
+                && let Some(command) = after_sudo(rest)
+            {
                 // Remove `sudo`: every command already runs as the root user.
                 skip_to = text.len() - command.len();
                 continue;
@@ -333,12 +353,11 @@ impl Block<'_> {
             return Some(self.diagnostic(line_index, &what, "plain quotes, hyphens and spaces"));
         }
         if is_special_space(c) {
-            let what =
-                format!("the text contains a non-breaking or other special space (U+{:04X})", u32::from(c));
-                return Some(self.diagnostic(line_index, &what, "a plain space, unless the special space is intentional"));
-            }
-            None
+            let what = format!("the text contains a non-breaking or other special space (U+{:04X})", u32::from(c));
+            return Some(self.diagnostic(line_index, &what, "a plain space, unless the special space is intentional"));
         }
+        None
+    }
 
     /// Decides which machine a command runs on. For example, `swarmlab fault` must run on the student's own machine.
     /// For a plain `swarmlab shell NODE`, this only updates `node` and returns `None`.

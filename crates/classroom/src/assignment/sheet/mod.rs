@@ -334,7 +334,9 @@ fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
             open = Some(Open { start: index, first_blank: None });
         } else if is_fence && line.trim_end().trim_start_matches('`').is_empty() {
             open = None;
-        } else if line.is_empty() && let Some(block) = &mut open {
+        } else if line.is_empty()
+            && let Some(block) = &mut open
+        {
             block.first_blank.get_or_insert(index);
         }
     }

@@ -15,7 +15,6 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
         class.gradebooks.iter().rposition(|(book, links)| book.is_anonymous() && links.iter().all(Option::is_none));
     let Some(worksheet) = unlinked else { return };
 
-
     // Collect the numbers of the participants whose sheets name each student.
     let mut claims: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
     let mut signed = Vec::new();
@@ -26,7 +25,6 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
             signed.push((upload, label, student));
         }
     }
-
 
     // Link the uploads for which participant and student match one to one.
     let (book, links) = &mut class.gradebooks[worksheet];

@@ -136,7 +136,6 @@ impl Survey {
             return;
         }
 
-
         // The entry is one student's work, so it counts as at most one author.
         self.has_name |= owner != Owner::Unknown || inner.has_name;
         let is_named_file = !node.is_folder() && owner != Owner::Unknown;

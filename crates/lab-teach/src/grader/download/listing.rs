@@ -51,7 +51,6 @@ impl Listing {
                 continue;
             };
 
-
             // This entry holds uploads itself.
             let is_like_upload = !node.is_folder() || Owner::of(&name, class) != Owner::Unknown;
             let inside = Location {
@@ -102,7 +101,6 @@ impl Listing {
         if owner.is_certain() || is_listed || !can_open {
             return Ok(None);
         }
-
 
         // An archive counts towards the download's limits only if it turns out to hold uploads.
         let mut usage = self.usage;

@@ -208,7 +208,9 @@ fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
                 if indent == "  - " {
                     metadata.students.push(Vec::new());
                 }
-                if !value.is_empty() && let Some(keys) = metadata.students.last_mut() {
+                if !value.is_empty()
+                    && let Some(keys) = metadata.students.last_mut()
+                {
                     // A name is the least reliable key, so it comes last.
                     keys.insert(if key == "name" { keys.len() } else { 0 }, value.to_owned());
                 }

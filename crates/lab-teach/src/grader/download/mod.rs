@@ -105,7 +105,6 @@ impl Download {
         let gradescope = metadata::gradescope_run(&path);
         let mut listing = Listing::default();
 
-
         // Gradebooks come first, because the times may refer to their students.
         let mut children = (*root.children()).clone();
         let is_class_folder = gradescope.is_none() && root.is_folder() && !is_one_folder(&name, &root, class, expected);
@@ -256,7 +255,6 @@ fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: 
     let path = format!("{}{name}", at.prefix);
     let top = name.split('/').next().unwrap_or(name);
     let top_path = format!("{}{top}", at.prefix);
-
 
     // The teacher's [owners] take precedence over the metadata, and that over the name.
     let owners = [&path, name, &top_path, top].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));

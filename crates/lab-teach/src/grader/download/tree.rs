@@ -348,8 +348,7 @@ fn read_into(path: String, node: &Node, depth: usize, left: &mut usize, all: &mu
 
     // The end of the allowance is reserved for Markdown files, which may be the sheet.
     let is_text = path.ends_with(".md") && *left > limits::FILES_BYTES;
-    let entry =
-        if is_text || *left > 2 * limits::FILES_BYTES { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
+    let entry = if is_text || *left > 2 * limits::FILES_BYTES { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
     if let Entry::File(bytes) = &entry {
         *left = left.saturating_sub(bytes.len());
     }
