@@ -42,7 +42,16 @@ pub enum Problem {
 /// Returns a cluster's problems. The nodes that `injected` lists as down are left out.
 pub fn find(cluster: &dyn Cluster, injected: &FaultState) -> Vec<Problem> {
     let up = cluster.nodes().iter().filter(|node| injected.nodes.iter().all(|down| down.name != node.name));
-    full_disk().into_iter().chain(up.filter_map(|node| of_node(cluster, &node.name))).collect()
+    let mut problems = Vec::from_iter(full_disk());
+
+    // Ask all nodes concurrently, so that the timeouts of unresponsive daemons don't add up.
+    std::thread::scope(|scope| {
+        let requests: Vec<_> = up.map(|node| scope.spawn(move || of_node(cluster, &node.name))).collect();
+        for request in requests {
+            problems.extend(request.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+    });
+    problems
 }
 
 /// Checks the file systems that hold this user's labs.
