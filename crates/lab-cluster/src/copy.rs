@@ -41,21 +41,35 @@ pub fn receive(input: impl Read, destination: &Path, name: &OsStr) -> io::Result
     let target = if destination.is_dir() { destination.join(name) } else { destination.to_owned() };
     let mut archive = tar::Archive::new(input.take(MAX_BYTES));
     let mut entries = archive.entries()?;
-    let mut first = entries.next().ok_or(io::ErrorKind::UnexpectedEof)??;
-    if !first.header().entry_type().is_dir() {
-        if target.as_os_str().as_encoded_bytes().ends_with(b"/") {
-            return Err(io::Error::other("no such directory"));
-        }
-        let mut partial = tempfile::NamedTempFile::new_in(target.parent().unwrap_or(Path::new(".")))?;
-        if io::copy(&mut first, &mut partial)? != first.size() {
-            return Err(io::Error::other(format!("the copy ended early; the limit is {} GiB", MAX_BYTES >> 30)));
-        }
-        partial.as_file().set_permissions(fs::Permissions::from_mode(first.header().mode()? & 0o755))?;
-        return partial.persist(&target).map(drop).map_err(|failure| failure.error);
+
+    let first = entries.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+    if first.header().entry_type().is_dir() {
+        receive_directory(entries, &target)
+    } else {
+        receive_file(first, &target)
     }
+}
+
+fn receive_file(mut file: tar::Entry<'_, impl Read>, target: &Path) -> io::Result<()> {
+    if target.as_os_str().as_encoded_bytes().ends_with(b"/") {
+        return Err(io::Error::other("no such directory"));
+    }
+
+    let mut partial = tempfile::NamedTempFile::new_in(target.parent().unwrap_or(Path::new(".")))?;
+    if io::copy(&mut file, &mut partial)? != file.size() {
+        return Err(io::Error::other(format!("the copy ended early; the limit is {} GiB", MAX_BYTES >> 30)));
+    }
+
+    partial.as_file().set_permissions(fs::Permissions::from_mode(file.header().mode()? & 0o755))?;
+    partial.persist(target)?;
+    Ok(())
+}
+
+fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path) -> io::Result<()> {
     if !target.is_dir() {
-        fs::create_dir(&target)?;
+        fs::create_dir(target)?;
     }
+
     let mut directories = Vec::new();
     for entry in entries {
         let mut entry = entry?;
@@ -64,11 +78,12 @@ pub fn receive(input: impl Read, destination: &Path, name: &OsStr) -> io::Result
             // A read-only directory would refuse its own contents, so wait with its mode until the end.
             directories.push(entry);
         } else {
-            entry.unpack_in(&target)?;
+            entry.unpack_in(target)?;
         }
     }
+
     for mut directory in directories.into_iter().rev() {
-        directory.unpack_in(&target)?;
+        directory.unpack_in(target)?;
     }
     Ok(())
 }
@@ -87,7 +102,12 @@ pub fn main(args: &[OsString]) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    result.inspect_err(|error| eprint!("{}: {error}", path.display())).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+
+    if let Err(error) = result {
+        eprint!("{}: {error}", path.display());
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 #[cfg(test)]
@@ -110,11 +130,13 @@ mod tests {
             header.set_cksum();
             archive.append(&header, io::empty()).unwrap();
         };
+
         add(".", tar::EntryType::Directory, Path::new(""));
         add("program", tar::EntryType::Regular, Path::new(""));
         add("../above", tar::EntryType::Regular, Path::new(""));
         add("link", tar::EntryType::Symlink, dir.path());
         add("link/through", tar::EntryType::Regular, Path::new(""));
+
         assert!(receive(&archive.into_inner().unwrap()[..], dir.path(), "copy".as_ref()).is_err());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
         assert_eq!(dir.path().join("copy/program").metadata().unwrap().permissions().mode() & 0o7777, 0o755);

@@ -20,6 +20,7 @@ pub fn main(args: &[String]) -> ExitCode {
         eprintln!("{NAME} needs a terminal. In a script, write the file with `cat > {file} <<'EOF'`.");
         return ExitCode::FAILURE;
     }
+
     // The list of keys is a message, and must not disappear while a beginner is still looking for it.
     let config = kibi::Config { message_dur: Duration::from_secs(24 * 3600), ..kibi::Config::default() };
     match kibi::Editor::new(config).and_then(|mut editor| editor.run(Some(file))) {

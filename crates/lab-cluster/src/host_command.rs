@@ -252,25 +252,26 @@ pub enum ParseError {
 
 /// Parses a `lab$` command.
 pub fn parse(line: &str) -> Result<HostCommand, ParseError> {
-    match Line::try_parse_from(line.split_whitespace()) {
-        Ok(Line { program: Program::Swarmlab(Swarmlab::Fault { action }) }) => Ok(HostCommand::Fault(action)),
-        Ok(Line { program: Program::Swarmlab(Swarmlab::Backup { action }) }) => Ok(HostCommand::Backup(action)),
-        Ok(Line { program: Program::Curl(curl) }) => {
+    match Line::try_parse_from(line.split_whitespace()).map_err(|error| shorten(&error))?.program {
+        Program::Swarmlab(Swarmlab::Fault { action }) => Ok(HostCommand::Fault(action)),
+        Program::Swarmlab(Swarmlab::Backup { action }) => Ok(HostCommand::Backup(action)),
+        Program::Curl(curl) => {
             host_http::port(&curl.url)?;
             Ok(HostCommand::Curl(curl))
         }
-        // For these kinds of error, clap's message is a whole help page, so use a short error instead.
-        Err(error)
-            if matches!(error.kind(), DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand | DisplayVersion) =>
-        {
-            Err(ParseError::Incomplete)
-        }
-        Err(error) => {
-            let text = error.to_string();
-            let first: Vec<&str> = text.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
-            Err(ParseError::Argument(first.join(" ").trim_start_matches("error: ").to_owned()))
-        }
     }
+}
+
+/// Reduces clap's message to one line.
+fn shorten(error: &clap::Error) -> ParseError {
+    // For these kinds of error, the message is a whole help page.
+    if matches!(error.kind(), DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand | DisplayVersion) {
+        return ParseError::Incomplete;
+    }
+
+    let text = error.to_string();
+    let first_paragraph: Vec<&str> = text.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
+    ParseError::Argument(first_paragraph.join(" ").trim_start_matches("error: ").to_owned())
 }
 
 impl HostCommand {
@@ -291,8 +292,10 @@ impl HostCommand {
             Self::Backup(action) => (0, action.run(cluster)?, String::new()),
             Self::Curl(curl) => host_http::curl(cluster, &curl.url, curl.silent && !curl.show_error, curl.fail)?,
         };
+
         let output = format!("{stdout}{stderr}").into_bytes();
-        let (stdout, stderr) = (stdout.into_bytes(), stderr.into_bytes());
+        let stdout = stdout.into_bytes();
+        let stderr = stderr.into_bytes();
         Ok(ExecResult { exit_code, stdout, stderr, output, duration: started.elapsed(), ..ExecResult::default() })
     }
 }
@@ -341,26 +344,16 @@ impl FaultAction {
                     _ => Direction::Both,
                 };
                 require_distinct_peer(&node, peer.as_deref())?;
-                let (ports, among) = match one.then(|| riddle(&node, &ports)).flatten() {
+
+                // With `--one`, only one port is blocked, and the learner sees the ports that it is `among`.
+                let secret_port = if one { riddle(&node, &ports) } else { None };
+                let (ports, among) = match secret_port {
                     Some(port) => (vec![port], ports),
                     None => (ports, Vec::new()),
                 };
                 Fault::Block { node, ports, peer, direction, among }
             }
-            Self::Partition { nodes, from } => {
-                let others = || cluster.nodes().iter().map(|n| n.name.clone()).filter(|n| !nodes.contains(n)).collect();
-                let from = if from.is_empty() { others() } else { from };
-                if let Some(node) = nodes.iter().find(|node| from.contains(node)) {
-                    return Err(EngineError::Spec(format!("{node} cannot be on both sides of a partition")));
-                }
-                if from.is_empty() {
-                    return Err(EngineError::Spec(
-                        "a partition needs nodes on both sides; one side has all the nodes but the other side is empty"
-                            .to_owned(),
-                    ));
-                }
-                Fault::Partition { nodes, from }
-            }
+            Self::Partition { nodes, from } => partition(cluster, nodes, from)?,
             Self::Loss { node, percent, peer } => {
                 require_distinct_peer(&node, peer.as_deref())?;
                 Fault::Loss { node, percent, peer }
@@ -377,6 +370,23 @@ impl FaultAction {
     }
 }
 
+/// Returns a partition between `nodes` and `from`, or all other nodes if `from` is empty.
+fn partition(cluster: &dyn Cluster, nodes: Vec<String>, mut from: Vec<String>) -> Result<Fault, EngineError> {
+    if from.is_empty() {
+        from = cluster.nodes().iter().map(|node| node.name.clone()).filter(|name| !nodes.contains(name)).collect();
+    }
+
+    if let Some(node) = nodes.iter().find(|node| from.contains(node)) {
+        return Err(EngineError::Spec(format!("{node} cannot be on both sides of a partition")));
+    }
+    if from.is_empty() {
+        return Err(EngineError::Spec(
+            "a partition needs nodes on both sides; one side has all the nodes but the other side is empty".to_owned(),
+        ));
+    }
+    Ok(Fault::Partition { nodes, from })
+}
+
 fn require_distinct_peer(node: &str, peer: Option<&str>) -> Result<(), EngineError> {
     match peer {
         Some(peer) if peer == node => Err(EngineError::Spec(format!("--peer must be a node other than {node}"))),
@@ -388,6 +398,7 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
     let before = cluster.broken()?;
     cluster.heal(node)?;
     let after = cluster.broken()?;
+
     let mut text = String::new();
     for fault in before.faults.iter().filter(|fault| !after.faults.contains(fault)) {
         let _ = writeln!(text, "healed: {}", fault.solved());
@@ -398,6 +409,7 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
     if text.is_empty() {
         text.push_str("There were no network faults to heal.\n");
     }
+
     for down in after.nodes.iter().filter(|down| node.is_none_or(|node| node == down.name)) {
         let _ = writeln!(text, "{}", describe_down_node(down));
     }
@@ -450,6 +462,7 @@ mod tests {
             action("kill worker2"),
             FaultAction::Kill { nodes: vec!["worker2".into()], riddle: Riddle::default() }
         );
+
         assert_eq!(
             action("block worker1 --port 4789/udp,7946 --peer manager1 --in"),
             FaultAction::Block {
@@ -461,6 +474,7 @@ mod tests {
                 one: false,
             }
         );
+
         let both = FaultAction::Partition { nodes: vec!["a".into(), "b".into()], from: vec!["c".into()] };
         assert_eq!(action("partition a,b --from c"), both);
         assert_eq!(action("loss a 12.5%"), FaultAction::Loss { node: "a".into(), percent: 12.5, peer: None });

@@ -58,11 +58,12 @@ pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>
     if cluster.is_strict() {
         return get_via_node(cluster, url, requests);
     }
+
     let Some(local) = forwarded(cluster, published)? else {
         return Ok(vec![Reply::Err(format!("localhost:{published}: no service or container publishes this port"))]);
     };
-    let failed = |error: std::io::Error| EngineError::Spec(format!("couldn't start the async runtime: {error}"));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+    let runtime = crate::engine::runtime()?;
+
     let mut replies = Vec::new();
     for _ in 0..requests {
         let reply = runtime.block_on(crate::probe::get(&with_scheme(url), local));

@@ -55,30 +55,36 @@ pub fn hold_if_stopping() {
 /// process.
 pub fn watch() {
     WATCHER.call_once(|| {
-        let watcher = std::thread::Builder::new().name("signals".into()).spawn(|| {
-            let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
-            runtime.block_on(async {
-                let Ok(mut term) = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) else {
-                    return;
-                };
-                tokio::select! {
-                    _ = tokio::signal::ctrl_c() => {}
-                    _ = term.recv() => {}
-                }
-            });
-            STOPPING.store(true, Ordering::SeqCst);
-            // Print with `writeln!` and ignore errors. `eprintln!` would panic if stderr is closed, and this thread
-            // would never reach the `exit` call below.
-            let exit_message = *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner);
-            let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {exit_message}");
-            let cluster = current().take();
-            if let Some(Err(error)) = cluster.map(|cluster| cluster.shutdown()) {
-                let _ = writeln!(std::io::stderr(), "swarmlab: {error}");
-            }
-            std::process::exit(EXIT_INTERRUPTED);
-        });
-        if let Err(error) = watcher {
-            eprintln!("swarmlab: couldn't set up Ctrl-C handling, so pressing Ctrl-C won't shut down the cluster cleanly: {error}");
+        if let Err(error) = std::thread::Builder::new().name("signals".into()).spawn(exit_on_signal) {
+            eprintln!(
+                "swarmlab: couldn't set up Ctrl-C handling, so pressing Ctrl-C won't shut down the cluster cleanly: \
+                 {error}"
+            );
         }
     });
+}
+
+fn exit_on_signal() {
+    let Ok(runtime) = crate::engine::runtime() else { return };
+    runtime.block_on(await_signal());
+    STOPPING.store(true, Ordering::SeqCst);
+
+    // Print with `writeln!` and ignore errors. `eprintln!` would panic if stderr is closed, and this thread would never
+    // reach the `exit` call below.
+    let exit_message = *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {exit_message}");
+
+    let cluster = current().take();
+    if let Some(Err(error)) = cluster.map(|cluster| cluster.shutdown()) {
+        let _ = writeln!(std::io::stderr(), "swarmlab: {error}");
+    }
+    std::process::exit(EXIT_INTERRUPTED);
+}
+
+async fn await_signal() {
+    let Ok(mut term) = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) else { return };
+    tokio::select! {
+        _ = tokio::signal::ctrl_c() => {}
+        _ = term.recv() => {}
+    }
 }

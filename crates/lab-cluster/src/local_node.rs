@@ -112,6 +112,7 @@ impl LocalNode {
         if !state::privileged() {
             return Err(NodeError::NotRoot);
         }
+
         let name = match &options.name {
             Some(name) => name.clone(),
             None => nix::unistd::gethostname().map_err(io_error("cannot get the hostname"))?.to_string_lossy().into(),
@@ -119,26 +120,24 @@ impl LocalNode {
         if !is_hostname(&name) {
             return Err(NodeError::InvalidName(name));
         }
+
         let group = options.group.as_deref().map(group_id).transpose()?;
         let absolute = |path: &Path| std::path::absolute(path).map_err(io_error(path.display().to_string()));
-        let (state_dir, socket) = (absolute(&options.state_dir)?, absolute(&options.socket)?);
+        let state_dir = absolute(&options.state_dir)?;
+        let socket = absolute(&options.socket)?;
         let lock = lock_machine(&socket)?;
         Ok(Self { name, state_dir, socket, group, options, _lock: lock })
     }
 
     /// Runs the daemon until it is interrupted. `on_ready` is called once the daemon responds.
     pub fn run(&self, on_ready: &dyn Fn()) -> Result<(), NodeError> {
-        let Self { name, state_dir, socket, options, .. } = self;
+        let Self { state_dir, socket, .. } = self;
         let created = DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
         created.map_err(io_error(format!("cannot create {}", state_dir.display())))?;
+
         let log = state_dir.join("daemon.log");
         let groups = Groups::create(state_dir);
-        let config = serde_json::json!({
-            "node_name": name, "state_dir": state_dir, "socket": socket, "cgroup_parent": groups.as_ref().map(Groups::path),
-            "max_containers": crate::engine::container_limit::of_machine()?,
-            "labels": options.labels, "insecure-registries": options.insecure_registries,
-            "registries": if lab_images::is_offline() { Outside::NoDockerHub } else { Outside::Direct },
-        });
+        let config = self.daemon_config(groups.as_ref())?;
         let daemon = daemon(state_dir, &config.to_string(), &log)
             .map_err(io_error("cannot write to the node's state directory"))?;
 
@@ -152,18 +151,12 @@ impl LocalNode {
         let mut started = false;
         let result = own_machine::run(daemon, &mut || {
             started = true;
-            if let Some(group) = self.group
-                && let Err(error) = chown(socket, None, Some(group.as_raw()))
-            {
-                eprintln!(
-                    "swarmlab: cannot change the group of {}, so only root can use it: {error}",
-                    socket.display()
-                );
-            }
+            self.share_socket();
             self.warn_about_lost_address();
             on_ready();
         });
 
+        // Undo the changes to the machine, however the daemon exited.
         drop(exceptions);
         if let Err(error) = node_daemon::clear_network(state_dir) {
             eprintln!("swarmlab: cannot remove all of the node's network configuration: {error}");
@@ -176,6 +169,30 @@ impl LocalNode {
         match result.map_err(EngineError::from)? {
             0 => Ok(()),
             code => Err(NodeError::Exited { started, code, tail: log_tail(&log), log }),
+        }
+    }
+
+    fn daemon_config(&self, groups: Option<&Groups>) -> Result<serde_json::Value, EngineError> {
+        Ok(serde_json::json!({
+            "node_name": self.name,
+            "state_dir": self.state_dir,
+            "socket": self.socket,
+            "cgroup_parent": groups.map(Groups::path),
+            "max_containers": crate::engine::container_limit::of_machine()?,
+            "labels": self.options.labels,
+            "insecure-registries": self.options.insecure_registries,
+            "registries": if lab_images::is_offline() { Outside::NoDockerHub } else { Outside::Direct },
+        }))
+    }
+
+    /// Lets the members of `--group` use the socket.
+    fn share_socket(&self) {
+        let Some(group) = self.group else { return };
+        if let Err(error) = chown(&self.socket, None, Some(group.as_raw())) {
+            eprintln!(
+                "swarmlab: cannot change the group of {}, so only root can use it: {error}",
+                self.socket.display()
+            );
         }
     }
 
@@ -205,11 +222,12 @@ impl LocalNode {
 /// Returns whether `name` is a valid hostname (RFC 1123). A node's name appears in `docker node ls` and in placement
 /// constraints.
 fn is_hostname(name: &str) -> bool {
-    let is_label = |part: &str| {
-        let fits = part.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-        fits && (1..=63).contains(&part.len()) && !part.starts_with('-') && !part.ends_with('-')
-    };
     name.len() <= 253 && name.split('.').all(is_label)
+}
+
+fn is_label(part: &str) -> bool {
+    let fits = part.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    fits && (1..=63).contains(&part.len()) && !part.starts_with('-') && !part.ends_with('-')
 }
 
 fn group_id(name: &str) -> Result<Gid, NodeError> {
@@ -249,14 +267,12 @@ fn is_serving(socket: &Path) -> bool {
 
 /// Writes the daemon's configuration, truncates its log, and returns the command that starts it.
 fn daemon(state_dir: &Path, config: &str, log: &Path) -> std::io::Result<Command> {
-    let private_file = || {
-        let mut options = File::options();
-        options.create(true).write(true).truncate(true).mode(0o600);
-        options
-    };
+    let mut private_file = File::options();
+    private_file.create(true).write(true).truncate(true).mode(0o600);
     let path = state_dir.join("daemon.json");
-    private_file().open(&path)?.write_all(config.as_bytes())?;
-    drop(private_file().open(log)?);
+    private_file.open(&path)?.write_all(config.as_bytes())?;
+    drop(private_file.open(log)?);
+
     let log = File::options().append(true).open(log)?;
     let mut daemon = Command::new("/proc/self/exe");
     daemon.args(["node-daemon", "--config"]).arg(path).current_dir("/").stdin(std::process::Stdio::null());

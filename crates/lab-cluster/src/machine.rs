@@ -84,6 +84,7 @@ pub fn check() -> Vec<Finding> {
             "set SWARMLAB_STATE_DIR to a directory you own on a local disk, such as ~/.swarmlab",
         )),
     }
+
     findings.push(disk());
     findings.extend(lab_disks());
     findings.extend(image_layers());
@@ -113,11 +114,13 @@ fn system() -> Finding {
             "run swarmlab in a Linux virtual machine, such as WSL 2 on Windows or Lima on macOS",
         );
     }
+
     let mut numbers = release.split(['.', '-']).map(|part| part.parse::<u32>().unwrap_or(0));
     let version = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
     if version >= (5, 12) {
         return Finding::ok("system", format!("Linux {release}"));
     }
+
     let remedy = if release.contains("Microsoft") {
         "WSL 1 has no Linux kernel: to switch to WSL 2, run `wsl --set-version DISTRIBUTION 2` in Windows"
     } else {
@@ -133,6 +136,7 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         Ok(()) => return Finding::ok(static_id(name), "works"),
         Err(probe::Refusal(why)) => why,
     };
+
     let seen = format!("refused: {why}");
     match name {
         "user-namespaces" | "namespaces" | "mount" => namespaces(static_id(name), &seen),
@@ -150,6 +154,7 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
         "veth" => Finding::missing("veth", seen, load("veth", "CONFIG_VETH")),
+
         // The features below are optional, because lab steps that use a single node work without them. If one is
         // missing, report a note rather than an error.
         "vxlan" => Finding::note("vxlan", networks(&seen), load("vxlan", "CONFIG_VXLAN")),
@@ -194,16 +199,19 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
         "vip" => &[&["vxlan", "nftables", "nft-nat", STATISTIC, "nft-conntrack"]],
         _ => return None,
     };
+
     // Don't report a probe that fails to run. In that case the cluster can't boot either, and the boot error reports
     // the problem.
     let abilities = ABILITIES.get_or_init(|| probe::run().unwrap_or_default());
-    let refused = |name: &&&str| abilities.iter().any(|(known, result)| known == **name && result.is_err());
-    let missing: Vec<&str> =
-        alternatives.iter().filter_map(|required| required.iter().find(refused).copied()).collect();
-    let lacks = missing.len() == alternatives.len();
-    lacks.then(|| {
-        format!("this kernel has no {}; run `swarmlab doctor` to see how to fix that", missing.join(" and no "))
-    })
+    let is_refused = |name: &str| abilities.iter().any(|(known, result)| known == name && result.is_err());
+
+    let mut missing = Vec::new();
+    for required in alternatives {
+        // If nothing is refused, this way works.
+        let refused = required.iter().find(|name| is_refused(name))?;
+        missing.push(*refused);
+    }
+    Some(format!("this kernel has no {}; run `swarmlab doctor` to see how to fix that", missing.join(" and no ")))
 }
 
 /// Returns the static identifier for a feature name from the probe.
@@ -223,6 +231,7 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             "sudo sysctl -w user.max_user_namespaces=28633 (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)",
         );
     }
+
     if switch("kernel.unprivileged_userns_clone").as_deref() == Some("0") {
         return Finding::missing(
             id,
@@ -230,6 +239,7 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             "sudo sysctl -w kernel.unprivileged_userns_clone=1 (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)",
         );
     }
+
     if switch("kernel.apparmor_restrict_unprivileged_userns").as_deref() == Some("1") {
         let binary = std::env::current_exe().map_or("/path/to/swarmlab".into(), |path| path.display().to_string());
         return Finding::missing(
@@ -242,6 +252,7 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             ),
         );
     }
+
     if in_container() {
         let remedy = "start the container with --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt seccomp=unconfined \
                       --security-opt apparmor=unconfined --security-opt systempaths=unconfined";
@@ -265,6 +276,7 @@ fn disk() -> Finding {
     let Ok(stat) = nix::sys::statvfs::statvfs(&base) else {
         return Finding::note("disk", format!("couldn't determine the free space in {}", base.display()), "");
     };
+
     // Convert to `u64`, because these fields are only 32 bits wide on some platforms.
     #[allow(clippy::useless_conversion)]
     let free = u64::from(stat.blocks_available()) * u64::from(stat.fragment_size());
@@ -327,7 +339,8 @@ fn programs() -> Option<Finding> {
 }
 
 fn machine_speed() -> Finding {
-    let (slowdown, remedy) = (speed::slowdown(), "close other programs, or give a virtual machine more CPUs");
+    let slowdown = speed::slowdown();
+    let remedy = "close other programs, or give a virtual machine more CPUs";
     match slowdown {
         1 => Finding::ok("speed", "fast enough for the labs' timeouts"),
         2..=speed::MAX_STRETCH => {
@@ -347,26 +360,29 @@ pub fn lacks_user_ids() -> Option<String> {
     ))
 }
 
-fn users() -> Finding {
+fn has_subordinate_ids() -> bool {
     let name = nix::unistd::User::from_uid(nix::unistd::geteuid()).ok().flatten().map(|user| user.name);
     let owners = [name.unwrap_or_default(), nix::unistd::geteuid().to_string()];
     let is_mine = |line: &str| line.split_once(':').is_some_and(|(owner, _)| owners.iter().any(|mine| mine == owner));
-    let range = |file: &str| read(file).is_some_and(|text| text.lines().any(is_mine));
-    let helper = |program: &str| {
-        ["/usr/bin", "/bin", "/usr/local/bin", "/run/wrappers/bin"]
-            .iter()
-            .any(|dir| fs::exists(format!("{dir}/{program}")).unwrap_or(false))
-    };
-    let ranges = range("/etc/subuid") && range("/etc/subgid");
+    ["/etc/subuid", "/etc/subgid"].iter().all(|file| read(file).is_some_and(|text| text.lines().any(is_mine)))
+}
+
+fn is_installed(program: &str) -> bool {
+    let dirs = ["/usr/bin", "/bin", "/usr/local/bin", "/run/wrappers/bin"];
+    dirs.iter().any(|dir| fs::exists(format!("{dir}/{program}")).unwrap_or(false))
+}
+
+fn users() -> Finding {
     let platform = Platform::detect();
-    let (missing, remedy) = match (ranges, helper("newuidmap") && helper("newgidmap")) {
-        (true, true) => return Finding::ok("user-ids", "containers can run as non-root users"),
-        (_, false) => ("newuidmap is not installed", platform.install_uidmap().to_owned()),
-        (false, true) => {
-            let taken = ["/etc/subuid", "/etc/subgid"].map(|file| read(file).unwrap_or_default());
-            ("no subordinate ID range in /etc/subuid and /etc/subgid", platform.add_id_ranges(&taken.join("\n")))
-        }
+    let (missing, remedy) = if !is_installed("newuidmap") || !is_installed("newgidmap") {
+        ("newuidmap is not installed", platform.install_uidmap().to_owned())
+    } else if !has_subordinate_ids() {
+        let taken = ["/etc/subuid", "/etc/subgid"].map(|file| read(file).unwrap_or_default());
+        ("no subordinate ID range in /etc/subuid and /etc/subgid", platform.add_id_ranges(&taken.join("\n")))
+    } else {
+        return Finding::ok("user-ids", "containers can run as non-root users");
     };
+
     Finding::note(
         "user-ids",
         format!("{missing}: containers have no user but root, so images such as nginx, Redis and PostgreSQL fail"),

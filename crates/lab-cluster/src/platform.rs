@@ -37,7 +37,12 @@ impl Distribution {
     /// Reads the `ID` and `ID_LIKE` lines of os-release(5).
     fn of(os_release: &str) -> Self {
         let ids = |key: &str| os_release.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
-        let known = |id: &str| match id {
+        let mut words = [ids("ID="), ids("ID_LIKE=")].into_iter().flat_map(|ids| ids.split([' ', '"', '\'']));
+        words.find_map(Self::from_id).unwrap_or(Self::Unknown)
+    }
+
+    fn from_id(id: &str) -> Option<Self> {
+        match id {
             "debian" => Some(Self::Debian),
             "ubuntu" => Some(Self::Ubuntu),
             "fedora" | "rhel" => Some(Self::Fedora),
@@ -46,9 +51,7 @@ impl Distribution {
             "alpine" => Some(Self::Alpine),
             "nixos" => Some(Self::NixOs),
             _ => None,
-        };
-        let mut words = [ids("ID="), ids("ID_LIKE=")].into_iter().flat_map(|ids| ids.split([' ', '"', '\'']));
-        words.find_map(known).unwrap_or(Self::Unknown)
+        }
     }
 }
 
@@ -96,16 +99,18 @@ impl Platform {
     /// Says how to give the user subordinate IDs. `taken` has the lines of `/etc/subuid` and `/etc/subgid`, because users who
     /// share a range can read each other's containers.
     pub fn add_id_ranges(self, taken: &str) -> String {
-        let end = |line: &str| {
-            line.split(':').skip(1).map(|field| field.trim().parse::<u32>().ok().map(u64::from)).sum::<Option<u64>>()
-        };
-        let first = taken.lines().filter_map(end).fold(100_000, u64::max);
+        let first = taken.lines().filter_map(end_of_range).fold(100_000, u64::max);
         let range = format!("{first}-{}", first + 65_535);
         match self.distribution {
             Distribution::NixOs => "set `users.users.NAME.autoSubUidGidRange = true` in configuration.nix".into(),
             _ => format!("sudo usermod --add-subuids {range} --add-subgids {range} $USER"),
         }
     }
+}
+
+/// Returns the first ID after a range that is written as `USER:FIRST:COUNT`.
+fn end_of_range(line: &str) -> Option<u64> {
+    line.split(':').skip(1).map(|field| field.trim().parse::<u32>().ok().map(u64::from)).sum()
 }
 
 #[cfg(test)]

@@ -46,7 +46,9 @@ fn measure() -> u32 {
     if let Some(factor) = std::env::var(OVERRIDE).ok().and_then(|text| text.parse::<u32>().ok()) {
         return factor.max(1);
     }
-    let (began, mut units) = (Instant::now(), 0);
+
+    let began = Instant::now();
+    let mut units = 0;
     while units == 0 || began.elapsed() < WINDOW {
         // Like most of a lab's work, this happens in the kernel, so it doesn't depend on how swarmlab was compiled.
         drop(std::io::pipe());

@@ -27,6 +27,7 @@ pub fn run() -> Vec<Finding> {
         Ok(cluster) => cluster,
         Err(error) => return vec![Finding::missing("cluster", format!("two nodes didn't boot: {error}"), OTHER_WAYS)],
     };
+
     let mut findings = vec![Finding::ok("cluster", format!("two nodes booted and joined in {:.1?}", began.elapsed()))];
     match container(&*cluster) {
         Ok(is_limited) => {
@@ -35,6 +36,7 @@ pub fn run() -> Vec<Finding> {
         }
         Err(error) => findings.push(Finding::missing("container", format!("a task didn't start: {error}"), OTHER_WAYS)),
     }
+
     // If this fails, the next boot removes what is left.
     let _ = cluster.shutdown();
     findings
@@ -69,6 +71,7 @@ fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
     let call = |node: &str, method: &str, path: &str, body: Option<&Value>| {
         api::call(&cluster.socket(node)?, method, path, body, TIMEOUT).map_err(|error| failed(path, error.to_string()))
     };
+
     let service = json!({
         "Name": "trial",
         "TaskTemplate": {
@@ -80,6 +83,7 @@ fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
         "EndpointSpec": { "Ports": [{ "PublishedPort": PORT, "TargetPort": 80 }] },
     });
     call("manager1", "POST", "/services/create", Some(&service))?;
+
     let deadline = Instant::now() + TIMEOUT * speed::stretch();
     loop {
         let tasks = call("manager1", "GET", "/tasks", None)?;
@@ -100,6 +104,7 @@ fn limits(is_limited: bool) -> Finding {
     if is_limited {
         return Finding::ok("cgroups", "memory and CPU limits are enforced, for containers and for whole labs");
     }
+
     let effect = "memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory";
     if !state::privileged() {
         let remedy = "you can ignore this note when you work through the labs yourself; run swarmlab as root to enforce \
@@ -107,11 +112,11 @@ fn limits(is_limited: bool) -> Finding {
                       newer, with cgroup v2";
         return Finding::note("cgroups", format!("without root privileges, {effect}"), remedy);
     }
-    let remedy = match machine::in_container() {
-        true => {
-            "grading needs limits: run `mount -o remount,rw /sys/fs/cgroup`, or start the container with --privileged"
-        }
-        false => "grading needs limits: mount cgroup2 writable at /sys/fs/cgroup, and boot with cgroup_enable=memory",
+
+    let remedy = if machine::in_container() {
+        "grading needs limits: run `mount -o remount,rw /sys/fs/cgroup`, or start the container with --privileged"
+    } else {
+        "grading needs limits: mount cgroup2 writable at /sys/fs/cgroup, and boot with cgroup_enable=memory"
     };
     Finding::note(
         "cgroups",
@@ -133,6 +138,7 @@ fn published_port(cluster: &dyn Cluster) -> Finding {
             Ok(_) => "no response".into(),
             Err(error) => error.to_string(),
         };
+
         if Instant::now() > deadline || machine::kernel_lacks("vip").is_some() {
             return Finding::missing(
                 "published-port",

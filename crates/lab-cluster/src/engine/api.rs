@@ -61,6 +61,7 @@ fn send(
             .map_err(|error| ApiError::Transport(error.to_string()))?;
         runtime.block_on(with_timeout(timeout, exchange(socket, method, path, kind, body)))
     };
+
     // Tokio runtimes can't nest, so send the request from a separate thread if a runtime is already running. Otherwise
     // stay on this thread, because starting a thread takes longer than the request.
     if tokio::runtime::Handle::try_current().is_err() {
@@ -89,6 +90,7 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     let stream = tokio::net::UnixStream::connect(socket)
         .await
         .map_err(|error| ApiError::Transport(format!("{}: {error}", socket.display())))?;
+
     let request = hyper::Request::builder()
         .method(method)
         .uri(path)
@@ -97,29 +99,32 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
         .body(Full::new(body))
         .map_err(|error| transport(&error))?;
     let response = http_connection::send(stream, request).await.map_err(|error| transport(&error))?;
+
     let status = response.status();
     let bytes =
         Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| transport(&error))?.to_bytes();
-    let json: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+    parse_response(status, &bytes)
+}
+
+fn parse_response(status: hyper::StatusCode, body: &[u8]) -> Result<Value, ApiError> {
+    let refused = |message| ApiError::Refused { status: status.as_u16(), message };
+    let json: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
+
     // Treat status 304 as success. Docker returns it when there is nothing to do, such as when asked to start a
     // container that its restart policy has already started.
-    if status.is_success() || status == hyper::StatusCode::NOT_MODIFIED {
-        // A streaming response can report an error in any line, even after a success status.
-        let error = |line: &Value| line["error"].as_str().map(str::to_owned);
-        let failed = match &json {
-            Value::Null => {
-                bytes.split(|byte| *byte == b'\n').find_map(|line| error(&serde_json::from_slice(line).ok()?))
-            }
-            whole => error(whole),
-        };
-        return match failed {
-            Some(message) => Err(ApiError::Refused { status: status.as_u16(), message }),
-            None => Ok(json),
-        };
+    if !status.is_success() && status != hyper::StatusCode::NOT_MODIFIED {
+        let text = String::from_utf8_lossy(body);
+        return Err(refused(json["message"].as_str().unwrap_or(text.trim()).to_owned()));
     }
-    let message = json["message"].as_str().map(str::to_owned);
-    Err(ApiError::Refused {
-        status: status.as_u16(),
-        message: message.unwrap_or_else(|| String::from_utf8_lossy(&bytes).trim().to_owned()),
-    })
+
+    // A streaming response can report an error in any line, even after a success status.
+    let error_in = |line: &Value| line["error"].as_str().map(str::to_owned);
+    let error = match &json {
+        Value::Null => body.split(|byte| *byte == b'\n').find_map(|line| error_in(&serde_json::from_slice(line).ok()?)),
+        whole => error_in(whole),
+    };
+    match error {
+        Some(message) => Err(refused(message)),
+        None => Ok(json),
+    }
 }

@@ -2,14 +2,12 @@
 
 use std::fs;
 use std::net::IpAddr;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use nix::errno::Errno;
-use nix::libc;
 use serde::{Deserialize, Serialize};
 
 use super::daemon::{self, Daemon};
@@ -25,10 +23,7 @@ use crate::background;
 use crate::machine;
 use lab_images::gateway;
 use lab_sandbox::disks::{self, DiskStore};
-use lab_sandbox::{
-    Budget, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Supervisor, Who, pipe, poll_timeout,
-    state,
-};
+use lab_sandbox::{Budget, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, Supervisor, state};
 
 /// The information that [`attach`] needs. It is written to the state directory once the cluster is up.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -42,10 +37,6 @@ struct Record {
 }
 
 const RECORD: &str = "cluster.json";
-
-/// How long to keep reading a command's output after the command exits. A limit is needed because background processes
-/// that the command started may keep the output pipes open.
-const DRAIN: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// A summary of a running cluster.
 #[derive(Debug, Clone, Serialize)]
@@ -143,21 +134,15 @@ pub fn boot(
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Box<dyn Cluster>, EngineError> {
     spec.validate()?;
-    let missing =
-        || EngineError::Spec("--internet needs the program slirp4netns: install the package of that name".into());
-    let internet = spec.internet.then(|| lab_sandbox::internet::find_program().ok_or_else(missing)).transpose()?;
+    let internet = if spec.internet { Some(slirp4netns()?) } else { None };
     let started = Instant::now();
     let nodes = spec.nodes();
-    let BootDisks { dir, saved } = if spec.persistent {
-        stopped::prepare(spec, &*daemon)?
-    } else if spec.strict {
-        BootDisks::default()
-    } else {
-        BootDisks { dir: DiskStore::open().map_err(explain)?.temporary_dir_of(&spec.name), saved: None }
-    };
-    let wants_cache = daemon.uses_image_cache() && spec.images != ImageAccess::default();
+    let BootDisks { dir, mut saved } = boot_disks(spec, &*daemon)?;
+
     // The lab works without a cache, and a pull then explains that there is no registry access.
-    let cache = wants_cache.then(lab_images::Cache::open).and_then(Result::ok);
+    let wants_cache = daemon.uses_image_cache() && spec.images != ImageAccess::default();
+    let cache = if wants_cache { lab_images::Cache::open().ok() } else { None };
+
     let booted = jiff::Timestamp::now();
     let wanted = SandboxSpec {
         name: spec.name.clone(),
@@ -175,47 +160,43 @@ pub fn boot(
         budget: spec.strict.then_some(Budget::STRICT),
         share: None,
     };
-    let read = |snapshot: &Path| SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()));
-    let mut saved = spec.snapshot.as_deref().map_or(Ok(saved), read)?;
+    if let Some(snapshot) = &spec.snapshot {
+        saved = SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()))?;
+    }
+
     let sandbox = Sandbox::boot_with(&layout.supervisor, &wanted, spec.snapshot.as_deref());
     // The findings of `doctor` are about sandboxes that this user creates, not about those that Docker creates.
     let sandbox = if layout.supervisor == Supervisor::GUARD { sandbox.map_err(explain)? } else { sandbox? };
     progress(Progress::Sandbox { nodes: nodes.len() });
-    let cluster = SandboxCluster {
-        record: Record {
-            format_version: 1,
-            name: spec.name.clone(),
-            engine: daemon.engine().to_owned(),
-            nodes,
-            strict: spec.strict,
-        },
-        sandbox,
-        daemon,
-        helpers: Mutex::default(),
-    };
+
+    let engine = daemon.engine().to_owned();
+    let record = Record { format_version: 1, name: spec.name.clone(), engine, nodes, strict: spec.strict };
+    let cluster = SandboxCluster { record, sandbox, daemon, helpers: Mutex::default() };
     if cache.is_some() {
         cluster.serve_images(spec)?;
     }
-    let heartbeat = spec.heartbeat.unwrap_or(formation::HEARTBEAT);
-    let from_snapshot = saved.as_mut().filter(|_| spec.snapshot.is_some());
-    let powered_off = from_snapshot.map(|saved| saved.break_early(&cluster.sandbox)).transpose()?.unwrap_or_default();
-    cluster.bring_up(&powered_off, (spec.form_swarm && saved.is_none()).then_some(heartbeat), progress)?;
-    if !spec.strict {
-        cluster.forward_ports(spec.listen);
-    }
-    if let Some(saved) = saved {
-        saved.restore(&cluster, booted);
-    }
-    // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an interrupted
-    // first boot leaves no disks behind.
-    if spec.persistent {
-        SavedState::while_running(&cluster).write(&cluster.sandbox.disk_dir()?)?;
-    }
-    if spec.lifetime == Lifetime::Detached {
-        cluster.sandbox.detach()?;
-    }
+    cluster.bring_up(spec, saved, booted, progress)?;
+
     progress(Progress::Done { elapsed: started.elapsed() });
     Ok(Box::new(cluster))
+}
+
+fn slirp4netns() -> Result<PathBuf, EngineError> {
+    lab_sandbox::internet::find_program().ok_or_else(|| {
+        EngineError::Spec("--internet needs the program slirp4netns: install the package of that name".into())
+    })
+}
+
+fn boot_disks(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, EngineError> {
+    if spec.persistent {
+        return stopped::prepare(spec, daemon);
+    }
+    if spec.strict {
+        return Ok(BootDisks::default());
+    }
+
+    let dir = DiskStore::open().map_err(explain)?.temporary_dir_of(&spec.name);
+    Ok(BootDisks { dir, saved: None })
 }
 
 /// Converts a boot error. If the machine can't run labs at all, the result lists the findings of `swarmlab doctor` and
@@ -224,11 +205,13 @@ fn explain(error: SandboxError) -> EngineError {
     if matches!(error, SandboxError::Refused(_)) {
         return error.into();
     }
+
     let mut missing: Vec<_> =
         machine::check().into_iter().filter(|finding| finding.severity == machine::Severity::Missing).collect();
     if missing.is_empty() {
         return error.into();
     }
+
     missing.push(machine::Finding {
         id: "page",
         severity: machine::Severity::Missing,
@@ -248,18 +231,50 @@ struct SandboxCluster {
 }
 
 impl SandboxCluster {
-    /// Starts the daemon on every node that isn't listed in `powered_off`. If `swarm` is set, also joins the nodes into
-    /// a swarm, using the value of `swarm` as the heartbeat period.
+    /// Turns an empty sandbox into a running cluster, which is either new or in the `saved` state. The sandbox began
+    /// to boot at `booted`.
     fn bring_up(
         &self,
-        powered_off: &[String],
-        swarm: Option<Duration>,
+        spec: &ClusterSpec,
+        mut saved: Option<SavedState>,
+        booted: jiff::Timestamp,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), EngineError> {
+        let powered_off = match &mut saved {
+            Some(saved) if spec.snapshot.is_some() => saved.break_early(&self.sandbox)?,
+            _ => Vec::new(),
+        };
+        self.start_daemons(&powered_off, progress)?;
+        if spec.form_swarm && saved.is_none() {
+            self.form_swarm(spec.heartbeat.unwrap_or(formation::HEARTBEAT), progress)?;
+        }
+        self.write_record()?;
+
+        if !spec.strict {
+            self.forward_ports(spec.listen);
+        }
+        if let Some(saved) = saved {
+            saved.restore(self, booted);
+        }
+
+        // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an
+        // interrupted first boot leaves no disks behind.
+        if spec.persistent {
+            SavedState::while_running(self).write(&self.sandbox.disk_dir()?)?;
+        }
+        if spec.lifetime == Lifetime::Detached {
+            self.sandbox.detach()?;
+        }
+        Ok(())
+    }
+
+    /// Starts the daemon on every node that isn't listed in `powered_off`, and waits for all of them concurrently.
+    fn start_daemons(&self, powered_off: &[String], progress: &mut dyn FnMut(Progress)) -> Result<(), EngineError> {
         let mut starting = Vec::new();
         for node in self.record.nodes.iter().filter(|node| !powered_off.contains(&node.name)) {
             starting.push((node, daemon::start(&*self.daemon, &self.sandbox, node)?));
         }
+
         let (done, finished) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             for (node, daemon) in starting {
@@ -267,8 +282,9 @@ impl SandboxCluster {
                 scope.spawn(move || done.send((node, self.finish_node(node, daemon))));
             }
             drop(done);
+
+            // Keep the first error. The loop ends when every thread has dropped its sender.
             let mut result = Ok(());
-            // The loop ends when every thread has dropped its sender.
             for (node, outcome) in finished {
                 match outcome {
                     Ok(()) => progress(Progress::NodeReady { node: node.name.clone() }),
@@ -276,19 +292,20 @@ impl SandboxCluster {
                 }
             }
             result
-        })?;
-        if let Some(heartbeat) = swarm {
-            let nodes: Vec<Joiner<'_>> = self
-                .record
-                .nodes
-                .iter()
-                .filter(|node| node.role != Role::Plain)
-                .map(|node| Joiner { node, socket: self.socket_path(&node.name) })
-                .collect();
-            formation::form_swarm(&nodes, heartbeat, progress)?;
-        }
+        })
+    }
+
+    fn form_swarm(&self, heartbeat: Duration, progress: &mut dyn FnMut(Progress)) -> Result<(), EngineError> {
+        let members = self.record.nodes.iter().filter(|node| node.role != Role::Plain);
+        let joiners: Vec<_> = members.map(|node| Joiner { node, socket: self.socket_path(&node.name) }).collect();
+        formation::form_swarm(&joiners, heartbeat, progress)
+    }
+
+    /// Lets other processes [`attach`] to the cluster.
+    fn write_record(&self) -> Result<(), EngineError> {
         let io = |source| EngineError::Sandbox(SandboxError::Io { what: format!("write {RECORD}"), source });
         let text = serde_json::to_vec_pretty(&self.record).map_err(|error| io(error.into()))?;
+
         // Write atomically, because other processes may be listing clusters.
         let next = self.sandbox.dir().join("cluster.json.next");
         fs::write(&next, text).map_err(io)?;
@@ -309,10 +326,12 @@ impl SandboxCluster {
 
     /// Starts the image gateway. Its socket exists before the daemons start, because their tasks may pull at once.
     fn serve_images(&self, spec: &ClusterSpec) -> Result<(), EngineError> {
-        let (disks, mut access) = (self.sandbox.disk_dir()?, spec.images.clone());
+        let disks = self.sandbox.disk_dir()?;
+        let mut access = spec.images.clone();
         if spec.strict && access.source == ImageSource::Registries {
             access.source = ImageSource::Cache;
         }
+
         let start = || {
             let listener = gateway::listen(&self.sandbox, self.record.nodes.iter().map(|node| node.name.as_str()))?;
             let mut command = background::command(gateway::MODE, self.sandbox.dir())?;
@@ -378,43 +397,7 @@ impl Cluster for SandboxCluster {
 
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError> {
         self.node(node)?;
-        let started = Instant::now();
-        let argv = match command {
-            Command::Shell(line) => vec!["sh".into(), "-c".into(), line.clone()],
-            Command::Argv(argv) => argv.clone(),
-        };
-        let mut spec = SpawnSpec {
-            argv,
-            env: options.env.clone(),
-            cwd: options.cwd.clone().unwrap_or_else(|| PathBuf::from("/root")),
-            who: if options.judges { Who::Judge } else { Who::Guest },
-            tty: options.tty.then_some((24, 80)),
-            keep: false,
-            files: Vec::new(),
-        };
-        let (running, mut streams) = if options.tty {
-            spec.env.push(("TERM".into(), "xterm".into()));
-            let mut running = self.sandbox.spawn(node, &spec)?;
-            let terminal = running.take_terminal().ok_or_else(|| {
-                SandboxError::Remote("the node didn't allocate a terminal (TTY) for the command".into())
-            })?;
-            let input = options.stdin.is_some().then(|| terminal.try_clone()).transpose().map_err(|source| {
-                SandboxError::Io { what: "duplicate the file descriptor of the command's terminal".into(), source }
-            })?;
-            (running, Streams::new(input, terminal, None, options))
-        } else {
-            let (stdin_read, stdin) = pipe()?;
-            let (stdout, stdout_write) = pipe()?;
-            let (stderr, stderr_write) = pipe()?;
-            spec.files = vec![stdin_read.as_fd(), stdout_write.as_fd(), stderr_write.as_fd()];
-            let running = self.sandbox.spawn(node, &spec)?;
-            drop(spec);
-            drop((stdin_read, stdout_write, stderr_write));
-            let input = options.stdin.is_some().then_some(stdin);
-            (running, Streams::new(input, stdout, Some(stderr), options))
-        };
-        let (exit_code, timed_out) = streams.pump(&running, started + options.timeout)?;
-        Ok(ExecResult { exit_code, timed_out, duration: started.elapsed(), ..streams.result })
+        super::exec::run(&self.sandbox, node, command, options)
     }
 
     fn run(&self, node: &str, argv: &[String]) -> Result<i32, EngineError> {
@@ -506,21 +489,27 @@ impl Cluster for SandboxCluster {
     }
 
     fn snapshot(&self, to: &Path) -> Result<bool, EngineError> {
-        let (dir, down) = (self.sandbox.disk_dir()?, self.broken()?.nodes);
-        let Some(checkpoint) = self.daemon.checkpoint().filter(|_| down.iter().all(|node| !node.paused)) else {
+        let dir = self.sandbox.disk_dir()?;
+        let down = self.broken()?.nodes;
+        let Some(checkpoint) = self.daemon.checkpoint() else { return Ok(false) };
+        if down.iter().any(|node| node.paused) {
             return Ok(false);
-        };
+        }
+
         let mut up = self.record.nodes.iter().filter(|node| down.iter().all(|down| down.name != node.name));
         let copied = up
             .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
             .and_then(|()| disks::snapshot(&dir, to));
+
         // The checkpoints were only needed for the snapshot. Remove them from the running nodes' disks, or a node would
         // boot from an outdated checkpoint after a later power loss.
         for node in &self.record.nodes {
             state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
         }
+
         copied?;
-        SavedState::while_running(self).write(to).map(|()| true)
+        SavedState::while_running(self).write(to)?;
+        Ok(true)
     }
 
     fn halt(&self) -> Result<(), EngineError> {
@@ -541,132 +530,5 @@ impl Cluster for SandboxCluster {
         self.sandbox.destroy()?;
         self.stop_helpers();
         Ok(())
-    }
-}
-
-/// The streams used to write a command's input and collect its output.
-struct Streams {
-    input: Option<OwnedFd>,
-    pending: Vec<u8>,
-    written: usize,
-    stdout: Option<OwnedFd>,
-    stderr: Option<OwnedFd>,
-    limit: usize,
-    result: ExecResult,
-}
-
-impl Streams {
-    fn new(input: Option<OwnedFd>, stdout: OwnedFd, stderr: Option<OwnedFd>, options: &ExecOptions) -> Self {
-        if let Some(input) = &input {
-            // Make writes non-blocking, so that this thread doesn't hang if the command never reads its input.
-            let flags = nix::fcntl::FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK);
-            let _ = nix::fcntl::fcntl(input, flags);
-        }
-        Self {
-            input,
-            pending: options.stdin.clone().unwrap_or_default(),
-            written: 0,
-            stdout: Some(stdout),
-            stderr,
-            limit: options.output_limit,
-            result: ExecResult::default(),
-        }
-    }
-
-    /// Transfers data until the command has exited and all its output has been read. Returns the exit code and whether
-    /// the command timed out.
-    fn pump(&mut self, running: &Running, deadline: Instant) -> Result<(i32, bool), EngineError> {
-        let mut deadline = deadline;
-        let mut timed_out = false;
-        let mut code = None;
-        loop {
-            if self.written == self.pending.len() {
-                self.input = None;
-            }
-            if code.is_some() && self.stdout.is_none() && self.stderr.is_none() {
-                break;
-            }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                if code.is_some() || timed_out {
-                    break;
-                }
-                timed_out = true;
-                let _ = running.signal(libc::SIGKILL);
-                // Wait only briefly for the killed command to exit. It normally exits immediately, but if its node is
-                // paused, the exit is never reported.
-                deadline = Instant::now() + std::time::Duration::from_secs(2);
-                continue;
-            }
-            let none = running.ended();
-            let interest = |fd: &Option<OwnedFd>, flags| match fd {
-                Some(fd) => (fd.as_fd().as_raw_fd(), flags),
-                None => (-1, flags),
-            };
-            let exit_fd = if code.is_none() { none.as_raw_fd() } else { -1 };
-            let mut fds = [
-                interest(&self.stdout, libc::POLLIN),
-                interest(&self.stderr, libc::POLLIN),
-                interest(&self.input, libc::POLLOUT),
-                (exit_fd, libc::POLLIN),
-            ]
-            .map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
-            let millis = i32::from(poll_timeout(left).as_millis().unwrap_or(0) as u16);
-            // SAFETY: The array outlives the call, and the kernel ignores negative descriptors.
-            let ready = unsafe { libc::poll(fds.as_mut_ptr(), fds.len() as libc::nfds_t, millis) };
-            match Errno::result(ready) {
-                Ok(_) | Err(Errno::EINTR) => {}
-                Err(errno) => {
-                    return Err(SandboxError::Io {
-                        what: "wait for the command's output".into(),
-                        source: errno.into(),
-                    }
-                    .into());
-                }
-            }
-            if fds[0].revents != 0 {
-                self.read(true);
-            }
-            if fds[1].revents != 0 {
-                self.read(false);
-            }
-            if fds[2].revents != 0 {
-                self.write();
-            }
-            if fds[3].revents != 0 {
-                code = Some(running.finish()?);
-                deadline = Instant::now() + DRAIN;
-            }
-        }
-        Ok((code.unwrap_or(128 + libc::SIGKILL), timed_out))
-    }
-
-    fn read(&mut self, out: bool) {
-        let stream = if out { &mut self.stdout } else { &mut self.stderr };
-        let Some(fd) = stream else { return };
-        let mut bytes = [0u8; 16 * 1024];
-        match nix::unistd::read(fd, &mut bytes) {
-            // A terminal returns EIO once its other side is closed.
-            Ok(0) | Err(Errno::EIO) => *stream = None,
-            Ok(count) => {
-                let captured = if out { &mut self.result.stdout } else { &mut self.result.stderr };
-                let room = self.limit.saturating_sub(captured.len()).min(count);
-                captured.extend_from_slice(&bytes[..room]);
-                self.result.output.extend_from_slice(&bytes[..room]);
-                self.result.truncated |= room < count;
-            }
-            Err(Errno::EINTR | Errno::EAGAIN) => {}
-            Err(_) => *stream = None,
-        }
-    }
-
-    fn write(&mut self) {
-        let Some(input) = &self.input else { return };
-        match nix::unistd::write(input, &self.pending[self.written..]) {
-            Ok(count) => self.written += count,
-            Err(Errno::EINTR | Errno::EAGAIN) => {}
-            // The command closed its stdin, so discard the remaining input.
-            Err(_) => self.written = self.pending.len(),
-        }
     }
 }

@@ -79,44 +79,47 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
     let Some(Start { argv, config }) = daemon.command(node)? else {
         return Ok(None);
     };
-    let io = |what: &str, source: std::io::Error| {
-        EngineError::Sandbox(SandboxError::Io { what: format!("{what} of node {}", node.name), source })
-    };
+    let io = |what: &str, source| SandboxError::Io { what: format!("{what} of node {}", node.name), source };
+
     let log = dir.join("daemon.log");
     let out = File::options().create(true).append(true).open(&log).map_err(|error| io("open the daemon log", error))?;
-    let input = dir.join("daemon.json");
-    // The daemon reopens this file as `/dev/stdin`, possibly as another user, so the caller's umask must not apply.
-    let input = fs::write(&input, config)
-        .and_then(|()| fs::set_permissions(&input, fs::Permissions::from_mode(0o644)))
-        .and_then(|()| File::open(&input));
-    let input = input.map_err(|error| io("write the daemon configuration", error))?;
+    let input = config_file(&dir, &config).map_err(|error| io("write the daemon configuration", error))?;
+
     let socket = dir.join("docker.sock");
     // Remove the socket of a previous run.
     let _ = fs::remove_file(&socket);
     let listener = UnixListener::bind(&socket).map_err(|error| io("create the Docker socket", error))?;
-    let running = sandbox.spawn(
-        &node.name,
-        &SpawnSpec {
-            argv,
-            env: INHERITED_ENV
-                .iter()
-                .filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?)))
-                .collect(),
-            cwd: PathBuf::from("/"),
-            who: Who::Daemon,
-            tty: None,
-            keep: true,
-            files: vec![input.as_fd(), out.as_fd(), out.as_fd(), listener.as_fd()],
-        },
-    )?;
+
+    let spec = SpawnSpec {
+        argv,
+        env: INHERITED_ENV.iter().filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?))).collect(),
+        cwd: PathBuf::from("/"),
+        who: Who::Daemon,
+        tty: None,
+        keep: true,
+        files: vec![input.as_fd(), out.as_fd(), out.as_fd(), listener.as_fd()],
+    };
+    let running = sandbox.spawn(&node.name, &spec)?;
     Ok(Some(Starting { node: node.name.clone(), running, socket, log }))
+}
+
+/// Writes a daemon's configuration to a node's directory, and opens it for reading.
+fn config_file(dir: &Path, config: &str) -> std::io::Result<File> {
+    let path = dir.join("daemon.json");
+    fs::write(&path, config)?;
+    // The daemon reopens this file as `/dev/stdin`, possibly as another user, so the caller's umask must not apply.
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o644))?;
+    File::open(&path)
 }
 
 /// Runs a command in the same namespaces as the node's daemon, and waits for it. Fails if the command fails.
 pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<(), SandboxError> {
     let log = File::options().append(true).open(sandbox.node_dir(node).join("daemon.log"));
     let log = log.map_err(|source| SandboxError::Io { what: format!("open the daemon log of node {node}"), source })?;
-    let (files, cwd, line) = (vec![log.as_fd(); 3], PathBuf::from("/"), argv.join(" "));
+
+    let line = argv.join(" ");
+    let files = vec![log.as_fd(); 3];
+    let cwd = PathBuf::from("/");
     let spec = SpawnSpec { argv, env: Vec::new(), cwd, who: Who::Daemon, tty: None, keep: false, files };
     match sandbox.spawn(node, &spec)?.finish()? {
         0 => Ok(()),

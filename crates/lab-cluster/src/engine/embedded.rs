@@ -23,7 +23,7 @@ impl Engine for Embedded {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        // That machine's kernel is built with every feature, and probing it would delay each command.
+        // The online book's kernel is built with every feature, and probing it would delay each command.
         if crate::IN_PAGE {
             let remedy = "install swarmlab to run it";
             let image = lab::required_image(feature)?;
@@ -33,10 +33,11 @@ impl Engine for Embedded {
         if feature == "user-ids" {
             return machine::lacks_user_ids();
         }
+
         let Some(image) = lab::required_image(feature) else { return machine::kernel_lacks(feature) };
-        match lab_images::uncached(&[image.to_owned()]).map(|missing| missing.is_empty()) {
-            Ok(true) => None,
-            Ok(false) => Some(format!(
+        match lab_images::uncached(&[image.to_owned()]) {
+            Ok(missing) if missing.is_empty() => None,
+            Ok(_) => Some(format!(
                 "this step needs the image {image}; on a machine with internet access, run `swarmlab image pull {image}`"
             )),
             Err(error) => {
@@ -131,6 +132,7 @@ impl Daemon for NodeDaemon {
             settings: node.settings.clone(),
             max_containers: node.max_containers,
         };
+
         let config = serde_json::to_string_pretty(&config).map_err(|error| {
             SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))
         })?;

@@ -50,13 +50,22 @@ impl Events {
         for (socket, stream) in &mut self.0 {
             let happened = match stream {
                 Some(_) if is_quiet => false,
-                Some(open) => drain(open).unwrap_or_else(|| stream.take().is_some()),
+                Some(open) => match drain(open) {
+                    Some(has_events) => has_events,
+                    // The node has gone down.
+                    None => {
+                        *stream = None;
+                        true
+                    }
+                },
                 None => {
                     *stream = subscribe(socket);
                     stream.is_some()
                 }
             };
-            changed.extend(happened.then(|| socket.clone()));
+            if happened {
+                changed.push(socket.clone());
+            }
         }
         changed
     }

@@ -47,6 +47,7 @@ pub fn form_swarm(
     heartbeat: Duration,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<(), EngineError> {
+    // Announce each node only once, however many attempts it takes.
     let mut announced = BTreeSet::new();
     let mut joined = |joiner: &Joiner<'_>| {
         if announced.insert(joiner.node.name.clone()) {
@@ -76,8 +77,7 @@ fn leave_all(nodes: &[Joiner<'_>]) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Makes one attempt to form the swarm. Workers join in parallel. Managers join one at a time, because each new manager
-/// changes the Raft quorum.
+/// Makes one attempt to form the swarm.
 fn join_all(
     nodes: &[Joiner<'_>],
     heartbeat: Duration,
@@ -99,42 +99,41 @@ fn join_all(
     if others.is_empty() {
         return Ok(());
     }
+
+    join_others(first, others, joined)?;
+    await_ready(first, first_id.as_str().unwrap_or_default(), nodes.len())
+}
+
+/// Joins nodes to the swarm of `first`. Workers join in parallel. Managers join one at a time, because each new manager
+/// changes the Raft quorum.
+fn join_others(
+    first: &Joiner<'_>,
+    others: &[Joiner<'_>],
+    joined: &mut dyn FnMut(&Joiner<'_>),
+) -> Result<(), AttemptError> {
     let swarm = request(first, "GET", "/swarm", None)?;
-    let token = |role: &str| {
-        let missing = || api_error(first, "GET /swarm", format!("Docker's response has no {role} join token"));
-        swarm["JoinTokens"][role].as_str().map(str::to_owned).ok_or_else(|| AttemptError::Fatal(missing()))
-    };
-    let (manager, worker) = (token("Manager")?, token("Worker")?);
-    let remote = format!("{address}:2377");
-    let join = |joiner: &Joiner<'_>, token: &str| {
-        let joiner_address = joiner.node.address.to_string();
-        let body = json!({
-            "ListenAddr": "0.0.0.0:2377",
-            "AdvertiseAddr": joiner_address,
-            "RemoteAddrs": [remote.as_str()],
-            "JoinToken": token,
-        });
-        request(joiner, "POST", "/swarm/join", Some(&body)).map(drop)
-    };
+    let manager_token = join_token(first, &swarm, "Manager")?;
+    let worker_token = join_token(first, &swarm, "Worker")?;
     let (managers, workers): (Vec<_>, Vec<_>) = others.iter().partition(|joiner| joiner.node.role == Role::Manager);
+
     let (done, finished) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         for joiner in workers {
-            let (join, worker, done) = (&join, worker.as_str(), done.clone());
-            scope.spawn(move || done.send((joiner, join(joiner, worker))));
+            let done = done.clone();
+            scope.spawn(move || done.send((joiner, join(joiner, first, worker_token))));
         }
-        let (join, manager) = (&join, manager.as_str());
         scope.spawn(move || {
             for joiner in managers {
-                let result = join(joiner, manager);
+                let result = join(joiner, first, manager_token);
                 let failed = result.is_err();
                 if done.send((joiner, result)).is_err() || failed {
                     return;
                 }
             }
         });
+
+        // Keep the first error. The loop ends when every thread has dropped its sender.
         let mut result = Ok(());
-        // The loop ends when every thread has dropped its sender.
         for (joiner, outcome) in finished {
             match outcome {
                 Ok(()) => joined(joiner),
@@ -142,8 +141,22 @@ fn join_all(
             }
         }
         result
-    })?;
-    await_ready(first, first_id.as_str().unwrap_or_default(), nodes.len())
+    })
+}
+
+fn join_token<'s>(manager: &Joiner<'_>, swarm: &'s Value, role: &str) -> Result<&'s str, AttemptError> {
+    let missing = || api_error(manager, "GET /swarm", format!("Docker's response has no {role} join token"));
+    swarm["JoinTokens"][role].as_str().ok_or_else(|| AttemptError::Fatal(missing()))
+}
+
+fn join(joiner: &Joiner<'_>, manager: &Joiner<'_>, token: &str) -> Result<(), AttemptError> {
+    let body = json!({
+        "ListenAddr": "0.0.0.0:2377",
+        "AdvertiseAddr": joiner.node.address.to_string(),
+        "RemoteAddrs": [format!("{}:2377", manager.node.address)],
+        "JoinToken": token,
+    });
+    request(joiner, "POST", "/swarm/join", Some(&body)).map(drop)
 }
 
 /// Polls until `count` nodes are ready and the first node leads them. A node becomes ready shortly after its join

@@ -61,6 +61,7 @@ fn check(host: &str) -> Result<(), Finding> {
         );
         return Err(missing(what, "unset DOCKER_HOST"));
     }
+
     if let Err(error) = UnixStream::connect(socket) {
         return Err(match error.kind() {
             ErrorKind::PermissionDenied => missing(
@@ -73,6 +74,7 @@ fn check(host: &str) -> Result<(), Finding> {
             _ => missing(format!("Docker at {host} isn't responding: {error}"), "run `docker info` for details"),
         });
     }
+
     let info = api::call(socket, "GET", "/info", None, TIMEOUT).map_err(|error| {
         missing(format!("Docker at {host} isn't responding: {error}"), "run `docker info` for details")
     })?;

@@ -23,6 +23,7 @@ pub mod docker;
 mod dockerd;
 mod embedded;
 pub mod events;
+mod exec;
 pub mod formation;
 mod local_docker;
 mod node_shell;
@@ -123,6 +124,7 @@ impl ClusterSpec {
         ];
         // `validate` reports an invalid limit.
         let max_containers = container_limit::per_node(self.managers + self.workers + self.plain).ok();
+
         let mut nodes = Vec::new();
         for (role, stem, count) in roles {
             for number in 1..=count {
@@ -147,6 +149,7 @@ impl ClusterSpec {
     pub fn validate(&self) -> Result<(), EngineError> {
         let total = self.managers + self.workers + self.plain;
         container_limit::per_node(total)?;
+
         let name_ok = !self.name.is_empty()
             && self.name.len() <= 24
             && self.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
@@ -156,6 +159,7 @@ impl ClusterSpec {
                 self.name
             )));
         }
+
         if total == 0 || total > MAX_NODES {
             return Err(EngineError::Spec(format!(
                 "can't create a cluster of {total} nodes: a cluster must have 1 to {MAX_NODES} nodes"
@@ -253,6 +257,20 @@ pub enum EngineError {
     /// The request is invalid or unsupported.
     #[error("{0}")]
     Spec(String),
+    /// Something failed outside the sandbox.
+    #[error("{what}: {source}")]
+    Host {
+        /// What couldn't be done.
+        what: &'static str,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// A remote swarm can't be used for a lab.
+    #[error("couldn't use the swarm that `docker` connects to: {0}")]
+    Remote(#[source] Box<remote::RemoteError>),
+    /// A lab's objects couldn't be removed from a remote swarm.
+    #[error(transparent)]
+    RemoteCleanup(Box<remote::RemoteError>),
     /// The machine lacks something that labs need. Each finding includes the remedy that `swarmlab doctor` prints.
     #[error("this machine cannot run labs yet:\n{}", crate::machine::describe(.0))]
     Machine(Vec<crate::machine::Finding>),
@@ -309,6 +327,12 @@ pub enum EngineError {
         /// The names of the running clusters, if there are any.
         known: Option<String>,
     },
+}
+
+/// Creates an async runtime for the calling thread.
+pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, EngineError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|source| EngineError::Host { what: "couldn't start the async runtime", source })
 }
 
 fn suggestion(node: &str, known: &[String]) -> String {

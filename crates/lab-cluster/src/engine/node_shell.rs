@@ -7,11 +7,11 @@ use std::path::PathBuf;
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::poll::PollTimeout;
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 
 use super::EngineError;
-use super::stdio_relay::write_all;
+use super::stdio_relay::{poll, write_all};
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
 
 /// How often to poll the terminal's window size. Polling avoids installing a SIGWINCH handler in a process that may
@@ -86,7 +86,8 @@ pub fn run(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<i32, Engine
 
 /// Starts a program with no input, and returns a pipe with its combined stdout and stderr.
 pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
-    let ((empty_stdin, _), (output, output_writer)) = (pipe()?, pipe()?);
+    let (empty_stdin, _) = pipe()?;
+    let (output, output_writer) = pipe()?;
     let files = vec![empty_stdin.as_fd(), output_writer.as_fd(), output_writer.as_fd()];
     let spec = SpawnSpec { argv: argv.to_vec(), env: Vec::new(), files, ..shell_in(node, &[]) };
     Ok((sandbox.spawn(node, &spec)?, output.into()))
@@ -95,46 +96,44 @@ pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running,
 /// Runs a program with this process's standard streams. If those streams are a terminal, the program gets a new
 /// pseudoterminal, and data is relayed between the two terminals.
 fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
-    let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
+    let stdin = std::io::stdin();
+    let stdout = std::io::stdout();
     if !stdin.is_terminal() || !stdout.is_terminal() {
         return super::stdio_relay::run(sandbox, node, spec);
     }
+
     spec.env.push(("TERM".to_owned(), std::env::var("TERM").unwrap_or_else(|_| "xterm".into())));
     let size = window_size(stdout.as_fd());
     let program = start(sandbox, node, (size.ws_row, size.ws_col), spec)?;
+
     let _raw = RawMode::enter(stdin.as_fd());
     relay(&program.terminal, stdin.as_fd(), stdout.as_fd(), size);
     program.finish()
 }
 
 /// Copies data in both directions until the shell closes the terminal.
-fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, size: libc::winsize) {
-    let mut size = size;
+fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, mut size: libc::winsize) {
     let mut input_open = true;
     let mut bytes = [0u8; 16 * 1024];
     loop {
-        let mut fds = vec![PollFd::new(terminal.as_fd(), PollFlags::POLLIN)];
-        if input_open {
-            fds.push(PollFd::new(stdin, PollFlags::POLLIN));
-        }
-        match nix::poll::poll(&mut fds, PollTimeout::from(SIZE_POLL_MS)) {
-            Ok(_) | Err(Errno::EINTR) => {}
-            Err(_) => return,
-        }
+        let interests =
+            [(Some(terminal.as_raw_fd()), libc::POLLIN), (input_open.then_some(stdin.as_raw_fd()), libc::POLLIN)];
+        let Ok([has_output, has_input]) = poll(interests, PollTimeout::from(SIZE_POLL_MS)) else { return };
+
         let now = window_size(stdout);
         if (now.ws_row, now.ws_col) != (size.ws_row, size.ws_col) {
             size = now;
             resize(terminal.as_fd(), (size.ws_row, size.ws_col));
         }
-        let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
-        if ready[0] {
+
+        if has_output {
             match nix::unistd::read(terminal, &mut bytes) {
                 Ok(count) if count > 0 => write_all(stdout, &bytes[..count]),
                 Err(Errno::EINTR) => {}
                 _ => return,
             }
         }
-        if ready.get(1) == Some(&true) {
+        if has_input {
             match nix::unistd::read(stdin, &mut bytes) {
                 Ok(count) if count > 0 => write_all(terminal.as_fd(), &bytes[..count]),
                 Err(Errno::EINTR) => {}

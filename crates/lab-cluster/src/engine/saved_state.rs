@@ -89,6 +89,7 @@ impl SavedState {
                 }
             }
         }
+
         let faults = self.broken.faults.iter().map(|fault| cluster.fault(fault));
         let nodes = self.broken.nodes.iter().map(|down| match down.paused {
             true => cluster.pause_node(&down.name),

@@ -4,11 +4,12 @@
 //! node could reopen the file and erase it. Stdin needs no pipe unless it is a regular file. Passing stdin directly
 //! lets the program read only the input that it needs and leave the rest for the next command.
 
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
+use nix::poll::PollTimeout;
 use nix::sys::stat::fstat;
 
 use super::EngineError;
@@ -19,22 +20,27 @@ const CHUNK_SIZE: usize = 16 * 1024;
 
 /// Runs a program and returns its exit code.
 pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
+    let stdin = std::io::stdin();
+    let stdout = std::io::stdout();
+    let stderr = std::io::stderr();
     let (their_input, input) = pipe()?;
     let (output, their_output) = pipe()?;
     let (errors, their_errors) = pipe()?;
-    let (stdin, stdout, stderr) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
+
     let is_file = fstat(&stdin).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG);
     let reads = if is_file { their_input.as_fd() } else { stdin.as_fd() };
     let files = vec![reads, their_output.as_fd(), their_errors.as_fd()];
     let running = sandbox.spawn(node, &SpawnSpec { files, ..spec })?;
     drop((their_input, their_output, their_errors));
+
     for file in [&input, &output, &errors] {
         fcntl(file, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).map_err(failed)?;
     }
     let mut relay = Relay {
         input: is_file.then_some(input),
         pending: Vec::new(),
-        outputs: [(Some(output), stdout.as_fd()), (Some(errors), stderr.as_fd())],
+        stdout: Output { from: Some(output), to: stdout.as_fd() },
+        stderr: Output { from: Some(errors), to: stderr.as_fd() },
     };
     relay.pump(&running, stdin.as_fd())?;
     Ok(running.finish()?)
@@ -49,45 +55,50 @@ struct Relay<'a> {
     input: Option<OwnedFd>,
     /// Input that has been read but not yet written.
     pending: Vec<u8>,
-    /// The pipes from the program's stdout and stderr, each with its destination.
-    outputs: [(Option<OwnedFd>, BorrowedFd<'a>); 2],
+    stdout: Output<'a>,
+    stderr: Output<'a>,
+}
+
+/// A pipe from the program, until it is closed, and its destination.
+struct Output<'a> {
+    from: Option<OwnedFd>,
+    to: BorrowedFd<'a>,
 }
 
 impl Relay<'_> {
     /// Relays data until the program has exited and its output is flushed. Later output from its children is lost.
     fn pump(&mut self, running: &Running, stdin: BorrowedFd<'_>) -> Result<(), EngineError> {
         loop {
+            // Read more input only after the program has taken the last chunk.
             let reads = self.input.is_some() && self.pending.is_empty();
-            let writes = if self.pending.is_empty() { None } else { self.input.as_ref() };
-            let raw = |fd: Option<&OwnedFd>| fd.map_or(-1, AsRawFd::as_raw_fd);
-            let mut fds = [
-                (running.ended().as_raw_fd(), libc::POLLIN),
-                (raw(self.outputs[0].0.as_ref()), libc::POLLIN),
-                (raw(self.outputs[1].0.as_ref()), libc::POLLIN),
-                (if reads { stdin.as_raw_fd() } else { -1 }, libc::POLLIN),
-                (raw(writes), libc::POLLOUT),
-            ]
-            .map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
-            // SAFETY: The array outlives the call, and the kernel ignores negative descriptors.
-            let ready = unsafe { libc::poll(fds.as_mut_ptr(), fds.len() as libc::nfds_t, -1) };
-            match Errno::result(ready) {
-                Ok(_) => {}
-                Err(Errno::EINTR) => continue,
-                Err(errno) => return Err(failed(errno)),
+            let writes = !self.pending.is_empty();
+            let raw = |fd: &Option<OwnedFd>| fd.as_ref().map(AsRawFd::as_raw_fd);
+            let interests = [
+                (Some(running.ended().as_raw_fd()), libc::POLLIN),
+                (raw(&self.stdout.from), libc::POLLIN),
+                (raw(&self.stderr.from), libc::POLLIN),
+                (reads.then_some(stdin.as_raw_fd()), libc::POLLIN),
+                (if writes { raw(&self.input) } else { None }, libc::POLLOUT),
+            ];
+            let [has_exited, has_stdout, has_stderr, has_input, takes_input] =
+                poll(interests, PollTimeout::NONE).map_err(failed)?;
+
+            if has_stdout {
+                copy_output(&mut self.stdout);
             }
-            for (output, fd) in self.outputs.iter_mut().zip(&fds[1..3]) {
-                if fd.revents != 0 {
-                    copy_output(output);
-                }
+            if has_stderr {
+                copy_output(&mut self.stderr);
             }
-            if fds[3].revents != 0 {
+            if has_input {
                 self.read_input(stdin);
             }
-            if fds[4].revents != 0 {
+            if takes_input {
                 self.write_input();
             }
-            if fds[0].revents != 0 {
-                self.outputs.iter_mut().for_each(|output| while copy_output(output) {});
+
+            if has_exited {
+                while copy_output(&mut self.stdout) {}
+                while copy_output(&mut self.stderr) {}
                 return Ok(());
             }
         }
@@ -117,7 +128,7 @@ impl Relay<'_> {
 }
 
 /// Copies one chunk of output and returns whether more may be available.
-fn copy_output((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
+fn copy_output(Output { from, to }: &mut Output<'_>) -> bool {
     let Some(file) = from else { return false };
     let mut bytes = [0u8; CHUNK_SIZE];
     match nix::unistd::read(&*file, &mut bytes) {
@@ -131,6 +142,21 @@ fn copy_output((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
             *from = None;
             false
         }
+    }
+}
+
+/// Waits for events on the descriptors that are given, and returns which of them are ready. After a timeout or a
+/// signal, none is.
+pub(super) fn poll<const N: usize>(
+    interests: [(Option<RawFd>, libc::c_short); N],
+    timeout: PollTimeout,
+) -> nix::Result<[bool; N]> {
+    let mut fds = interests.map(|(fd, events)| libc::pollfd { fd: fd.unwrap_or(-1), events, revents: 0 });
+    // SAFETY: The array outlives the call, and the kernel ignores negative descriptors.
+    let ready = unsafe { libc::poll(fds.as_mut_ptr(), N as libc::nfds_t, timeout.into()) };
+    match Errno::result(ready) {
+        Ok(_) | Err(Errno::EINTR) => Ok(fds.map(|fd| fd.revents != 0)),
+        Err(errno) => Err(errno),
     }
 }
 

@@ -52,6 +52,7 @@ pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, Eng
              SWARMLAB_STATE_DIR to a directory on a local disk."
         );
     }
+
     if !spec.resume {
         store.discard(&spec.name)?;
     }
@@ -68,6 +69,7 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     );
     let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
     let Some(saved) = saved else { return Ok(None) };
+
     // Release 0.1.0 didn't record the engine, and kept disks on every engine except `docker`.
     let is_compatible = saved.engine.as_ref().map_or(daemon.stores_disks_in(dir), |engine| engine == daemon.engine());
     if !is_compatible {
@@ -78,13 +80,16 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
             daemon.engine()
         )));
     }
+
     for node in spec.nodes() {
         let disks = state::DISKS.map(|disk| state::node_dir(dir, &node.name).join(disk));
         if let Some(missing) = disks.iter().find(|disk| !disk.is_dir()) {
-            let (node, missing) = (&node.name, missing.display());
+            let node = &node.name;
+            let missing = missing.display();
             return Err(SandboxError::Refused(format!("{node}'s disk {missing} is missing. To continue, {rebuild}.")));
         }
     }
+
     let idle = dir.join(state::KEPT).metadata().and_then(|file| file.modified()).map(|time| time.elapsed());
     if matches!(idle, Ok(Ok(idle)) if idle > CERTIFICATE_LIFETIME) {
         eprintln!(
@@ -101,6 +106,7 @@ pub fn move_to_persistent(store: &DiskStore) {
     if let Err(error) = store.sweep() {
         tracing::warn!(%error, "couldn't delete the disks that earlier labs left behind");
     }
+
     // Skip a lab whose saved state is damaged or from a newer swarmlab. The problem is reported when the lab is
     // resumed.
     for name in store.unmoved().into_iter().filter(|name| SavedState::read(&store.dir_of(name)).is_ok()) {

@@ -48,10 +48,12 @@ fn run(dir: &Path, listen: Option<IpAddr>) -> Result<(), SandboxError> {
     let exit_watch = InitConnection::connect(dir)?;
     let connection = InitConnection::connect(dir)?;
     let nodes = nodes(dir)?;
+
     std::thread::spawn(move || {
         exit_watch.wait_for_exit();
         std::process::exit(0);
     });
+
     let io = |source| SandboxError::Io { what: "start the async runtime".into(), source };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io)?;
     runtime.block_on(serve(dir, &nodes, listen, Dialer::new(connection)));
@@ -73,6 +75,7 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
         tokio::spawn(watch::node(name.clone(), socket, reported.clone()));
     }
     drop(reported);
+
     let mut views: BTreeMap<String, NodeView> = BTreeMap::new();
     let mut listeners = Listeners {
         addresses: addresses(listen),
@@ -81,7 +84,8 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
         open: BTreeMap::new(),
         context: RelayContext { dialer: dialer.clone(), connections: Arc::new(Semaphore::new(MAX_CONNECTIONS)) },
     };
-    let mut before = None;
+
+    let mut last_sent = None;
     let mut sequence = 0;
     while let Some((name, report)) = reports.recv().await {
         sequence += 1;
@@ -89,10 +93,12 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
         let (ports, mesh) = merge(&views);
         listeners.mesh.lock().unwrap_or_else(PoisonError::into_inner).set(mesh);
         let forwards = Forwards { ready: views.len() == nodes.len(), ports: listeners.set(&ports) };
-        if before.as_ref() != Some(&forwards) {
+
+        // The sandbox's init process keeps the list for `swarmlab status`.
+        if last_sent.as_ref() != Some(&forwards) {
             let reported = forwards.clone();
             match dialer.ask(move |connection| connection.report_forwards(&reported)).await {
-                Ok(()) => before = Some(forwards),
+                Ok(()) => last_sent = Some(forwards),
                 Err(why) => eprintln!("{why}"),
             }
         }
@@ -119,7 +125,8 @@ fn apply_report(view: &mut NodeView, report: Report, sequence: u64) {
 
 /// Returns the addresses to listen on. They always cover loopback, so that `localhost` works.
 fn addresses(listen: Option<IpAddr>) -> Vec<IpAddr> {
-    let (mut v4, mut v6) = (vec![IpAddr::V4(Ipv4Addr::LOCALHOST)], vec![IpAddr::V6(Ipv6Addr::LOCALHOST)]);
+    let mut v4 = vec![IpAddr::V4(Ipv4Addr::LOCALHOST)];
+    let mut v6 = vec![IpAddr::V6(Ipv6Addr::LOCALHOST)];
     if let Some(address) = listen {
         let all = if address.is_ipv4() { &mut v4 } else { &mut v6 };
         if address.is_unspecified() {
@@ -164,19 +171,19 @@ impl Listeners {
                 self.open.insert(key.clone(), relay);
             }
         }
+
         let reported = self.addresses.iter().copied().find(|address| !address.is_loopback());
         let address = reported.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        let forward = |(key, relay): (&Key, &Result<Relay, ListenError>)| Forward {
-            names: ports.get(key).into_iter().flatten().cloned().collect(),
-            protocol: key.protocol,
-            published: key.port,
-            node: key.node.clone(),
-            at: relay
-                .as_ref()
-                .map(|relay| Local { address, port: relay.port })
-                .map_err(|error| NotForwarded(error.to_string())),
-        };
-        self.open.iter().map(forward).collect()
+        let mut forwards = Vec::new();
+        for (key, relay) in &self.open {
+            let names = ports.get(key).into_iter().flatten().cloned().collect();
+            let at = match relay {
+                Ok(relay) => Ok(Local { address, port: relay.port }),
+                Err(error) => Err(NotForwarded(error.to_string())),
+            };
+            forwards.push(Forward { names, protocol: key.protocol, published: key.port, node: key.node.clone(), at });
+        }
+        forwards
     }
 
     fn listen(&self, key: &Key) -> Result<Relay, ListenError> {
@@ -189,6 +196,7 @@ impl Listeners {
                 targets
             }
         };
+
         let open = |port| {
             Relay::open(&self.addresses, port, key.protocol, key.port, &targets, &self.context)
                 .map_err(|error| ListenError { port, error })

@@ -62,14 +62,15 @@ pub fn swarm(swarm: &Value, services: &Value, nodes: &Value) -> SwarmView {
         let allocated = list(&service["Endpoint"]["Ports"]).filter(ingress).count();
         let requested = list(&service["Spec"]["EndpointSpec"]["Ports"]).filter(ingress).count();
         view.pending |= allocated < requested;
+
         for entry in list(&service["Endpoint"]["Ports"]).filter(ingress) {
-            let (Some(port), Some(protocol)) = (port(&entry["PublishedPort"]), protocol(&entry["Protocol"])) else {
-                continue;
-            };
+            let Some(port) = port(&entry["PublishedPort"]) else { continue };
+            let Some(protocol) = protocol(&entry["Protocol"]) else { continue };
             let name = service["Spec"]["Name"].as_str().unwrap_or_default().to_owned();
             view.ports.entry(Key { node: None, port, protocol }).or_default().insert(name);
         }
     }
+
     let ready = |node: &&Value| node["Status"]["State"] == "ready";
     let (managers, workers): (Vec<_>, Vec<_>) =
         list(nodes).filter(ready).partition(|node| node["Spec"]["Role"] == "manager");
@@ -85,12 +86,13 @@ pub fn containers(node: &str, containers: &Value) -> Ports {
         for entry in list(&container["Ports"]) {
             // Skip ports that are published only on the node's loopback address, because they aren't reachable from
             // outside the node.
-            let inward =
-                entry["IP"].as_str().and_then(|ip| ip.parse::<IpAddr>().ok()).is_some_and(|ip| ip.is_loopback());
-            let (Some(port), Some(protocol), false) = (port(&entry["PublicPort"]), protocol(&entry["Type"]), inward)
-            else {
+            let address = entry["IP"].as_str().and_then(|ip| ip.parse::<IpAddr>().ok());
+            if address.is_some_and(|address| address.is_loopback()) {
                 continue;
-            };
+            }
+            let Some(port) = port(&entry["PublicPort"]) else { continue };
+            let Some(protocol) = protocol(&entry["Type"]) else { continue };
+
             let service = container["Labels"]["com.docker.swarm.service.name"].as_str();
             let name = service.or_else(|| container["Names"][0].as_str()).unwrap_or_default().trim_start_matches('/');
             ports.entry(Key { node: Some(node.to_owned()), port, protocol }).or_default().insert(name.to_owned());
@@ -117,27 +119,26 @@ pub struct NodeView {
 /// For each swarm, the latest report from a connected manager wins. If no manager is connected, the latest stale report
 /// is used, because services keep running without their managers.
 pub fn merge(nodes: &BTreeMap<String, NodeView>) -> (Ports, Vec<IpAddr>) {
-    let mut swarms: BTreeMap<&str, (bool, u64, &SwarmView)> = BTreeMap::new();
-    let mut ports = Ports::new();
+    let mut best_by_swarm: BTreeMap<&str, &NodeView> = BTreeMap::new();
     for view in nodes.values() {
-        if let Some(swarm) = &view.swarm {
-            let report = (view.connected, view.sequence, swarm);
-            let known = swarms.entry(&swarm.cluster).or_insert(report);
-            if (report.0, report.1) > (known.0, known.1) {
-                *known = report;
-            }
+        let Some(swarm) = &view.swarm else { continue };
+        let best = best_by_swarm.entry(&swarm.cluster).or_insert(view);
+        if (view.connected, view.sequence) > (best.connected, best.sequence) {
+            *best = view;
         }
-        ports.extend(view.container_ports.clone());
     }
+
+    let mut ports: Ports = nodes.values().flat_map(|view| view.container_ports.clone()).collect();
     let mut addresses = Vec::new();
-    for (_, _, swarm) in swarms.into_values() {
+    for swarm in best_by_swarm.into_values().filter_map(|view| view.swarm.as_ref()) {
         for (key, names) in &swarm.ports {
             ports.entry(key.clone()).or_default().extend(names.iter().cloned());
         }
-        addresses.extend(
-            swarm.addresses.iter().filter(|address| !addresses.contains(*address)).copied().collect::<Vec<_>>(),
-        );
+        let mut new_addresses = swarm.addresses.clone();
+        new_addresses.retain(|address| !addresses.contains(address));
+        addresses.extend(new_addresses);
     }
+
     while ports.len() > MAX_PORTS {
         ports.pop_last();
     }
@@ -177,11 +178,13 @@ mod tests {
             {"Spec": {"Role": "manager"}, "Status": {"State": "ready", "Addr": "10.77.0.11"}},
             {"Spec": {"Role": "worker"}, "Status": {"State": "down", "Addr": "10.77.0.13"}},
         ]);
+
         let view = swarm(&json!({"ID": "c1"}), &services, &nodes);
         let keys: Vec<&Key> = view.ports.keys().collect();
         assert_eq!(keys, [&key(None, 5353, Protocol::Udp), &key(None, 8080, Protocol::Tcp)]);
         assert_eq!(view.addresses, [IpAddr::from([10, 77, 0, 11]), IpAddr::from([10, 77, 0, 12])]);
         assert!(!view.pending);
+
         let unallocated = json!([{"Spec": {"EndpointSpec": {"Ports": [{"TargetPort": 80}]}}, "Endpoint": {}}]);
         assert!(swarm(&json!({}), &unallocated, &json!([])).pending);
     }
@@ -200,6 +203,7 @@ mod tests {
                     {"IP": "0.0.0.0", "PrivatePort": 53, "PublicPort": 53, "Type": "udp"}]},
             ]),
         );
+
         let named = |name: &str| BTreeSet::from([name.to_owned()]);
         assert_eq!(
             found.into_iter().collect::<Vec<_>>(),

@@ -82,32 +82,46 @@ impl Relay {
         context: &RelayContext,
     ) -> io::Result<Self> {
         let mut tasks = JoinSet::new();
+        // If `port` is 0, the first address gets any free port, and the others reuse it.
         let mut bound = port;
         let mut missing = None;
         for address in addresses {
             let local_addr = SocketAddr::new(*address, bound);
-            let (targets, context) = (Arc::clone(targets), context.clone());
-            let opened = match protocol {
-                Protocol::Tcp => listen(local_addr).map(|listener| {
-                    let port = listener.local_addr().map(|addr| addr.port());
-                    tasks.spawn(tcp(listener, published, targets, context));
-                    port
-                }),
-                Protocol::Udp => bind(local_addr).map(|socket| {
-                    let port = socket.local_addr().map(|addr| addr.port());
-                    tasks.spawn(udp(socket, published, targets, context.dialer));
-                    port
-                }),
-            };
-            match opened {
-                Ok(port) => bound = port?,
+            match spawn(&mut tasks, local_addr, protocol, published, Arc::clone(targets), context.clone()) {
+                Ok(port) => bound = port,
                 Err(error) if is_address_unavailable(&error) => missing = Some(error),
                 Err(error) => return Err(error),
             }
         }
+
         match missing {
             Some(error) if tasks.is_empty() => Err(error),
             _ => Ok(Self { _tasks: tasks, port: bound }),
+        }
+    }
+}
+
+/// Listens on one address, adds the task that serves it, and returns the local port.
+fn spawn(
+    tasks: &mut JoinSet<()>,
+    local_addr: SocketAddr,
+    protocol: Protocol,
+    published: u16,
+    targets: SharedTargets,
+    context: RelayContext,
+) -> io::Result<u16> {
+    match protocol {
+        Protocol::Tcp => {
+            let listener = listen(local_addr)?;
+            let port = listener.local_addr()?.port();
+            tasks.spawn(tcp(listener, published, targets, context));
+            Ok(port)
+        }
+        Protocol::Udp => {
+            let socket = bind(local_addr)?;
+            let port = socket.local_addr()?.port();
+            tasks.spawn(udp(socket, published, targets, context.dialer));
+            Ok(port)
         }
     }
 }
@@ -140,9 +154,11 @@ async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, cont
             accepted = listener.accept() => accepted,
             Some(_) = connections.join_next() => continue,
         };
+
         match accepted {
             Ok((client, _)) => {
-                let (targets, dialer) = (Arc::clone(&targets), context.dialer.clone());
+                let targets = Arc::clone(&targets);
+                let dialer = context.dialer.clone();
                 connections.spawn(async move {
                     forward_connection(client, published, &targets, &dialer).await;
                     drop(permit);
@@ -179,6 +195,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
     let mut clients: HashMap<SocketAddr, Client> = HashMap::new();
     let mut reply_tasks: JoinSet<SocketAddr> = JoinSet::new();
     let mut bytes = vec![0; MAX_DATAGRAM];
+
     loop {
         let received = tokio::select! {
             received = socket.recv_from(&mut bytes) => received,
@@ -192,12 +209,9 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
         // Ignore receive errors. They only mean that an earlier reply was sent to a client that had already closed its
         // socket.
         let Ok((length, from)) = received else { continue };
+
         if !clients.contains_key(&from) {
-            if clients.len() >= MAX_CLIENTS
-                && let Some(silent) = clients.iter().min_by_key(|(_, client)| client.last_active).map(|(addr, _)| *addr)
-            {
-                clients.remove(&silent);
-            }
+            make_room(&mut clients);
             let Some(target) = order(&targets).first().copied() else { continue };
             match dialer.udp(target, published).await {
                 Ok(node) => {
@@ -211,11 +225,21 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
                 }
             }
         }
+
         if let Some(client) = clients.get_mut(&from) {
             client.last_active = Instant::now();
             // Ignore send errors, because UDP doesn't guarantee delivery.
             let _ = client.node.send(&bytes[..length]).await;
         }
+    }
+}
+
+/// Evicts the least recently active client, if there is no room for another.
+fn make_room(clients: &mut HashMap<SocketAddr, Client>) {
+    if clients.len() >= MAX_CLIENTS
+        && let Some((&silent, _)) = clients.iter().min_by_key(|(_, client)| client.last_active)
+    {
+        clients.remove(&silent);
     }
 }
 
@@ -265,8 +289,7 @@ mod tests {
 
     /// Creates the relays' shared resources, connected to a fake sandbox init process that never replies.
     fn relay_context(dir: &std::path::Path) -> (OwnedFd, RelayContext) {
-        let (family, kind) = (AddressFamily::Unix, SockType::SeqPacket);
-        let init = socket(family, kind, SockFlag::SOCK_CLOEXEC, None).unwrap();
+        let init = socket(AddressFamily::Unix, SockType::SeqPacket, SockFlag::SOCK_CLOEXEC, None).unwrap();
         nix::sys::socket::bind(init.as_raw_fd(), &UnixAddr::new(&dir.join("init.sock")).unwrap()).unwrap();
         nix::sys::socket::listen(&init, Backlog::new(1).unwrap()).unwrap();
         let dialer = Dialer::new(lab_sandbox::InitConnection::connect(dir).unwrap());
@@ -278,6 +301,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (_init, context) = relay_context(folder.path());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
         runtime.block_on(async {
             let targets = SharedTargets::default();
             let [v4, v6, foreign] = ["127.0.0.1", "::1", "2001:db8::1"].map(|ip| ip.parse::<IpAddr>().unwrap());
@@ -286,6 +310,7 @@ mod tests {
                 assert!(open(&[v4, foreign]).unwrap().port > 0);
                 assert!(is_address_unavailable(&open(&[foreign]).err().unwrap()));
             }
+
             let relay = Relay::open(&[v4, v6], 0, Protocol::Tcp, 80, &targets, &context).unwrap();
             assert!(std::net::TcpStream::connect((v4, relay.port)).is_ok());
             // On a machine without IPv6, the connection to the IPv6 address must fail, so that clients fall back to

@@ -56,29 +56,34 @@ pub enum Swarm {
 /// Watches a node until the receiver of the reports is dropped.
 pub async fn node(name: String, socket: std::path::PathBuf, reports: mpsc::Sender<(String, Report)>) {
     loop {
-        if let Ok(mut events) = subscribe(&socket).await {
-            loop {
-                let started = Instant::now();
-                let Ok((report, pending)) = query(&name, &socket).await else { break };
-                let (wait, nodes_matter) = match &report {
-                    _ if pending => (PENDING_INTERVAL, true),
-                    // Poll frequently, because no event reports that a new leader has been elected.
-                    Report::Ports { swarm: Swarm::Unknown, .. } => (MIN_POLL_INTERVAL, true),
-                    Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(started), !view.ports.is_empty()),
-                    _ => (poll_interval(started), true),
-                };
-                if reports.send((name.clone(), report)).await.is_err() {
-                    return;
-                }
-                if !wait_for_change(&mut events, wait, nodes_matter).await {
-                    break;
-                }
-            }
-        }
+        report_changes(&name, &socket, &reports).await;
         if reports.send((name.clone(), Report::Unreachable)).await.is_err() {
             return;
         }
         tokio::time::sleep(RECONNECT_INTERVAL).await;
+    }
+}
+
+/// Reports a node's ports whenever they may have changed, until the node or the receiver is gone.
+async fn report_changes(name: &str, socket: &Path, reports: &mpsc::Sender<(String, Report)>) {
+    let Ok(mut events) = subscribe(socket).await else { return };
+    loop {
+        let started = Instant::now();
+        let Ok(report) = query(name, socket).await else { return };
+        let (max_wait, nodes_matter) = match &report {
+            Report::Ports { swarm: Swarm::Known(view), .. } if view.pending => (PENDING_INTERVAL, true),
+            Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(started), !view.ports.is_empty()),
+            // Poll frequently, because no event reports that a new leader has been elected.
+            Report::Ports { swarm: Swarm::Unknown, .. } => (MIN_POLL_INTERVAL, true),
+            _ => (poll_interval(started), true),
+        };
+
+        if reports.send((name.to_owned(), report)).await.is_err() {
+            return;
+        }
+        if !wait_for_change(&mut events, max_wait, nodes_matter).await {
+            return;
+        }
     }
 }
 
@@ -128,12 +133,12 @@ async fn subscribe(socket: &Path) -> Result<Incoming, SubscribeError> {
 async fn wait_for_change(events: &mut Incoming, max_wait: Duration, nodes_matter: bool) -> bool {
     let mut end = Instant::now() + max_wait;
     loop {
-        match timeout_at(end, events.frame()).await {
-            Err(_) => return true,
-            Ok(None | Some(Err(_))) => return false,
-            Ok(Some(Ok(frame))) if !nodes_matter && frame.data_ref().is_some_and(|events| only_node_events(events)) => {
-            }
-            Ok(Some(Ok(_))) => end = end.min(Instant::now() + DEBOUNCE),
+        let Ok(next) = timeout_at(end, events.frame()).await else { return true };
+        let Some(Ok(frame)) = next else { return false };
+
+        let is_ignored = !nodes_matter && frame.data_ref().is_some_and(|events| only_node_events(events));
+        if !is_ignored {
+            end = end.min(Instant::now() + DEBOUNCE);
         }
     }
 }
@@ -144,23 +149,30 @@ fn only_node_events(events: &[u8]) -> bool {
     events.all(|event| event.is_ok_and(|event| event["Type"] == "node"))
 }
 
-/// Queries a node's published ports. The returned `bool` is `true` if the node should be queried again soon.
-async fn query(name: &str, socket: &Path) -> Result<(Report, bool), ApiError> {
-    let get = |path: &'static str| api::get(socket, path, TIMEOUT);
-    let container_ports = containers(name, &get("/containers/json").await?);
-    let known = async {
-        let (cluster, services) = (get("/swarm").await?, get("/services").await?);
-        let view = swarm(&cluster, &services, &Value::Null);
-        Ok(if view.ports.is_empty() { view } else { swarm(&cluster, &services, &get("/nodes").await?) })
-    };
-    let swarm = match known.await {
+/// Queries a node's published ports.
+async fn query(name: &str, socket: &Path) -> Result<Report, ApiError> {
+    let container_ports = containers(name, &api::get(socket, "/containers/json", TIMEOUT).await?);
+
+    let swarm = match query_swarm(socket).await {
         Ok(view) => Swarm::Known(view),
         Err(ApiError::Refused { status: 503 | 404 | 406, .. }) => Swarm::NotManager,
         Err(ApiError::Refused { .. }) => Swarm::Unknown,
         Err(error) => return Err(error),
     };
-    let pending = matches!(&swarm, Swarm::Known(view) if view.pending);
-    Ok((Report::Ports { swarm, container_ports }, pending))
+    Ok(Report::Ports { swarm, container_ports })
+}
+
+async fn query_swarm(socket: &Path) -> Result<SwarmView, ApiError> {
+    let get = |path: &'static str| api::get(socket, path, TIMEOUT);
+    let cluster = get("/swarm").await?;
+    let services = get("/services").await?;
+
+    // The nodes matter only if a port is published.
+    let view = swarm(&cluster, &services, &Value::Null);
+    if view.ports.is_empty() {
+        return Ok(view);
+    }
+    Ok(swarm(&cluster, &services, &get("/nodes").await?))
 }
 
 #[cfg(test)]

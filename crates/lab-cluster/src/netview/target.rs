@@ -38,7 +38,7 @@ pub enum TargetError {
     #[error("{0}")]
     Refused(String),
     #[error("couldn't inspect the container: {0}")]
-    InspectContainer(String),
+    InspectContainer(#[source] ApiError),
     #[error("container {0} isn't running, so it has no network")]
     NotRunning(String),
 }
@@ -105,33 +105,28 @@ async fn get(path: &str) -> Result<Value, ApiError> {
 
 async fn node_namespace() -> Result<Target, TargetError> {
     let host = nix::unistd::gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let mut files: Vec<String> = std::fs::read_dir(NAMESPACES)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .collect();
+    let entries = std::fs::read_dir(NAMESPACES).into_iter().flatten().flatten();
+    let mut files: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     files.sort();
+
     // If Docker doesn't respond, list the files without network names.
     let names = if files.is_empty() { BTreeMap::new() } else { networks().await.unwrap_or_default() };
-    let named = |file: String| {
-        let name_of =
-            |id: &str| names.iter().find(|(full_id, _)| full_id.starts_with(id)).map(|(_, name)| name.clone());
-        let network_name = file.split_once('-').and_then(|(_, id)| name_of(id));
-        (file, network_name)
-    };
-    Ok(Target {
-        title: format!("node {host}"),
-        file: None,
-        bridge: None,
-        namespaces: files.into_iter().map(named).collect(),
-    })
+    let namespaces = files.iter().map(|file| (file.clone(), network_of(file, &names))).collect();
+    Ok(Target { title: format!("node {host}"), file: None, bridge: None, namespaces })
+}
+
+/// Returns the name of the network whose ID is abbreviated in the name of a namespace file.
+fn network_of(file: &str, names: &BTreeMap<String, String>) -> Option<String> {
+    let (_, short_id) = file.split_once('-')?;
+    names.iter().find(|(id, _)| id.starts_with(short_id)).map(|(_, name)| name.clone())
 }
 
 /// Returns a map from network IDs to names. The names come from both the node's network list and its containers,
 /// because a container can be attached to a network that is missing from that list.
 async fn networks() -> Result<BTreeMap<String, String>, ApiError> {
-    let (listed, containers) = (get("/networks").await?, get("/containers/json").await?);
+    let listed = get("/networks").await?;
+    let containers = get("/containers/json").await?;
+
     let mut names = BTreeMap::new();
     for network in listed.as_array().into_iter().flatten() {
         if let (Some(id), Some(name)) = (network["Id"].as_str(), network["Name"].as_str()) {
@@ -160,32 +155,28 @@ async fn network(wanted: &str) -> Result<Target, TargetError> {
         Err(ApiError::Refused { status: 404, .. }) => return unlisted(wanted).await,
         Err(error) => return Err(TargetError::InspectNetwork(error)),
     };
-    let (id, name) = (found["Id"].as_str().unwrap_or_default(), found["Name"].as_str().unwrap_or(wanted));
+
+    let id = found["Id"].as_str().unwrap_or_default();
+    let name = found["Name"].as_str().unwrap_or(wanted);
     let driver = found["Driver"].as_str().unwrap_or_default();
     let title = format!("{driver} network {name}");
-    let none = Vec::new();
+
     match driver {
         "overlay" => {
             let file = pinned(id);
             if !file.exists() {
                 return Err(TargetError::NoNamespace(title));
             }
-            Ok(Target { title, file: Some(file), bridge: None, namespaces: none })
+            Ok(Target { title, file: Some(file), bridge: None, namespaces: Vec::new() })
         }
         "bridge" => {
-            let option = found["Options"]["com.docker.network.bridge.name"].as_str();
-            let generated = format!("br-{}", id.chars().take(12).collect::<String>());
-            let default_bridge = match name {
-                "bridge" => "docker0".to_owned(),
-                "docker_gwbridge" => name.to_owned(),
-                _ => generated,
+            let bridge = match found["Options"]["com.docker.network.bridge.name"].as_str() {
+                Some(configured) => configured.to_owned(),
+                None if name == "bridge" => "docker0".to_owned(),
+                None if name == "docker_gwbridge" => name.to_owned(),
+                None => format!("br-{id:.12}"),
             };
-            Ok(Target {
-                title,
-                file: None,
-                bridge: Some(option.map_or(default_bridge, str::to_owned)),
-                namespaces: none,
-            })
+            Ok(Target { title, file: None, bridge: Some(bridge), namespaces: Vec::new() })
         }
         _ => Err(TargetError::UnsupportedDriver(title)),
     }
@@ -210,8 +201,9 @@ async fn unlisted(wanted: &str) -> Result<Target, TargetError> {
 async fn container(wanted: &str) -> Result<Target, TargetError> {
     let found = get(&format!("/containers/{wanted}/json")).await.map_err(|error| match error {
         ApiError::Refused { message, .. } => TargetError::Refused(message),
-        ApiError::Transport(why) => TargetError::InspectContainer(why),
+        ApiError::Transport(_) => TargetError::InspectContainer(error),
     })?;
+
     let name = found["Name"].as_str().unwrap_or(wanted).trim_start_matches('/').to_owned();
     let pid = found["State"]["Pid"].as_i64().and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 0);
     match pid.and_then(container_runtime::process) {

@@ -13,16 +13,19 @@ pub fn page(target: &Target, view: &View) -> String {
         None => format!("{}\n", target.title),
     };
     section(&mut page, "interfaces", links(&view.links));
+
     let routes = view.routes.iter().map(|route| {
         let via = route.via.map(|via| format!("via {via}")).unwrap_or_default();
         vec![route.destination.clone(), route.dev.clone(), via]
     });
     section(&mut page, "routes", aligned(routes));
+
     let neighbors = view.neighbors.iter().map(|entry| {
         let mac = entry.mac.clone().unwrap_or_else(|| "-".to_owned());
         vec![entry.ip.to_string(), mac, entry.dev.clone(), entry.state.to_owned()]
     });
     section(&mut page, "neighbours (address -> MAC)", aligned(neighbors));
+
     let forwarding = view.forwarding.iter().map(|entry| {
         let to = match (&entry.remote, &entry.bridge) {
             (Some(remote), _) => format!("to node {remote}"),
@@ -32,10 +35,12 @@ pub fn page(target: &Target, view: &View) -> String {
         vec![entry.mac.clone(), entry.dev.clone(), to, entry.state.to_owned()]
     });
     section(&mut page, "forwarding (MAC -> bridge port or node)", aligned(forwarding));
+
     let namespaces = target.namespaces.iter().map(|(file, network)| {
         vec![file.clone(), network.as_ref().map(|name| format!("network {name}")).unwrap_or_default()]
     });
     section(&mut page, "namespaces in /var/run/docker/netns", aligned(namespaces));
+
     for found in &view.tables {
         page.push('\n');
         table(&mut page, found);
@@ -58,12 +63,14 @@ fn aligned(rows: impl Iterator<Item = Vec<String>>) -> Vec<String> {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
     let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
-    let line = |row: &Vec<String>| {
+
+    let mut lines = Vec::new();
+    for row in &rows {
         let cells = row.iter().zip(&widths).filter(|(_, width)| **width > 0);
         let cells: Vec<String> = cells.map(|(cell, width)| format!("{cell:width$}")).collect();
-        cells.join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+        lines.push(cells.join("  ").trim_end().to_owned());
+    }
+    lines
 }
 
 /// Lists the interfaces, with each bridge followed by its ports.
@@ -89,6 +96,7 @@ fn row(link: &Link, indent: &str) -> Vec<String> {
         (true, false) => "no carrier",
         (true, true) => "up",
     };
+
     // Skip link-local addresses, which every interface has.
     let mut details: Vec<String> = link.addresses.iter().filter(|text| !text.starts_with("fe80:")).cloned().collect();
     if let Some(vxlan) = &link.vxlan {
@@ -97,6 +105,7 @@ fn row(link: &Link, indent: &str) -> Vec<String> {
         details.extend(vxlan.proxy.then(|| "proxy".to_owned()));
         details.extend(vxlan.learning.then(|| "learning".to_owned()));
     }
+
     vec![
         format!("{indent}{}", link.name),
         link.kind.clone(),
@@ -110,10 +119,11 @@ fn row(link: &Link, indent: &str) -> Vec<String> {
 /// Formats a table like `nft list table`.
 fn table(page: &mut String, table: &Table) {
     let _ = writeln!(page, "table {} {} {{", table.family, table.name);
+
     let mut blocks = Vec::new();
     for set in &table.sets {
-        let mut block =
-            format!("    {} {} {{\n        type {}\n", if set.map { "map" } else { "set" }, set.name, set.holds);
+        let kind = if set.map { "map" } else { "set" };
+        let mut block = format!("    {kind} {} {{\n        type {}\n", set.name, set.holds);
         for (at, element) in set.elements.iter().enumerate() {
             let head = if at == 0 { "elements = {" } else { "            " };
             let tail = if at + 1 == set.elements.len() { " }" } else { "," };
@@ -121,6 +131,7 @@ fn table(page: &mut String, table: &Table) {
         }
         blocks.push(format!("{block}    }}\n"));
     }
+
     for chain in &table.chains {
         let mut block = format!("    chain {} {{\n", chain.name);
         for line in chain.base.iter().chain(&chain.rules) {
@@ -128,6 +139,7 @@ fn table(page: &mut String, table: &Table) {
         }
         blocks.push(format!("{block}    }}\n"));
     }
+
     page.push_str(&blocks.join("\n"));
     page.push_str("}\n");
 }
@@ -197,6 +209,7 @@ mod tests {
                 }],
             }],
         };
+
         let target = Target {
             title: "overlay network web".into(),
             file: Some("/var/run/docker/netns/1-x2mdqjzxy6".into()),

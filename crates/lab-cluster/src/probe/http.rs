@@ -58,14 +58,17 @@ pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr
     if let Ok(ip) = host.parse() {
         return Ok(SocketAddr::new(ip, port));
     }
+
     let Some(container) = inside else {
         let found = tokio::net::lookup_host((host, port)).await;
         let chosen = preferred(found.map_err(|error| ResolveError::System(host.into(), error))?);
         return chosen.ok_or_else(|| ResolveError::NoAddress(host.into()));
     };
+
     if let Some(ip) = container.host(host) {
         return Ok(SocketAddr::new(ip, port));
     }
+
     let server = container.name_server().ok_or_else(|| ResolveError::NoDnsServer(host.into()))?;
     let server = SocketAddr::new(server, 53);
     for wanted in [Wanted::A, Wanted::Aaaa] {

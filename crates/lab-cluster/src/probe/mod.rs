@@ -95,31 +95,46 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
+/// Why a probe has no result.
+#[derive(Debug, thiserror::Error)]
+enum ProbeError {
+    #[error("the container isn't running")]
+    NoContainer,
+    #[error(transparent)]
+    Runtime(#[from] std::io::Error),
+    #[error(transparent)]
+    Inspect(#[from] crate::engine::api::ApiError),
+    #[error(transparent)]
+    Enter(#[from] container::EnterNetworkError),
+    #[error("couldn't serialize the probe's result")]
+    Serialize,
+}
+
 /// Enters the container's network namespace, if a container is given, and only then starts the async runtime that sends
 /// the requests.
 fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) -> Option<()>) -> ExitCode {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let found = id.map(|id| runtime().map(|runtime| runtime.block_on(Container::find(id))));
-    let container = match found {
-        None => None,
-        Some(Ok(Ok(None))) => return ExitCode::from(NO_CONTAINER),
-        Some(Ok(Ok(container))) => container,
-        Some(Ok(Err(why))) => return fail(&why),
-        Some(Err(why)) => return fail(&why),
-    };
-    let ended = |container: Option<&Container>| container.is_some_and(Container::ended);
-    match container.as_ref().map(Container::enter_network) {
-        Some(Err(_)) if ended(container.as_ref()) => return ExitCode::from(NO_CONTAINER),
-        Some(Err(why)) => return fail(&why),
-        Some(Ok(())) | None => {}
+    let result = id
+        .map(enter_container)
+        .transpose()
+        .and_then(|container| runtime()?.block_on(ask(container.as_ref())).ok_or(ProbeError::Serialize));
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(ProbeError::NoContainer) => ExitCode::from(NO_CONTAINER),
+        Err(error) => fail(&error),
     }
-    match runtime() {
-        Ok(runtime) => match runtime.block_on(ask(container.as_ref())) {
-            Some(()) => ExitCode::SUCCESS,
-            None => fail("couldn't serialize the probe's result"),
-        },
-        Err(why) => fail(&why),
+}
+
+fn enter_container(id: &str) -> Result<Container, ProbeError> {
+    let container = runtime()?.block_on(Container::find(id))?.ok_or(ProbeError::NoContainer)?;
+    match container.enter_network() {
+        Ok(()) => Ok(container),
+        Err(_) if container.ended() => Err(ProbeError::NoContainer),
+        Err(error) => Err(error.into()),
     }
+}
+
+fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
 fn fail(why: &(impl std::fmt::Display + ?Sized)) -> ExitCode {

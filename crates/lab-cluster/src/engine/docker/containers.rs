@@ -65,11 +65,14 @@ struct Containers {
 
 impl Machines for Containers {
     fn start(&mut self, spec: &mut SandboxSpec, socket_dirs: &[(String, PathBuf)]) -> Result<(), SandboxError> {
+        // The lab's directories reach a node in two steps: Docker mounts them in its container, and the sandbox mounts
+        // them from there.
         let mut parts = switch::parts(&self.dir)?;
         for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
             let target = Path::new(BIND_ROOT).join(number.to_string());
             parts.shown.push((std::mem::replace(outside, target.clone()), target));
         }
+
         // The cache's files have this user's IDs, which the nodes don't share, so the nodes get copies of the layers.
         spec.image_layers = None;
         self.disk_dir = spec.disks.take().unwrap_or_else(|| self.dir.clone());
@@ -153,6 +156,7 @@ fn machine(
         .with_env_var("SWARMLAB_STATE_DIR", STATE)
         .with_mount(Mount::bind_mount(path(socket_dir), DOORS))
         .with_host_config_modifier(configure_host);
+
     for capability in CAPABILITIES {
         request = request.with_cap_add(capability);
     }
@@ -171,7 +175,8 @@ fn configure_host(config: &mut HostConfig) {
     // Have Docker remove the container no matter how it exits, so that nothing is left behind.
     config.auto_remove = Some(true);
     config.tmpfs = Some(HashMap::from([(STATE.to_owned(), STATE_OPTIONS.to_owned())]));
-    (config.masked_paths, config.readonly_paths) = (Some(Vec::new()), Some(Vec::new()));
+    config.masked_paths = Some(Vec::new());
+    config.readonly_paths = Some(Vec::new());
     if Path::new(TAP).exists() {
         let tap = || Some(TAP.to_owned());
         let device =

@@ -62,6 +62,7 @@ pub async fn create_network(docker: &Docker, lab: &str) -> Result<(), SandboxErr
         labels: Some(HashMap::from([(LABEL.to_owned(), lab.to_owned())])),
         ..NetworkCreateRequest::default()
     };
+
     docker.create_network(network).await.map_err(|error| {
         let why = error.to_string();
         // Docker has no error code for overlapping subnets, so check the message.
@@ -120,9 +121,11 @@ fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
         header.set_size(0);
         header
     };
+
     for folder in ["dev", "home", "machine", "mnt", "proc", "root", "run", "sys", "tmp", "var"] {
         archive.append_data(&mut header(tar::EntryType::Directory, 0o755), folder, std::io::empty())?;
     }
+
     let mut links = parts.links.clone();
     links.sort();
     for (name, target) in links {

@@ -109,25 +109,34 @@ pub fn archive_path() -> Result<PathBuf, SandboxError> {
 
 /// Returns the archive, building it if it isn't cached.
 pub fn archive() -> Result<Vec<u8>, SandboxError> {
-    let failed = |what: String| move |source: io::Error| SandboxError::Io { what, source };
-    let (folder, path) = (cache_dir(), archive_path()?);
+    let path = archive_path()?;
     if let Ok(bytes) = fs::read(&path) {
         return Ok(bytes);
     }
-    let bytes = build().map_err(failed("build the lab images from this machine's programs".into()))?;
-    // Ignore errors: if the archive isn't cached, the next call just builds it again.
-    if fs::create_dir_all(&folder).is_ok() {
-        for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
-            if entry.file_name().to_string_lossy().starts_with("lab-images-") {
-                let _ = fs::remove_file(entry.path());
-            }
-        }
-        let next = folder.join(format!("next-{}", std::process::id()));
-        if fs::write(&next, &bytes).and_then(|()| fs::rename(&next, &path)).is_err() {
-            let _ = fs::remove_file(&next);
+
+    let what = "build the lab images from this machine's programs".into();
+    let bytes = build().map_err(|source| SandboxError::Io { what, source })?;
+    replace_cached(&path, &bytes);
+    Ok(bytes)
+}
+
+/// Caches an archive in place of those of other builds. Errors are ignored, because it can always be built again.
+fn replace_cached(path: &Path, bytes: &[u8]) {
+    let folder = cache_dir();
+    if fs::create_dir_all(&folder).is_err() {
+        return;
+    }
+
+    for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
+        if entry.file_name().to_string_lossy().starts_with("lab-images-") {
+            let _ = fs::remove_file(entry.path());
         }
     }
-    Ok(bytes)
+
+    let next = folder.join(format!("next-{}", std::process::id()));
+    if fs::write(&next, bytes).and_then(|()| fs::rename(&next, path)).is_err() {
+        let _ = fs::remove_file(&next);
+    }
 }
 
 fn cache_dir() -> PathBuf {
@@ -142,6 +151,7 @@ fn build() -> io::Result<Vec<u8>> {
     let layer = layer()?;
     let diff_id = format!("sha256:{:x}", Sha256::digest(&layer));
     let images = builtin::exported(&diff_id).map_err(io::Error::other)?;
+
     let mut archive = tar::Builder::new(Vec::with_capacity(layer.len() + (1 << 20)));
     append(&mut archive, "layer.tar", 0o644, layer.as_slice(), layer.len())?;
     let mut manifest = Vec::new();
@@ -150,6 +160,7 @@ fn build() -> io::Result<Vec<u8>> {
         append(&mut archive, &file, 0o644, config.as_bytes(), config.len())?;
         manifest.push(json!({ "Config": file, "RepoTags": [name], "Layers": ["layer.tar"] }));
     }
+
     let manifest = json!(manifest).to_string();
     append(&mut archive, "manifest.json", 0o644, manifest.as_bytes(), manifest.len())?;
     archive.into_inner()
@@ -165,6 +176,7 @@ fn layer() -> io::Result<Vec<u8>> {
         folder(&mut tar, dir, if dir.ends_with("tmp") { 0o1777 } else { 0o755 })?;
         added_paths.insert(PathBuf::from(dir));
     }
+
     for (name, text) in [
         ("etc/passwd", "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n"),
         ("etc/group", "root:x:0:\ntty:x:5:\nnogroup:x:65534:\n"),
@@ -172,35 +184,44 @@ fn layer() -> io::Result<Vec<u8>> {
     ] {
         append(&mut tar, name, 0o644, text.as_bytes(), text.len())?;
     }
+
     // Recreate the machine's symlinks that point into `/usr`, such as `/bin`.
     for name in ["bin", "sbin", "lib", "lib32", "lib64", "libx32"] {
         if let Ok(target) = fs::read_link(Path::new("/").join(name)) {
             link(&mut tar, name, &target)?;
         }
     }
+
+    // The lab's own programs are links to the swarmlab binary.
     let applets = Path::new(lab_programs::APPLETS_DIR.trim_start_matches('/'));
     folder(&mut tar, applets, 0o755)?;
     for name in lab_programs::APPLETS {
         link(&mut tar, applets.join(name), Path::new(builtin::EXE))?;
     }
-    let exe_path = Path::new(builtin::EXE);
-    let wanted = userland::collect(PROGRAMS, Path::new("/proc/self/exe"))?;
-    let mut files: Vec<(PathBuf, PathBuf)> = wanted.into_iter().collect();
-    files.push((exe_path.to_path_buf(), PathBuf::from("/proc/self/exe")));
+
+    append_programs(&mut tar, added_paths)?;
+    tar.into_inner()
+}
+
+/// Copies swarmlab, this machine's programs and their libraries, with the directories that aren't in `added_paths`.
+fn append_programs(tar: &mut tar::Builder<Vec<u8>>, mut added_paths: BTreeSet<PathBuf>) -> io::Result<()> {
+    let mut files = Vec::from_iter(userland::collect(PROGRAMS, Path::new("/proc/self/exe"))?);
+    files.push((PathBuf::from(builtin::EXE), PathBuf::from("/proc/self/exe")));
+
     for (inside, outside) in files {
         let inside = inside.strip_prefix("/").unwrap_or(&inside).to_path_buf();
         let mut parents: Vec<&Path> = inside.ancestors().skip(1).filter(|p| !p.as_os_str().is_empty()).collect();
         parents.reverse();
         for parent in parents {
             if added_paths.insert(parent.to_path_buf()) {
-                folder(&mut tar, parent, 0o755)?;
+                folder(tar, parent, 0o755)?;
             }
         }
-        let mut bytes = Vec::new();
-        fs::File::open(&outside)?.read_to_end(&mut bytes)?;
-        append(&mut tar, &inside, 0o755, bytes.as_slice(), bytes.len())?;
+
+        let bytes = fs::read(&outside)?;
+        append(tar, &inside, 0o755, bytes.as_slice(), bytes.len())?;
     }
-    tar.into_inner()
+    Ok(())
 }
 
 fn header(kind: tar::EntryType, mode: u32, size: usize) -> tar::Header {

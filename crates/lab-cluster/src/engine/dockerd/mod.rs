@@ -69,6 +69,7 @@ impl Engine for Dockerd {
                 "run with sudo, or use --engine embedded",
             )]));
         }
+
         let layout = Layout {
             data_at: PathBuf::from(STATE),
             tools: cluster::tools(&docker),
@@ -145,6 +146,7 @@ impl Daemon for Daemons {
         let config = serde_json::to_string_pretty(&config).map_err(|error| {
             SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))
         })?;
+
         let socket = format!("unix://{NODE_STATE}/docker.sock");
         // For socket activation (sd_listen_fds(3)), `LISTEN_PID` must be the daemon's PID. A shell therefore sets the
         // variable to its own PID and then execs the daemon.

@@ -22,6 +22,8 @@ pub fn collect(programs: &[&str], binary: &Path) -> io::Result<BTreeMap<PathBuf,
             files.insert(canonical(&path), path);
         }
     }
+
+    // Follow the dependencies transitively.
     queue.extend(UNLISTED.iter().filter_map(|name| find(name, &folders)));
     while let Some(path) = queue.pop() {
         let Some(needs) = elf_needs(&fs::read(&path)?) else {
@@ -55,6 +57,7 @@ fn library_folders() -> Vec<PathBuf> {
     let triplet = format!("{}-linux-gnu", std::env::consts::ARCH);
     let mut folders: Vec<PathBuf> = ["/lib/", "/usr/lib/"].iter().map(|dir| Path::new(dir).join(&triplet)).collect();
     folders.extend(["/lib64", "/usr/lib64", "/lib", "/usr/lib", "/usr/local/lib"].map(PathBuf::from));
+
     let mut configured: Vec<PathBuf> =
         fs::read_dir("/etc/ld.so.conf.d").into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     configured.sort();
@@ -65,6 +68,13 @@ fn library_folders() -> Vec<PathBuf> {
     folders
 }
 
+const PT_LOAD: u64 = 1;
+const PT_DYNAMIC: u64 = 2;
+const PT_INTERP: u64 = 3;
+const DT_NULL: u64 = 0;
+const DT_NEEDED: u64 = 1;
+const DT_STRTAB: u64 = 5;
+
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Needs {
     loader: Option<String>,
@@ -74,63 +84,92 @@ struct Needs {
 /// Returns the dynamic loader and the libraries that a 64-bit little-endian ELF file needs. Returns `None` for any
 /// other kind of file.
 fn elf_needs(bytes: &[u8]) -> Option<Needs> {
-    const PT_LOAD: u64 = 1;
-    const PT_DYNAMIC: u64 = 2;
-    const PT_INTERP: u64 = 3;
-    const DT_NEEDED: u64 = 1;
-    const DT_STRTAB: u64 = 5;
     if bytes.get(..6)? != b"\x7fELF\x02\x01" {
         return None;
     }
-    let number = |at: u64, size: usize| -> Option<u64> {
+    let elf = Elf(bytes);
+    let segments = elf.segments()?;
+    let segment = |kind| segments.iter().rfind(|segment| segment.kind == kind);
+
+    let loader = segment(PT_INTERP).and_then(|interpreter| elf.text(interpreter.offset));
+    let libraries = match segment(PT_DYNAMIC) {
+        Some(dynamic) => elf.libraries(dynamic, &segments)?,
+        // A static binary has no dynamic section.
+        None => Vec::new(),
+    };
+    Some(Needs { loader, libraries })
+}
+
+/// The contents of an ELF file. The offsets of its fields are those in elf(5).
+struct Elf<'a>(&'a [u8]);
+
+/// An entry of the program header table.
+struct Segment {
+    kind: u64,
+    offset: u64,
+    address: u64,
+    size: u64,
+}
+
+impl Segment {
+    /// Returns where a virtual address is in the file, if this segment loads it.
+    fn offset_of(&self, address: u64) -> Option<u64> {
+        let within = address.checked_sub(self.address)?;
+        (self.kind == PT_LOAD && within < self.size).then(|| self.offset + within)
+    }
+}
+
+impl Elf<'_> {
+    fn segments(&self) -> Option<Vec<Segment>> {
+        let table = self.number(32, 8)?;
+        let entry_size = self.number(54, 2)?;
+        let count = self.number(56, 2)?;
+
+        let mut segments = Vec::new();
+        for index in 0..count {
+            let entry = table.checked_add(index * entry_size)?;
+            segments.push(Segment {
+                kind: self.number(entry, 4)?,
+                offset: self.number(entry + 8, 8)?,
+                address: self.number(entry + 16, 8)?,
+                size: self.number(entry + 32, 8)?,
+            });
+        }
+        Some(segments)
+    }
+
+    /// Reads the libraries' names. The `dynamic` segment gives each as an offset into a string table.
+    fn libraries(&self, dynamic: &Segment, segments: &[Segment]) -> Option<Vec<String>> {
+        let mut name_offsets = Vec::new();
+        let mut string_table = None;
+        for index in 0..dynamic.size / 16 {
+            let entry = dynamic.offset + index * 16;
+            let tag = self.number(entry, 8)?;
+            let value = self.number(entry + 8, 8)?;
+            match tag {
+                DT_NULL => break,
+                DT_NEEDED => name_offsets.push(value),
+                DT_STRTAB => string_table = segments.iter().find_map(|segment| segment.offset_of(value)),
+                _ => {}
+            }
+        }
+
+        let string_table = string_table?;
+        Some(name_offsets.into_iter().filter_map(|offset| self.text(string_table.checked_add(offset)?)).collect())
+    }
+
+    fn number(&self, at: u64, size: usize) -> Option<u64> {
         let at = usize::try_from(at).ok()?;
         let mut word = [0u8; 8];
-        word[..size].copy_from_slice(bytes.get(at..at.checked_add(size)?)?);
+        word[..size].copy_from_slice(self.0.get(at..at.checked_add(size)?)?);
         Some(u64::from_le_bytes(word))
-    };
-    let text = |at: u64| -> Option<String> {
-        let rest = bytes.get(usize::try_from(at).ok()?..)?;
+    }
+
+    fn text(&self, at: u64) -> Option<String> {
+        let rest = self.0.get(usize::try_from(at).ok()?..)?;
         let end = rest.iter().position(|byte| *byte == 0)?;
         Some(String::from_utf8_lossy(&rest[..end]).into_owned())
-    };
-    let (table, entry_size, count) = (number(32, 8)?, number(54, 2)?, number(56, 2)?);
-    let mut needs = Needs::default();
-    let mut loads = Vec::new();
-    let mut dynamic = None;
-    for index in 0..count {
-        let entry = table.checked_add(index * entry_size)?;
-        let (kind, offset, address, size) =
-            (number(entry, 4)?, number(entry + 8, 8)?, number(entry + 16, 8)?, number(entry + 32, 8)?);
-        match kind {
-            PT_LOAD => loads.push((address, offset, size)),
-            PT_DYNAMIC => dynamic = Some((offset, size)),
-            PT_INTERP => needs.loader = text(offset),
-            _ => {}
-        }
     }
-    // A static binary has no dynamic section and needs no libraries.
-    let Some((offset, size)) = dynamic else {
-        return Some(needs);
-    };
-    let mut names = Vec::new();
-    let mut strings = None;
-    for index in 0..size / 16 {
-        let entry = offset + index * 16;
-        match (number(entry, 8)?, number(entry + 8, 8)?) {
-            (0, _) => break,
-            (DT_NEEDED, at) => names.push(at),
-            (DT_STRTAB, address) => {
-                strings = loads
-                    .iter()
-                    .find(|(start, _, size)| address >= *start && address - start < *size)
-                    .map(|(start, offset, _)| address - start + offset);
-            }
-            _ => {}
-        }
-    }
-    let strings = strings?;
-    needs.libraries = names.into_iter().filter_map(|at| text(strings.checked_add(at)?)).collect();
-    Some(needs)
 }
 
 #[cfg(test)]

@@ -24,9 +24,9 @@ mod proxy;
 mod rules;
 mod upstream;
 
-use error::RemoteError;
+pub use error::RemoteError;
 use proxy::Proxy;
-use rules::{CREATABLE, LABEL};
+use rules::{CREATABLE, Kind, LABEL};
 use upstream::Upstream;
 
 /// The API path of one lab image. If the swarm has this image, it is assumed to have the other lab images too.
@@ -49,21 +49,7 @@ impl Engine for Remote {
         wait(async {
             for kind in CREATABLE {
                 for object in proxy::list(&swarm, kind).await? {
-                    let name = kind.name(&object);
-                    // The name of an object in a stack has the form `<stack>_<name>`.
-                    let stack = name.split_once('_').map_or(name, |(stack, _)| stack);
-                    if kind.is_predefined(&object) || !(words.contains(name) || words.contains(stack)) {
-                        continue;
-                    }
-                    let owner = match kind.run(&object) {
-                        Some(run) => {
-                            format!(
-                                "The name is used by another lab ({LABEL}={run}), which is still running or was killed before it could clean up"
-                            )
-                        }
-                        None => "That object wasn't created by a lab, so swarmlab left it unchanged".to_owned(),
-                    };
-                    return Err(RemoteError::NameTaken { kind: kind.word(), name: name.to_owned(), owner });
+                    check_name(kind, &object, words)?;
                 }
             }
             Ok(())
@@ -77,17 +63,39 @@ impl Engine for Remote {
                     .into(),
             ));
         }
+
         let swarm = find()?;
         let (external, loaded_images) = wait(prepare_swarm(&swarm, spec))?;
         let only = ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
         let sandbox = Bare.boot(&only, progress)?;
+
         let outside = sandbox.socket("manager1")?;
         let inside = outside.with_file_name(state::INSIDE).join("docker.sock");
         let run = format!("{}-{:08x}", spec.name, tag());
         let proxy = Proxy::open(swarm, run, loaded_images, &outside, &inside)
-            .map_err(|error| EngineError::Spec(format!("couldn't open a socket for the lab's commands: {error}")))?;
+            .map_err(|source| EngineError::Host { what: "couldn't open a socket for the lab's commands", source })?;
         Ok(Box::new(RemoteCluster { proxy, sandbox, external }))
     }
+}
+
+/// Fails if an object's name, or its stack's, is one of the `words` in a lab's commands.
+fn check_name(kind: Kind, object: &Value, words: &BTreeSet<&str>) -> Result<(), RemoteError> {
+    let name = kind.name(object);
+    // The name of an object in a stack has the form `<stack>_<name>`.
+    let stack = name.split_once('_').map_or(name, |(stack, _)| stack);
+    let is_needed = words.contains(name) || words.contains(stack);
+    if !is_needed || kind.is_predefined(object) {
+        return Ok(());
+    }
+
+    let owner = match kind.run(object) {
+        Some(run) => format!(
+            "The name is used by another lab ({LABEL}={run}), which is still running or was killed before it could \
+             clean up"
+        ),
+        None => "That object wasn't created by a lab, so swarmlab left it unchanged".to_owned(),
+    };
+    Err(RemoteError::NameTaken { kind: kind.word(), name: name.to_owned(), owner })
 }
 
 /// See [`ExternalSwarm::may_read`].
@@ -111,11 +119,7 @@ fn find() -> Result<Upstream, EngineError> {
 /// Blocks until the future `work` has finished its requests to the swarm. Any error is prefixed with a note that the
 /// swarm couldn't be used.
 fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, EngineError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| EngineError::Spec(format!("couldn't start the async runtime: {error}")))?;
-    runtime
-        .block_on(work)
-        .map_err(|why| EngineError::Spec(format!("couldn't use the swarm that `docker` connects to: {why}")))
+    super::runtime()?.block_on(work).map_err(|error| EngineError::Remote(Box::new(error)))
 }
 
 /// Prepares the remote swarm for a lab. Compares the swarm's nodes with the nodes that the lab expects, and loads the
@@ -127,6 +131,7 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(External
         let why = nodes["message"].as_str().unwrap_or("the manager didn't return a list of nodes");
         return Err(RemoteError::ListNodes { status, message: why.to_owned() });
     };
+
     let (status, _) = swarm.ask(&Method::GET, SAMPLE_IMAGE, Bytes::new()).await?;
     let loaded_images = !status.is_success();
     if loaded_images {
@@ -137,6 +142,7 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(External
         }
         swarm.load(Bytes::from(archive)).await.map_err(|error| RemoteError::LoadImages(Box::new(error)))?;
     }
+
     let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
     let names: BTreeSet<String> = names.map(str::to_owned).collect();
     let wanted: BTreeSet<String> = spec.nodes().into_iter().map(|node| node.name).collect();
@@ -204,7 +210,7 @@ impl Cluster for RemoteCluster {
         // Stop the lab's commands first, so that they can't create new objects while the proxy is removing the lab's
         // objects from the swarm.
         let sandbox_result = self.sandbox.shutdown();
-        self.proxy.close().map_err(|error| EngineError::Spec(error.to_string()))?;
+        self.proxy.close().map_err(|error| EngineError::RemoteCleanup(Box::new(error)))?;
         sandbox_result
     }
 }

@@ -85,6 +85,7 @@ impl Proxy {
             std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
             listeners.push((listener, client));
         }
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let label = format!("{LABEL}={run}");
         let state = Arc::new(State {
@@ -94,19 +95,11 @@ impl Proxy {
             creating: tokio::sync::Mutex::default(),
             refusal: Mutex::default(),
         });
-        let shared = state.clone();
-        let (stop, stopped) = oneshot::channel::<()>();
-        let keep = async move {
-            for (listener, client) in listeners {
-                let listener = UnixListener::from_std(listener).map_err(RemoteError::Listen)?;
-                tokio::spawn(serve(listener, client, state.clone()));
-            }
-            let _ = stopped.await;
-            let _creating = state.creating.lock().await;
-            state.remove_all().await
-        };
-        let thread = std::thread::Builder::new().name("gate".into()).spawn(move || runtime.block_on(keep))?;
-        Ok(Self { label, open: Mutex::new(Some(Open { stop, thread })), state: shared })
+
+        let (stop, stopped) = oneshot::channel();
+        let serving = serve_and_clean_up(listeners, state.clone(), stopped);
+        let thread = std::thread::Builder::new().name("gate".into()).spawn(move || runtime.block_on(serving))?;
+        Ok(Self { label, open: Mutex::new(Some(Open { stop, thread })), state })
     }
 
     /// Returns why a command's request was forbidden, if one has been since the last call.
@@ -137,6 +130,22 @@ impl Drop for Proxy {
     }
 }
 
+/// Serves requests until `stopped` resolves, and then removes the lab's objects.
+async fn serve_and_clean_up(
+    listeners: Vec<(std::os::unix::net::UnixListener, Client)>,
+    state: Arc<State>,
+    stopped: oneshot::Receiver<()>,
+) -> Result<(), RemoteError> {
+    for (listener, client) in listeners {
+        let listener = UnixListener::from_std(listener).map_err(RemoteError::Listen)?;
+        tokio::spawn(serve(listener, client, state.clone()));
+    }
+    let _ = stopped.await;
+
+    let _creating = state.creating.lock().await;
+    state.remove_all().await
+}
+
 async fn serve(listener: UnixListener, client: Client, state: Arc<State>) {
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
@@ -146,6 +155,7 @@ async fn serve(listener: UnixListener, client: Client, state: Arc<State>) {
             tokio::time::sleep(RETRY_INTERVAL).await;
             continue;
         };
+
         let state = state.clone();
         tokio::spawn(async move {
             let service = hyper::service::service_fn(move |request| {
@@ -188,51 +198,64 @@ impl State {
 
     async fn route(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
         let (head, body) = request.into_parts();
-        let (method, path) = (head.method, ApiVersion::split_path(head.uri.path()).1.to_owned());
-        let version = head.uri.path().strip_suffix(path.as_str()).unwrap_or_default().to_owned();
+        let method = head.method;
+        let (_, path) = ApiVersion::split_path(head.uri.path());
+        let version = head.uri.path().strip_suffix(path).unwrap_or_default();
         let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let Some(call) = rules::classify(method.as_str(), &path) else {
+        let target = format!("{version}{path}{query}");
+
+        let Some(call) = rules::classify(method.as_str(), path) else {
             let message = format!(
                 "{method} {path}: on a remote swarm, a lab can only use services, networks, secrets and configs"
             );
             return Err((StatusCode::FORBIDDEN, message));
         };
+
         match call {
-            ApiCall::Info => {
-                let response = self.swarm.send(&method, &format!("{version}{path}{query}"), Bytes::new()).await;
-                Ok(response.map_err(bad_gateway)?.map(BodyExt::boxed))
-            }
-            ApiCall::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
-            ApiCall::Create(kind) => {
-                let spec = self.with_run_label(kind, body).await?;
-                // Create the object in a separate Tokio task, which keeps running if the client disconnects. The task
-                // holds the `creating` lock, so the cleanup waits for the new object and doesn't miss it.
-                let creating = tokio::spawn(async move {
-                    let _creating = self.creating.lock().await;
-                    self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
-                });
-                let (status, response) = creating.await.map_err(bad_gateway)?.map_err(bad_gateway)?;
-                Ok(text(status, &response))
-            }
+            ApiCall::Info => self.forward(&method, &target, Bytes::new()).await,
+            ApiCall::List(kind) => self.list(kind, &target).await,
+            ApiCall::Create(kind) => self.create(kind, target, body).await,
             ApiCall::Object(kind, name, rest) => {
+                // Look the object up first, to see whether it is the lab's.
                 let forwarded_query = if method == Method::GET { query.as_str() } else { "" };
-                let (mut object, owned) =
-                    self.find(kind, &format!("{version}/{}/{name}{forwarded_query}", kind.path()), name).await?;
+                let lookup = format!("{version}/{}/{name}{forwarded_query}", kind.path());
+                let (mut object, owned) = self.find(kind, &lookup, name).await?;
                 if !owned && method != Method::GET {
                     return Err(unknown(kind, name));
                 }
+
+                // The lookup already answers an `inspect`.
                 if method == Method::GET && rest.is_empty() {
                     rules::strip_run_label(&mut object);
                     return Ok(text(StatusCode::OK, &object));
                 }
+
                 let spec = if rest == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
                 let rest = if rest.is_empty() { String::new() } else { format!("/{rest}") };
                 // Use the object's ID in the request, because the name may have been reused for a different object
                 // since the lookup.
                 let path = format!("{version}/{}/{}{rest}{query}", kind.path(), kind.id(&object));
-                Ok(self.swarm.send(&method, &path, spec).await.map_err(bad_gateway)?.map(BodyExt::boxed))
+                self.forward(&method, &path, spec).await
             }
         }
+    }
+
+    async fn forward(&self, method: &Method, target: &str, body: Bytes) -> Result<Response<Body>, Refusal> {
+        let response = self.swarm.send(method, target, body).await.map_err(bad_gateway)?;
+        Ok(response.map(BodyExt::boxed))
+    }
+
+    async fn create(self: Arc<Self>, kind: Kind, target: String, body: Incoming) -> Result<Response<Body>, Refusal> {
+        let spec = self.with_run_label(kind, body).await?;
+
+        // Create the object in a separate Tokio task, which keeps running if the client disconnects. The task holds the
+        // `creating` lock, so the cleanup waits for the new object and doesn't miss it.
+        let creating = tokio::spawn(async move {
+            let _creating = self.creating.lock().await;
+            self.swarm.ask(&Method::POST, &target, spec).await
+        });
+        let (status, response) = creating.await.map_err(bad_gateway)?.map_err(bad_gateway)?;
+        Ok(text(status, &response))
     }
 
     /// Lists the objects of one kind that this lab run created. A list of networks also includes the predefined
@@ -241,18 +264,16 @@ impl State {
         let response = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
         let status = response.status();
         let mut all = read_json(response.into_body()).await.map_err(bad_gateway)?;
+
         if let Value::Array(all) = &mut all {
-            let services = if kind == Kind::Task {
-                self.list_owned(Kind::Service).await.map_err(bad_gateway)?
+            if kind == Kind::Task {
+                let services = self.list_owned(Kind::Service).await.map_err(bad_gateway)?;
+                all.retain(|task| services.iter().any(|service| service["ID"] == task["ServiceID"]));
             } else {
-                Vec::new()
-            };
-            let is_owned_task = |task: &Value| services.iter().any(|service| service["ID"] == task["ServiceID"]);
-            all.retain(|object| match kind {
-                Kind::Task => is_owned_task(object),
-                _ => self.is_owned(kind, object) || kind.is_predefined(object),
-            });
+                all.retain(|object| self.is_owned(kind, object) || kind.is_predefined(object));
+            }
         }
+
         rules::strip_run_label(&mut all);
         Ok(text(status, &all))
     }
@@ -268,10 +289,7 @@ impl State {
             }
             _ => self.is_owned(kind, &object),
         };
-        match owned || kind.is_predefined(&object) {
-            true => Ok((object, owned)),
-            false => Err(unknown(kind, name)),
-        }
+        if owned || kind.is_predefined(&object) { Ok((object, owned)) } else { Err(unknown(kind, name)) }
     }
 
     fn is_owned(&self, kind: Kind, object: &Value) -> bool {
@@ -287,6 +305,7 @@ impl State {
         let body = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad_request(error.to_string()))?;
         let (spec, networks) =
             rules::with_run_label(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why.to_string()))?;
+
         for network in networks {
             if ["..", "/", "%", "?", "#", " "].iter().any(|pattern| network.contains(pattern)) {
                 return Err(unknown(Kind::Network, &network));
@@ -309,17 +328,15 @@ impl State {
         let deadline = Instant::now() + CLEANUP_TIMEOUT;
         for kind in CREATABLE {
             loop {
-                let left: Vec<String> = self
-                    .list_owned(kind)
-                    .await?
-                    .iter()
-                    .map(|object| format!("/{}/{}", kind.path(), kind.id(object)))
-                    .collect();
-                if left.is_empty() || self.remove(&left, deadline).await? {
+                let left = self.list_owned(kind).await?;
+                let paths: Vec<_> = left.iter().map(|object| format!("/{}/{}", kind.path(), kind.id(object))).collect();
+                let all_removed = self.remove(&paths, deadline).await?;
+                if all_removed {
                     break;
                 }
             }
         }
+
         if self.loaded_images {
             let images: Vec<String> = builtin::names().map(|name| format!("/images/{name}")).collect();
             while !self.remove(&images, deadline).await? {}
@@ -337,6 +354,7 @@ impl State {
                 used = Some(RemoteError::InUse { path: path.clone(), message });
             }
         }
+
         match used {
             None => Ok(true),
             Some(why) if Instant::now() > deadline => Err(why),

@@ -102,8 +102,12 @@ pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
     if ["..", "//", "%"].iter().any(|pattern| path.contains(pattern)) {
         return None;
     }
+
     let mut parts = path.trim_start_matches('/').splitn(3, '/');
-    let (first, second, rest) = (parts.next()?, parts.next(), parts.next().unwrap_or_default());
+    let first = parts.next()?;
+    let second = parts.next();
+    let rest = parts.next().unwrap_or_default();
+
     let reads = matches!(method, "GET" | "HEAD");
     match (first, second) {
         ("_ping" | "version" | "info" | "nodes", None) if reads => return Some(ApiCall::Info),
@@ -112,6 +116,7 @@ pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
         ("distribution", Some(_)) if reads => return Some(ApiCall::Info),
         _ => {}
     }
+
     let kind = Kind::from_segment(first)?;
     match (method, second, rest) {
         ("GET", None, _) => Some(ApiCall::List(kind)),
@@ -163,37 +168,20 @@ fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden
         Value::Object(all) => all,
         _ => return None,
     };
+
     for (key, value) in entries {
         let key = folded(key);
-        let refused = match key.as_str() {
-            "mounts" => {
-                let tmpfs = |mount: &Value| {
-                    let types = mount.as_object().into_iter().flatten().filter(|(key, _)| folded(key) == "type");
-                    let types: Vec<&Value> = types.map(|(_, kind)| kind).collect();
-                    !types.is_empty() && types.iter().all(|kind| **kind == "tmpfs")
-                };
-                (!is_empty(value) && !value.as_array().is_some_and(|all| all.iter().all(tmpfs)))
-                    .then_some("bind mounts or volumes")
-            }
-            "capabilityadd" | "seccomp" | "apparmor" | "pluginspec" | "networkattachmentspec" => {
-                (!is_empty(value)).then_some("extra privileges")
-            }
-            "runtime" => (!is_empty(value) && value != "container").then_some("a task runtime other than `container`"),
-            "replicas" | "totalcompletions" | "maxconcurrent" => {
-                value.as_u64().is_some_and(|count| count > MAX_REPLICAS).then_some("more than 100 replicas")
-            }
-            _ => None,
-        };
-        if let Some(what) = refused {
+        if let Some(what) = forbidden_feature(&key, value) {
             return Some(Forbidden::Feature(what));
         }
+
         // Don't check inside these maps, because their keys and values are arbitrary user data.
         if matches!(key.as_str(), "labels" | "options" | "sysctls") {
             continue;
         }
         if key == "networks" {
-            let entries = value.as_array().into_iter().flatten().filter_map(Value::as_object).flatten();
-            let targets = entries.filter(|(key, _)| folded(key) == "target").filter_map(|(_, target)| target.as_str());
+            let attachments = value.as_array().into_iter().flatten().filter_map(Value::as_object);
+            let targets = attachments.flat_map(|attachment| values_of(attachment, "target")).filter_map(Value::as_str);
             networks.extend(targets.map(str::to_owned));
         }
         if let Some(why) = find_violation(value, networks) {
@@ -203,35 +191,64 @@ fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden
     None
 }
 
+/// Names the feature that one field of a spec asks for, if labs can't use it. `key` must be [`folded`].
+fn forbidden_feature(key: &str, value: &Value) -> Option<&'static str> {
+    let is_tmpfs = |mount: &Value| mount.as_object().is_some_and(|mount| is_set_to(mount, "type", "tmpfs"));
+    match key {
+        "mounts" if value.as_array().is_some_and(|mounts| mounts.iter().all(is_tmpfs)) => None,
+        "mounts" if !is_empty(value) => Some("bind mounts or volumes"),
+        "capabilityadd" | "seccomp" | "apparmor" | "pluginspec" | "networkattachmentspec" if !is_empty(value) => {
+            Some("extra privileges")
+        }
+        "runtime" if !is_empty(value) && value != "container" => Some("a task runtime other than `container`"),
+        "replicas" | "totalcompletions" | "maxconcurrent" if value.as_u64().unwrap_or(0) > MAX_REPLICAS => {
+            Some("more than 100 replicas")
+        }
+        _ => None,
+    }
+}
+
+/// Returns the values of every spelling of a key.
+fn values_of<'a>(object: &'a Map<String, Value>, key: &str) -> Vec<&'a Value> {
+    object.iter().filter(|(spelling, _)| folded(spelling) == key).map(|(_, value)| value).collect()
+}
+
+/// Returns whether a key is present, and has the `expected` value in every spelling.
+fn is_set_to(object: &Map<String, Value>, key: &str, expected: &str) -> bool {
+    let values = values_of(object, key);
+    !values.is_empty() && values.iter().all(|value| **value == expected)
+}
+
 /// Adds the run's label to a spec, and returns it with the networks that it refers to.
 ///
 /// # Errors
 /// Fails if the spec isn't allowed. The error is meant for the client.
 pub fn with_run_label(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), Forbidden> {
     let Value::Object(all) = body else { return Err(Forbidden::NotAnObject) };
-    if kind == Kind::Network {
-        let drivers: Vec<&Value> =
-            all.iter().filter(|(key, _)| folded(key) == "driver").map(|(_, value)| value).collect();
-        if drivers.is_empty() || drivers.iter().any(|driver| **driver != "overlay") {
-            return Err(Forbidden::NetworkDriver);
-        }
+    if kind == Kind::Network && !is_set_to(&all, "driver", "overlay") {
+        return Err(Forbidden::NetworkDriver);
     }
-    let mut networks = Vec::new();
-    let (mut labels, mut spec) = (Map::new(), Map::new());
+
+    // Take out every spelling of `Labels`, so that none can override the run's label.
+    let mut labels = Map::new();
+    let mut spec = Map::new();
     for (key, value) in all {
-        match value {
-            Value::Object(some) if folded(&key) == "labels" => labels.extend(some),
-            _ if folded(&key) == "labels" => {}
-            _ => drop(spec.insert(key, value)),
+        if folded(&key) != "labels" {
+            spec.insert(key, value);
+        } else if let Value::Object(some) = value {
+            labels.extend(some);
         }
     }
-    let mut spec = Value::Object(spec);
+
     // Only services need checking, because secrets and configs just hold data.
+    let mut spec = Value::Object(spec);
+    let mut networks = Vec::new();
     if kind == Kind::Service
         && let Some(why) = find_violation(&spec, &mut networks)
     {
         return Err(why);
     }
+
     labels.insert(LABEL.to_owned(), json!(run));
     spec["Labels"] = Value::Object(labels);
     Ok((spec, networks))
@@ -293,6 +310,7 @@ mod tests {
         ] {
             assert!(service(refused.clone()).is_err(), "{refused}");
         }
+
         assert!(
             service(json!({ "Mounts": [{ "Type": "tmpfs" }], "CapabilityAdd": null, "Labels": { "mounts": "x" } }))
                 .is_ok()

@@ -32,12 +32,12 @@ impl Upstream {
         let answer = self.send_within(LOAD_TIMEOUT, &Method::POST, "/images/load?quiet=1", archive).await?;
         let status = answer.status();
         let body_json = read_json(answer.into_body()).await?;
-        match status.is_success() {
-            true => Ok(()),
-            false => Err(RemoteError::Refused(
-                body_json["message"].as_str().unwrap_or("the swarm's manager rejected the images").to_owned(),
-            )),
+        if status.is_success() {
+            return Ok(());
         }
+
+        let message = body_json["message"].as_str().unwrap_or("the swarm's manager rejected the images");
+        Err(RemoteError::Refused(message.to_owned()))
     }
 
     async fn send_within(
