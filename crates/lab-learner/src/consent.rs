@@ -30,10 +30,12 @@ impl Consent {
         if self.yes || objects.is_empty() || std::env::var_os(AGREED).is_some() {
             return Ok(());
         }
+
         let shown = objects.iter().take(MAX_LISTED).map(|object| format!("\n  {object}")).collect::<String>();
         let more = objects.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!("\n  and {more} more") } else { String::new() };
         let message = format!("{heading}{shown}{more}");
+
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return Err(CliError::NeedsConsent(message));
         }

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use lab::{ProgressEvent, Step};
+use lab::{Lab, ProgressEvent, Step};
 
 use crate::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
 use crate::active_lab::{ActiveLab, restore, user_objects};
@@ -13,7 +13,7 @@ use crate::consent::Consent;
 use crate::progress_file::student::now;
 use crate::progress_file::{Open, ProgressFile, StepState, cluster_name};
 use crate::work;
-use lab_cluster::engine::{self, EngineError};
+use lab_cluster::engine::{self, Cluster, EngineError};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::released;
@@ -57,109 +57,188 @@ pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliE
 
 fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
     let class = request.join.find()?;
-    let Target { content, lab, at, exercise } = resolve_target(request, class.as_ref())?;
+    let target = resolve_target(request, class.as_ref())?;
+    let lab = &target.lab;
+
     // Serialize concurrent `start` commands, so that the later command sees the lab that the earlier command opened.
     let _lock = restore::lock_lab()?;
     let previous = ProgressFile::load()?;
     // The open lab may be about to close, so collect the recorded commands that the lab daemon hasn't fetched yet.
     record_or_warn(Recorder::collect);
-    let is_done = |step: &&Step| previous.step(&lab.id, &step.id).state == StepState::Done;
-    let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
-    if request.fresh && points > 0 {
-        let points = count(points as usize, "point");
-        request.consent.confirm(&format!("`--fresh` resets your progress in {}. You lose {points}.", lab.id))?;
+
+    if request.fresh {
+        confirm_loss_of_points(request.consent, lab, &previous)?;
     }
-    let mut leaves_other_lab = false;
-    if let Ok(open) = previous.open() {
-        let is_running = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == cluster_name(&open.chapter)));
-        leaves_other_lab = open.chapter != lab.id && is_running();
-        // An assignment can have exercises from several labs, so a student may switch between those labs without
-        // running `swarmlab stop`.
-        let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
-        if leaves_other_lab && !same_assignment {
-            return Err(CliError::usage(format!(
-                "{} is already open; run `swarmlab stop` to close it first",
-                open.chapter
-            )));
-        }
-    }
-    match (&class, previous.student(now())) {
-        (Some(class), _) => class.enter(&lab)?,
-        (None, Some(student)) => {
-            say!("{}, you are in the class `{}`. Run `swarmlab class leave` to leave it.", student.name, student.title);
-        }
-        (None, None) => {}
-    }
-    let running = match engine::attach(&cluster_name(&lab.id)) {
-        Ok(cluster) => Some(cluster),
-        Err(EngineError::NoSuchCluster { .. }) => None,
-        Err(error) => return Err(error.into()),
+    let replaced = lab_to_replace(&target, &previous)?;
+    enter_class(class.as_ref(), lab, &previous)?;
+
+    let running = running_cluster(&lab.id)?;
+    let plan = plan(request, &target, &previous, running.is_some())?;
+    let engine_name = match (&running, request.engine) {
+        (Some(cluster), _) if plan == Plan::Keep => cluster.engine().to_owned(),
+        (_, Some(requested)) => requested.to_owned(),
+        (_, None) => default_engine(&lab.id, replaced),
     };
-    // If a rebuild of the cluster was interrupted, start the rebuild over. Continuing isn't possible, because later
-    // steps need ids and tokens that only the interrupted process knew.
-    let unfinished = previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
-    let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
-    if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab.id))? {
-        eprintln!(
-            "The disks of {} are gone, so the files, volumes and services that you created are lost. \
-             Your progress is kept, and swarmlab will now rebuild the lab on new nodes.",
-            lab.id
-        );
-    }
-    let reused = running.as_ref().filter(|_| !request.fresh && at.is_none() && !unfinished);
-    let engine_name = match (reused, request.engine) {
-        (Some(cluster), _) => cluster.engine().to_owned(),
-        (None, Some(requested)) => requested.to_owned(),
-        (None, None) => default_engine(&lab.id, previous.open().ok().filter(|_| leaves_other_lab)),
-    };
+
+    // These are the last chances to fail before a cluster is changed.
     engine::by_name(&engine_name)?;
-    if at.is_some() && !request.fresh && !unfinished {
-        request.consent.confirm_loss(&user_objects::of_lab(&lab, &previous))?;
+    if target.at.is_some() && !request.fresh && !is_unfinished(lab, &previous) {
+        request.consent.confirm_loss(&user_objects::of_lab(lab, &previous))?;
     }
-    if leaves_other_lab {
+
+    if replaced.is_some() {
         close(false)?;
     }
-    if reused.is_none()
+    if plan == Plan::Rebuild
         && let Some(cluster) = &running
     {
         cluster.shutdown()?;
     }
-    if request.fresh {
-        work::discard_files(&lab.id)?;
-    }
-    let id = lab.id.clone();
-    let open = Open::of(&content, &lab, &engine_name);
-    let progress_file = ProgressFile::edit(|progress_file| {
-        if request.fresh {
-            progress_file.forget(&id);
-        }
-        progress_file.enter(open);
-        progress_file.clone()
-    })?;
-    let mut active = ActiveLab { lab: lab.into(), content, progress_file, engine: engine_name };
-    if let (Some(exercise), Some(folder), true) = (&exercise, active.content.folder(), at.is_some()) {
-        Notes::edit(folder, |notes| notes.begin(exercise))?;
-    }
-    if reused.is_some() {
-        say!("The cluster of {id} is still running; nothing in it was changed.");
-    } else {
-        let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&active.lab.id))?;
-        if resume {
+
+    let at = target.at.clone();
+    let mut active = mark_open(target, engine_name, request.fresh)?;
+    match plan {
+        Plan::Keep => say!("The cluster of {} is still running; nothing in it was changed.", active.lab.id),
+        Plan::Resume => {
             restore::resume(&active, request.listen)?;
-            say!("Resumed {id} where you left off.");
-            return Ok((active, None));
+            say!("Resumed {} where you left off.", active.lab.id);
         }
-        let steps: Vec<Step> = match &at {
-            Some(step) => active.lab.prerequisites(&step.id).into_iter().cloned().collect(),
-            None => {
-                let is_completed = |step: &Step| matches!(active.state(&step.id), StepState::Done | StepState::Skipped);
-                restore::steps_to_replay(&active.lab, &is_completed).into_iter().cloned().collect()
-            }
-        };
-        restore::build(&mut active, request.listen, &steps, at.as_ref())?;
-        active.report(ProgressEvent::Prepared(at.as_ref()))?;
+        Plan::Rebuild => rebuild(&mut active, request.listen, at.as_ref())?,
     }
     Ok((active, at))
+}
+
+/// Where the cluster of a lab comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Plan {
+    /// It is already running.
+    Keep,
+    /// It boots from its disks.
+    Resume,
+    /// Earlier steps are replayed on new nodes.
+    Rebuild,
+}
+
+/// Decides how to get a cluster, and tells the learner if their disks are missing.
+fn plan(
+    request: &OpenRequest<'_>,
+    target: &Target,
+    previous: &ProgressFile,
+    is_running: bool,
+) -> Result<Plan, CliError> {
+    let id = &target.lab.id;
+    if request.fresh || is_unfinished(&target.lab, previous) {
+        return Ok(Plan::Rebuild);
+    }
+
+    let expects_disks = !is_running && request.at.is_none() && previous.expects_disks(id);
+    if expects_disks && !engine::halted(&cluster_name(id))? {
+        eprintln!(
+            "The disks of {id} are gone, so the files, volumes and services that you created are lost. \
+             Your progress is kept, and swarmlab will now rebuild the lab on new nodes."
+        );
+    }
+
+    match target.at {
+        None if is_running => Ok(Plan::Keep),
+        None if engine::halted(&cluster_name(id))? => Ok(Plan::Resume),
+        _ => Ok(Plan::Rebuild),
+    }
+}
+
+/// Returns whether a rebuild of the lab's cluster was interrupted. It then has to start over, because later steps need
+/// ids and tokens that only the interrupted process knew.
+fn is_unfinished(lab: &Lab, previous: &ProgressFile) -> bool {
+    previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished)
+}
+
+fn confirm_loss_of_points(consent: Consent, lab: &Lab, previous: &ProgressFile) -> Result<(), CliError> {
+    let done = lab.steps.iter().filter(|step| previous.step(&lab.id, &step.id).state == StepState::Done);
+    let points: u32 = done.map(|step| step.points).sum();
+    if points == 0 {
+        return Ok(());
+    }
+
+    let points = count(points as usize, "point");
+    consent.confirm(&format!("`--fresh` resets your progress in {}. You lose {points}.", lab.id))
+}
+
+/// Returns the running lab that has to close before `target` opens. Fails if the learner has to close it.
+fn lab_to_replace<'p>(target: &Target, previous: &'p ProgressFile) -> Result<Option<&'p Open>, CliError> {
+    let Ok(open) = previous.open() else { return Ok(None) };
+    let name = cluster_name(&open.chapter);
+    let is_running = || engine::list().is_ok_and(|all| all.iter().any(|cluster| cluster.name == name));
+    if open.chapter == target.lab.id || !is_running() {
+        return Ok(None);
+    }
+
+    // An assignment can have exercises from several labs, so a student may switch between those labs without running
+    // `swarmlab stop`.
+    let same_folder = open.labs == Open::of(&target.content, &target.lab, &open.engine).labs;
+    if target.exercise.is_some() && same_folder {
+        return Ok(Some(open));
+    }
+    Err(CliError::usage(format!("{} is already open; run `swarmlab stop` to close it first", open.chapter)))
+}
+
+/// Joins `class`, or reminds the learner of the class that they are already in.
+fn enter_class(class: Option<&PendingJoin<'_>>, lab: &Lab, previous: &ProgressFile) -> Result<(), CliError> {
+    if let Some(class) = class {
+        class.enter(lab)?;
+    } else if let Some(student) = previous.student(now()) {
+        say!("{}, you are in the class `{}`. Run `swarmlab class leave` to leave it.", student.name, student.title);
+    }
+    Ok(())
+}
+
+fn running_cluster(chapter: &str) -> Result<Option<Box<dyn Cluster>>, EngineError> {
+    match engine::attach(&cluster_name(chapter)) {
+        Ok(cluster) => Ok(Some(cluster)),
+        Err(EngineError::NoSuchCluster { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn is_stopped(chapter: &str) -> bool {
+    engine::halted(&cluster_name(chapter)).unwrap_or(false)
+}
+
+/// Records that the target's lab is open. With `fresh`, forgets the learner's earlier work in it.
+fn mark_open(target: Target, engine: String, fresh: bool) -> Result<ActiveLab, CliError> {
+    let Target { content, lab, at, exercise } = target;
+    if fresh {
+        work::discard_files(&lab.id)?;
+    }
+
+    let progress_file = ProgressFile::edit(|progress_file| {
+        if fresh {
+            progress_file.forget(&lab.id);
+        }
+        progress_file.enter(Open::of(&content, &lab, &engine));
+        progress_file.clone()
+    })?;
+
+    // Starting an exercise over begins a new attempt at it.
+    if at.is_some()
+        && let Some(exercise) = &exercise
+        && let Some(folder) = content.folder()
+    {
+        Notes::edit(folder, |notes| notes.begin(exercise))?;
+    }
+    Ok(ActiveLab { lab: lab.into(), content, progress_file, engine })
+}
+
+/// Creates a cluster at the start of the step `at`, or else where the learner left off.
+fn rebuild(active: &mut ActiveLab, listen: Option<IpAddr>, at: Option<&Step>) -> Result<(), CliError> {
+    let is_completed = |step: &Step| matches!(active.state(&step.id), StepState::Done | StepState::Skipped);
+    let steps = match at {
+        Some(step) => active.lab.prerequisites(&step.id),
+        None => restore::steps_to_replay(&active.lab, &is_completed),
+    };
+    let steps: Vec<Step> = steps.into_iter().cloned().collect();
+
+    restore::build(active, listen, &steps, at)?;
+    active.report(ProgressEvent::Prepared(at))
 }
 
 /// Returns the engine that wrote a lab's disks. A lab without disks inherits the engine of the lab that it replaces.
@@ -171,7 +250,7 @@ fn default_engine(lab: &str, replaced: Option<&Open>) -> String {
 /// The lab and step to open.
 struct Target {
     content: Content,
-    lab: lab::Lab,
+    lab: Lab,
     /// The step to start over at, or `None` to resume.
     at: Option<Step>,
     /// The id of the exercise, if this is an assignment.
@@ -181,46 +260,68 @@ struct Target {
 fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) -> Result<Target, CliError> {
     let progress_file = ProgressFile::load()?;
     let mut content = Content::find(request.labs)?;
-    let in_assignment = matches!(content, Content::Assignment(_));
-    // A student who joins a class without naming a chapter gets the class's chapter.
-    let class_welcome = class.filter(|_| request.chapter.is_none() && !in_assignment).map(|class| &class.welcome);
-    if let Some(welcome) = class_welcome.filter(|welcome| welcome.chapter.is_none()) {
-        let title = &welcome.title;
-        return Err(CliError::usage(format!(
-            "this class is working on the assignment `{title}`; run this command in the assignment's handout folder"
-        )));
-    }
-    let chapter = request.chapter.or(class_welcome.and_then(|welcome| welcome.chapter.as_deref()));
-    let last = progress_file.last().filter(|_| chapter.is_none() && !in_assignment);
-    if let Some(labs) = last.and_then(|last| last.labs.as_deref()).filter(|_| request.labs.is_none()) {
-        content = Content::find(Some(labs))?;
-    }
-    let Some(homework) = Homework::of(&content)? else {
-        let no_chapter = "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to \
-         see all chapters";
-        let chapter = chapter.or(last.map(|last| last.chapter.as_str())).ok_or_else(|| CliError::usage(no_chapter))?;
-        let (_, lab) = content.lab(chapter)?;
-        let at = request.at.map(|step| find_step(&lab, step).cloned()).transpose()?;
-        return Ok(Target { content, lab, at, exercise: None });
-    };
-    warn_of_other_release(&homework);
-    let current = Notes::read(&homework.folder)?.now;
-    let exercise = match (request.chapter, &current) {
-        (Some(name), _) => homework.named(name)?,
-        (None, Some(current)) => homework.named(current)?,
-        (None, None) => {
-            homework.exercises().first().ok_or_else(|| CliError::usage("this assignment has no exercises"))?
+
+    // The default is the chapter of the class that the learner is joining, or else the lab that they opened last.
+    let mut chapter = request.chapter;
+    if chapter.is_none() && !matches!(content, Content::Assignment(_)) {
+        if let Some(class) = class {
+            chapter = Some(chapter_of_class(class)?);
+        } else if let Some(last) = progress_file.last() {
+            chapter = Some(&last.chapter);
+            if request.labs.is_none() && last.labs.is_some() {
+                content = Content::find(last.labs.as_deref())?;
+            }
         }
+    }
+
+    if let Some(homework) = Homework::of(&content)? {
+        return resolve_exercise(request, content, &homework, &progress_file);
+    }
+
+    let Some(chapter) = chapter else {
+        return Err(CliError::usage(
+            "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to see all \
+             chapters",
+        ));
+    };
+    let (_, lab) = content.lab(chapter)?;
+    let at = request.at.map(|step| find_step(&lab, step).cloned()).transpose()?;
+    Ok(Target { content, lab, at, exercise: None })
+}
+
+fn chapter_of_class<'c>(class: &'c PendingJoin<'_>) -> Result<&'c str, CliError> {
+    let title = &class.welcome.title;
+    class.welcome.chapter.as_deref().ok_or_else(|| {
+        CliError::usage(format!(
+            "this class is working on the assignment `{title}`; run this command in the assignment's handout folder"
+        ))
+    })
+}
+
+/// Chooses the exercise that the student named, or else the current one, or else the first.
+fn resolve_exercise(
+    request: &OpenRequest<'_>,
+    content: Content,
+    homework: &Homework,
+    progress_file: &ProgressFile,
+) -> Result<Target, CliError> {
+    warn_of_other_release(homework);
+
+    let current = Notes::read(&homework.folder)?.now;
+    let exercise = match request.chapter.or(current.as_deref()) {
+        Some(name) => homework.named(name)?,
+        None => homework.exercises().first().ok_or_else(|| CliError::usage("this assignment has no exercises"))?,
     };
     let (_, lab) = content.lab(&exercise.lab.id)?;
     let step = find_step(&lab, &exercise.step)?.clone();
+
     // Resume the exercise only if the student's cluster for this exercise still exists.
     let same_origin = progress_file.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
-    let cluster_exists =
-        || engine::attach(&cluster_name(&lab.id)).is_ok() || engine::halted(&cluster_name(&lab.id)).unwrap_or(false);
+    let cluster_exists = || engine::attach(&cluster_name(&lab.id)).is_ok() || is_stopped(&lab.id);
     let resumes = current.as_deref() == Some(&exercise.id) && same_origin && !request.fresh && cluster_exists();
-    let exercise = Some(exercise.id.clone());
-    Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
+
+    let at = if resumes { None } else { Some(step) };
+    Ok(Target { content, lab, at, exercise: Some(exercise.id.clone()) })
 }
 
 /// Tells the student if a handout's exercises may differ from the book that they read, or from what the teacher set.
@@ -249,16 +350,20 @@ fn warn_of_other_release(homework: &Homework) {
 pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     record_or_warn(Recorder::collect);
     let progress_file = ProgressFile::load()?;
+
     // The disks of a lab that is already closed can still be discarded.
-    let stopped =
-        progress_file.last().filter(|last| discard && engine::halted(&cluster_name(&last.chapter)).unwrap_or(false));
-    let chapter = stopped.map_or_else(|| progress_file.open(), Ok)?.chapter.clone();
-    let message = match engine::attach(&cluster_name(&chapter)) {
-        Ok(cluster) if discard => {
+    let stopped = progress_file.last().filter(|last| discard && is_stopped(&last.chapter));
+    let chapter = match stopped {
+        Some(stopped) => stopped.chapter.clone(),
+        None => progress_file.open()?.chapter.clone(),
+    };
+
+    let message = match running_cluster(&chapter)? {
+        Some(cluster) if discard => {
             cluster.shutdown()?;
             format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
-        Ok(cluster) => {
+        Some(cluster) => {
             // While the cluster can still be queried, record the objects that the learner created. A later rebuild asks
             // for confirmation before discarding them.
             if let Ok(active) = ActiveLab::open(None) {
@@ -268,11 +373,8 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             cluster.halt()?;
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
         }
-        Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
-            format!("Deleted the cluster of {chapter}; your progress is kept.")
-        }
-        Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
-        Err(error) => return Err(error.into()),
+        None if stopped.is_some() => format!("Deleted the cluster of {chapter}; your progress is kept."),
+        None => format!("The cluster of {chapter} was not running."),
     };
 
     // A running cluster deletes its disks as it exits, but can't report a failure, so this applies to it too.

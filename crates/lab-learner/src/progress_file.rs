@@ -54,7 +54,8 @@ pub enum ProgressError {
         /// The file.
         path: PathBuf,
         /// The parse error.
-        why: String,
+        #[source]
+        why: serde_json::Error,
     },
     /// The file was written by a newer swarmlab.
     #[error("the progress file {} was written by a newer swarmlab (format_version {version}; this one reads {FORMAT_VERSION}); upgrade swarmlab", path.display())]
@@ -163,31 +164,34 @@ impl ProgressFile {
         fs::metadata(folder().ok()?.join(FILE)).ok()?.modified().ok()
     }
 
+    fn empty() -> Self {
+        Self {
+            format_version: FORMAT_VERSION,
+            open: None,
+            last: None,
+            chapters: BTreeMap::new(),
+            last_steps: BTreeMap::new(),
+            news: BTreeMap::new(),
+            origins: BTreeMap::new(),
+            set_to: BTreeMap::new(),
+            left: BTreeMap::new(),
+            class: None,
+        }
+    }
+
     fn read(path: &Path) -> Result<Self, ProgressError> {
-        let text = match fs::read_to_string(path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Ok(Self {
-                    format_version: FORMAT_VERSION,
-                    open: None,
-                    last: None,
-                    chapters: BTreeMap::new(),
-                    last_steps: BTreeMap::new(),
-                    news: BTreeMap::new(),
-                    origins: BTreeMap::new(),
-                    set_to: BTreeMap::new(),
-                    left: BTreeMap::new(),
-                    class: None,
-                });
-            }
-            Err(why) => return Err(ProgressError::Io { path: path.to_owned(), why }),
-        };
-        let damaged =
-            |error: serde_json::Error| ProgressError::Damaged { path: path.to_owned(), why: error.to_string() };
         #[derive(Deserialize)]
         struct Version {
             format_version: u32,
         }
+
+        let text = match fs::read_to_string(path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::empty()),
+            Err(why) => return Err(ProgressError::Io { path: path.to_owned(), why }),
+        };
+
+        let damaged = |why| ProgressError::Damaged { path: path.to_owned(), why };
         let Version { format_version: version } = serde_json::from_str(&text).map_err(damaged)?;
         if version > FORMAT_VERSION {
             return Err(ProgressError::Newer { path: path.to_owned(), version });
@@ -200,6 +204,7 @@ impl ProgressFile {
         let folder = folder()?;
         let _lock = lock(&folder, "progress.lock")?;
         let path = folder.join(FILE);
+
         let mut progress_file = Self::read(&path)?;
         let before = progress_file.clone();
         let result = change(&mut progress_file);
@@ -427,6 +432,7 @@ mod tests {
         let path = folder.path().join("deep/progress.json");
         let mut progress_file = ProgressFile::read(&path).unwrap();
         assert!(matches!(progress_file.open(), Err(ProgressError::NotStarted)));
+
         let open = Open { chapter: "chapter-1".into(), engine: "embedded".into(), labs: None, unfinished: false };
         progress_file.enter(open);
         progress_file.chapters.entry("chapter-1".into()).or_default().entry("a".into()).or_default().state =
@@ -434,6 +440,7 @@ mod tests {
         progress_file.write(&path).unwrap();
         assert_eq!(ProgressFile::read(&path).unwrap(), progress_file);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);
+
         fs::write(&path, "{\"format_version\": 1, \"chap").unwrap();
         assert!(matches!(ProgressFile::read(&path), Err(ProgressError::Damaged { .. })));
         fs::write(&path, "{\"format_version\": 9, \"new\": true}").unwrap();

@@ -23,6 +23,7 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
             "`swarmlab solve` isn't available for the exercises of an assignment; try `swarmlab hint`",
         ));
     }
+
     restore::start_down_nodes(active, step)?;
     if let Some(missing) = missing_after_convergence(active, step)? {
         say!("{} isn't set up. It needs this starting state:\n  {}", heading(step), missing.words);
@@ -33,6 +34,7 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
         say!("swarmlab has to rebuild the lab and run the earlier steps first.");
         restore::rebuild_before(active, step, consent)?;
     }
+
     say!("{}", heading(step));
     let mut report = attempt(active, step)?;
     if report.status == Status::Fail {
@@ -41,6 +43,7 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
         restore::reset_step(active, step, consent)?;
         report = attempt(active, step)?;
     }
+
     if matches!(report.status, Status::Pass | Status::Skip) {
         active.report(ProgressEvent::Solved(step))?;
         active.report_typed(&*active.cluster()?)?;
@@ -65,21 +68,21 @@ fn missing_after_convergence(active: &ActiveLab, step: &Step) -> Result<Option<C
 /// Runs the step's commands and checks.
 fn attempt(active: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
     let cluster = active.cluster()?;
+    let lacks = |feature: &str| active.lacks(feature);
     let mut live = Live::new(Format::Pretty).brief();
-    let mut report = {
-        let lacks = |feature: &str| active.lacks(feature);
-        let mut listen = |event: Event<'_>| {
-            // The output on a learner's cluster may differ from the output printed in the book, so only the cluster's
-            // state counts.
-            if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
-                live.event(&event);
-            }
-        };
-        let mut executor = Executor::new(&*cluster, &lacks).fail_fast();
-        executor.bind_join_tokens(&active.lab, step);
-        executor.step(step, &mut listen)
-    };
+    let mut executor = Executor::new(&*cluster, &lacks).fail_fast();
+    executor.bind_join_tokens(&active.lab, step);
+
+    // The output on a learner's cluster may differ from the output printed in the book, so only the cluster's state
+    // counts.
+    let mut report = executor.step(step, &mut |event| {
+        if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
+            live.event(&event);
+        }
+    });
+    drop(executor);
     live.end();
+
     report.checks.retain(|c| c.kind != "recording");
     if report.reason.is_none() {
         report.status = Status::of_all(report.checks.iter().map(|c| c.status));

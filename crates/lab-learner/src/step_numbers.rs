@@ -9,13 +9,20 @@ pub fn format_ranges(all: &[usize]) -> String {
             _ => runs.push((*number, *number)),
         }
     }
-    let run = |(first, last): &(usize, usize)| match last - first {
+
+    let words = runs.into_iter().map(format_range).collect::<Vec<_>>().join(", ");
+    match words.rsplit_once(", ") {
+        Some((before, last)) => format!("{before} and {last}"),
+        None => words,
+    }
+}
+
+fn format_range((first, last): (usize, usize)) -> String {
+    match last - first {
         0 => format!("{first}"),
         1 => format!("{first}, {last}"),
         _ => format!("{first} to {last}"),
-    };
-    let words = runs.iter().map(run).collect::<Vec<_>>().join(", ");
-    words.rsplit_once(", ").map_or(words.clone(), |(before, last)| format!("{before} and {last}"))
+    }
 }
 
 #[cfg(test)]

@@ -93,19 +93,26 @@ pub fn main() -> ExitCode {
         eprintln!("`swarmlab {MODE}` is internal and is started by swarmlab itself");
         return ExitCode::from(2);
     };
+
     let path = resolve(&request.path);
+    let failure = |verb, error| Reply::Error { message: format!("can't {verb} {}: {error}", path.display()) };
     let reply = match &request.text {
-        None => read(&path).map_err(|error| format!("can't open {}: {error}", path.display())),
-        Some(text) => save(&path, text, request.version.as_deref())
-            .and_then(|reply| match reply {
-                Reply::Saved { .. } => journal::record_file(&path).map(|()| reply),
-                _ => Ok(reply),
-            })
-            .map_err(|error| format!("can't save {}: {error}", path.display())),
+        None => read(&path).unwrap_or_else(|error| failure("open", error)),
+        Some(text) => {
+            save_and_record(&path, text, request.version.as_deref()).unwrap_or_else(|error| failure("save", error))
+        }
     };
-    let reply = reply.unwrap_or_else(|message| Reply::Error { message });
+
     serde_json::to_writer(io::BufWriter::new(io::stdout().lock()), &reply)
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+fn save_and_record(path: &Path, text: &str, replaces: Option<&str>) -> io::Result<Reply> {
+    let reply = save(path, text, replaces)?;
+    if matches!(reply, Reply::Saved { .. }) {
+        journal::record_file(path)?;
+    }
+    Ok(reply)
 }
 
 fn resolve(path: &str) -> PathBuf {
@@ -136,14 +143,11 @@ fn read(path: &Path) -> io::Result<Reply> {
         return Ok(Reply::File { path: path.to_owned(), text: String::new(), version: None });
     };
     if metadata.is_dir() {
-        let name = |entry: fs::DirEntry| {
-            let name = entry.file_name().into_string().ok().filter(|name| !name.starts_with('.'))?;
-            Some(if entry.path().is_dir() { name + "/" } else { name })
-        };
-        let mut names: Vec<String> = fs::read_dir(path)?.flatten().filter_map(name).take(MAX_NAMES).collect();
+        let mut names: Vec<String> = fs::read_dir(path)?.flatten().filter_map(visible_name).take(MAX_NAMES).collect();
         names.sort();
         return Ok(Reply::Directory { names });
     }
+
     let mut bytes = Vec::new();
     // Reading some of the kernel's files would block.
     let file = File::options().read(true).custom_flags(nix::libc::O_NONBLOCK).open(path)?;
@@ -151,15 +155,23 @@ fn read(path: &Path) -> io::Result<Reply> {
     if bytes.len() > MAX_BYTES {
         return Err(too_large());
     }
+
     let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| io::Error::other("it isn't UTF-8 text"))?;
     Ok(Reply::File { path: path.to_owned(), text, version: Some(version(&metadata)) })
+}
+
+/// Returns an entry's name, with a slash after a directory's, unless the entry is hidden.
+fn visible_name(entry: fs::DirEntry) -> Option<String> {
+    let name = entry.file_name().into_string().ok().filter(|name| !name.starts_with('.'))?;
+    Some(if entry.path().is_dir() { name + "/" } else { name })
 }
 
 fn save(path: &Path, text: &str, replaces: Option<&str>) -> io::Result<Reply> {
     if text.len() > MAX_BYTES {
         return Err(too_large());
     }
+
     match inspect(path)?.filter(Metadata::is_file).as_ref().map(version) {
         Some(version) if Some(version.as_str()) != replaces => return Ok(Reply::Conflict { version }),
         Some(_) => {}

@@ -30,13 +30,18 @@ impl ActiveLab {
         if self.progress().prepared_step(&self.lab).is_some() {
             return Ok(None);
         }
+
         let unannounced = self.progress().unannounced.and_then(|id| self.lab.step(&id).cloned());
         self.report(ProgressEvent::Announced)?;
+        let Some(done) = unannounced else { return Ok(None) };
+
         // Ignore a read-only step here, because its checks pass even before the learner has run its commands.
-        let also_passes = || step.is_observable() && self.passes_now(cluster, step);
-        // Announce the completed step only if its checks still pass.
-        let still_passes = |done: &Step| !done.is_observable() || self.passes_now(cluster, done);
-        Ok(unannounced.filter(|done| !also_passes() && still_passes(done)))
+        if step.is_observable() && self.passes_now(cluster, step) {
+            return Ok(None);
+        }
+
+        let still_passes = !done.is_observable() || self.passes_now(cluster, &done);
+        Ok(still_passes.then_some(done))
     }
 
     /// Decides whether a step that has just passed counts as the learner's work. Also returns `evidence`, updated with
@@ -44,11 +49,13 @@ impl ActiveLab {
     pub fn assess(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
         let is_open = self.state(&step.id) == StepState::Open;
-        let missing = is_open.then(|| self.unmet_precondition(cluster, step)).flatten();
+        let missing = if is_open { self.unmet_precondition(cluster, step) } else { None };
         evidence.started = missing.is_none();
+
         if step.kind == StepKind::Demo && !progress.credits(step, evidence) {
             evidence.typed = Histories::of(cluster).typed(&self.lab, &progress, step);
         }
+
         let credit = match missing {
             _ if progress.credits(step, evidence) => Credit::Given,
             Some(check) => Credit::NotStarted(check.words.clone()),
@@ -62,6 +69,7 @@ impl ActiveLab {
         // Reload the progress file, because the lab daemon may have just recorded that the exercise reached its
         // starting state.
         self.refresh()?;
+
         let (credit, evidence) = self.assess(cluster, step, evidence);
         if credit == Credit::Given {
             self.report(ProgressEvent::Passed(step, evidence))?;
@@ -74,10 +82,18 @@ impl ActiveLab {
     /// Records which demos the learner actually ran before moving on, by searching the shell histories for the demos'
     /// commands.
     pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
-        let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
+        let lab = self.lab.clone();
+        let progress = self.progress();
+        let mut histories = Histories::of(cluster);
+
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);
         let events: Vec<_> =
             passed_by.map(|step| ProgressEvent::Typed(step, histories.typed(&lab, &progress, step))).collect();
-        self.edit(|progress_file, _| events.into_iter().for_each(|event| progress_file.apply(&lab, event)))
+
+        self.edit(|progress_file, _| {
+            for event in events {
+                progress_file.apply(&lab, event);
+            }
+        })
     }
 }

@@ -60,12 +60,14 @@ impl ActiveLab {
     pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
         let progress_file = ProgressFile::load()?;
         let open = progress_file.open()?.clone();
+
         let folder = labs.or(open.labs.as_deref());
         let content = match Content::find(folder)? {
             // Homework always records its folder, so this is the book's lab, seen from a handout's directory.
             Content::Assignment(_) if folder.is_none() => Content::Embedded,
             content => content,
         };
+
         let (_, lab) = content.lab(&open.chapter)?;
         Ok(Self { lab: Arc::new(lab), content, progress_file, engine: open.engine })
     }
@@ -105,22 +107,26 @@ impl ActiveLab {
 
     /// Finds a step by ID or by its number in the assignment or the book. Without a name, returns the current step.
     pub fn step(&self, named: Option<&str>) -> Result<&Step, CliError> {
-        match named {
-            Some(name) => match homework::Homework::of(&self.content)?.as_ref().map(|homework| homework.named(name)) {
-                Some(Ok(exercise)) if exercise.lab.id == self.lab.id => find_step(&self.lab, &exercise.step),
-                Some(Ok(exercise)) => Err(CliError::usage(format!(
-                    "that exercise isn't open; run `swarmlab start {}` first",
-                    exercise.id
-                ))),
-                Some(Err(error)) => find_step(&self.lab, name).map_err(|_| error),
-                None => find_step(&self.lab, name),
-            },
-            None => self.current().ok_or_else(|| {
-                CliError::usage(format!(
-                    "every step of {} that this machine can run is done; to revisit a step, pass its number or id",
-                    self.lab.id
-                ))
-            }),
+        if let Some(name) = named {
+            return self.named_step(name);
+        }
+
+        self.current().ok_or_else(|| {
+            CliError::usage(format!(
+                "every step of {} that this machine can run is done; to revisit a step, pass its number or id",
+                self.lab.id
+            ))
+        })
+    }
+
+    fn named_step(&self, name: &str) -> Result<&Step, CliError> {
+        let Some(homework) = homework::Homework::of(&self.content)? else { return find_step(&self.lab, name) };
+        match homework.named(name) {
+            Ok(exercise) if exercise.lab.id == self.lab.id => find_step(&self.lab, &exercise.step),
+            Ok(exercise) => {
+                Err(CliError::usage(format!("that exercise isn't open; run `swarmlab start {}` first", exercise.id)))
+            }
+            Err(no_such_exercise) => find_step(&self.lab, name).map_err(|_| no_such_exercise),
         }
     }
 
@@ -163,6 +169,7 @@ impl ActiveLab {
         if let Some(step) = self.progress().prepared_step(&self.lab) {
             return Some(step);
         }
+
         let last = self.progress().last_step(&self.lab);
         let exercise = self.current().filter(|step| step.kind == StepKind::Exercise);
         match last {
@@ -180,31 +187,31 @@ impl ActiveLab {
             Some(cluster) => self.with_tokens(&**cluster, step),
             None => step.commands.iter().map(|command| command.line.clone()).collect(),
         };
+
         // If the cluster has no swarm, or its join token was rotated, the command still contains the token printed in
         // the book. Docker would reject that token, so show a placeholder instead.
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::managers_have_left(&**cluster));
         let placeholder = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
-        let line = |(command, line): (&lab::Command, String)| {
+
+        let mut lines = Vec::new();
+        for (command, line) in step.commands.iter().zip(resolved) {
             let is_recorded_token = |word: &str| word.starts_with(TOKEN) && command.line.contains(word);
             let words = line.split(' ').map(|word| if is_recorded_token(word) { placeholder } else { word });
-            format!("{}$ {}", command.node, words.collect::<Vec<_>>().join(" ").replace('\n', "\n  > "))
-        };
-        step.commands.iter().zip(resolved).map(line).collect()
+            let line = words.collect::<Vec<_>>().join(" ");
+            lines.push(format!("{}$ {}", command.node, line.replace('\n', "\n  > ")));
+        }
+        lines
     }
 
     /// Returns the exercise that follows the demo `step`, if the learner has already solved that exercise. The demo can
     /// then no longer pass, because solving the exercise changed the cluster state that the demo checks.
     pub fn overtaken_by(&self, cluster: &dyn Cluster, step: &Step) -> Option<&Step> {
-        let next = self
-            .lab
-            .steps
-            .iter()
-            .skip(step.number)
-            .take(MAX_STEPS_AHEAD)
-            .find(|step| step.kind == StepKind::Exercise)?;
+        let mut ahead = self.lab.steps.iter().skip(step.number).take(MAX_STEPS_AHEAD);
+        let next = ahead.find(|step| step.kind == StepKind::Exercise)?;
         if self.progress().prepared_step(&self.lab).is_some() {
             return None;
         }
+
         let begun = !next.given.is_empty() && self.progress_file.step(&self.lab.id, &next.id).begun;
         let open = self.state(&next.id) == StepState::Open;
         (step.kind == StepKind::Demo && begun && open && self.passes_now(cluster, next)).then_some(next)
@@ -256,6 +263,7 @@ impl ActiveLab {
     /// machine.
     pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
+
         let judged = Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
             lab_runner::executor::Event::CheckDone(check) => {
                 listen(lab_runner::executor::Event::CheckDone(&glance::localized(cluster, check.clone())));

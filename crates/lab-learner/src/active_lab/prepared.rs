@@ -38,10 +38,12 @@ impl Entry {
         if steps.is_empty() || later_step_reads_events(lab, steps) {
             return None;
         }
+
         let mut key = Sha256::new();
         key.update(format!("{} {} {} {:?} {steps:?}", build_identity(), state::privileged(), lab.id, lab.cluster));
         fixtures.map_or(Ok(()), |dir| add_files(&mut key, dir)).ok()?;
         let key: String = format!("{:x}", key.finalize()).chars().take(32).collect();
+
         let entry = cache_dir()?.join("prepared").join(key);
         if age(&entry) > Some(MAX_AGE) {
             state::remove(&entry).ok()?;
@@ -59,6 +61,7 @@ impl Entry {
         if self.0.exists() {
             return Ok(());
         }
+
         let io = |source| SandboxError::Io { what: format!("write {}", self.0.display()), source };
         // Labs with different state directories share this cache, and may save at the same time.
         let partial = self.0.with_file_name(format!("partial-{}", std::process::id()));
@@ -70,6 +73,8 @@ impl Entry {
             Err(_) if self.0.exists() => state::remove(&partial)?,
             renamed => renamed.map_err(io)?,
         }
+
+        // Evict the oldest entries.
         let entries = fs::read_dir(self.0.parent().unwrap_or(&self.0)).map_err(io)?;
         let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         entries.sort_by_cached_key(|entry| age(entry));

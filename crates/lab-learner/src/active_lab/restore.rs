@@ -21,7 +21,7 @@ use lab_cluster::background;
 use lab_cluster::engine::{self, ClusterSpec, ImageAccess, ImageSource, Lifetime, Progress};
 use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
-use lab_runner::executor::{Event, Executor, RestoreError, StartError, boot, cluster_spec};
+use lab_runner::executor::{Event, Executor, RestoreError, Snapshot, StartError, boot, cluster_spec};
 use lab_sandbox::state;
 
 /// A snapshot is saved only if preparing the lab took longer than this. For a lab that is quick to prepare, running the
@@ -103,16 +103,19 @@ pub fn build(
     let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
     let entry = Entry::of(&active.lab, steps, fixtures).filter(|_| active.engine == "embedded");
+
     if let Some(entry) = &entry
         && restore(active, &spec, entry, steps.last(), next)?
     {
         return finish(active, steps);
     }
+
     let began = Instant::now();
     boot_cluster(active, &spec)?;
     if !steps.is_empty() {
         replay(active, steps)?;
     }
+
     if let Some(entry) = entry.filter(|_| began.elapsed() > WORTH_SAVING)
         && let Err(error) = entry.save(&*active.cluster()?, steps)
     {
@@ -131,29 +134,56 @@ fn restore(
     next: Option<&Step>,
 ) -> Result<bool, CliError> {
     let Some(snapshot) = entry.snapshot() else { return Ok(false) };
-    let attempt = || -> Result<Result<(), RestoreError>, CliError> {
-        boot_cluster(active, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
-        let cluster = active.cluster()?;
-        let lacks = |feature: &str| active.lacks(feature);
-        Ok(Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next))
-    };
-    let shut_down = || active.cluster().map_or(Ok(()), |cluster| cluster.shutdown());
-    let mut outcome = attempt();
+
     // The former leader has a head start in the election, but loses it if a busy machine starts its daemon late.
+    let mut outcome = boot_snapshot(active, spec, &snapshot, last, next);
     for _ in 1..ELECTION_ATTEMPTS {
-        if matches!(outcome, Ok(Err(RestoreError::OtherLeader))) {
-            shut_down()?;
-            outcome = attempt();
+        if !matches!(outcome, Err(SnapshotError::Restore(RestoreError::OtherLeader))) {
+            break;
         }
+        shut_down(active)?;
+        outcome = boot_snapshot(active, spec, &snapshot, last, next);
     }
-    if let Err(reason) = outcome.and_then(|restored| restored.map_err(CliError::other)) {
+
+    if let Err(reason) = outcome {
         eprintln!("The lab's saved snapshot can't be restored ({reason}). Running the steps instead.");
         snapshot.discard();
-        shut_down()?;
+        shut_down(active)?;
         return Ok(false);
     }
     eprintln!("Restored the state of the lab from a saved snapshot.");
     Ok(true)
+}
+
+/// Why a snapshot didn't produce a usable cluster.
+#[derive(Debug, thiserror::Error)]
+enum SnapshotError {
+    #[error(transparent)]
+    Boot(#[from] CliError),
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+}
+
+fn boot_snapshot(
+    active: &ActiveLab,
+    spec: &ClusterSpec,
+    snapshot: &Snapshot,
+    last: Option<&Step>,
+    next: Option<&Step>,
+) -> Result<(), SnapshotError> {
+    boot_cluster(active, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
+
+    let cluster = active.cluster()?;
+    let lacks = |feature: &str| active.lacks(feature);
+    Ok(Executor::new(&*cluster, &lacks).await_restored(snapshot, last, next)?)
+}
+
+/// Deletes the lab's cluster, if it is running.
+fn shut_down(active: &ActiveLab) -> Result<(), CliError> {
+    if let Ok(cluster) = active.cluster() {
+        cluster.shutdown()?;
+    }
+    Ok(())
 }
 
 /// Marks the cluster as ready for the learner. Each step in `steps` is marked as skipped, unless the learner had
@@ -178,11 +208,14 @@ fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
             bar.next(step);
         })
     };
+
     let reason = match prepared {
         Ok(()) => return Ok(()),
         Err(StartError::EarlierStep { cause, .. }) => cause.to_string(),
         Err(error) => error.to_string(),
     };
+
+    // The step that started last is the one that failed.
     let (completed, rest) = steps.split_at(started.saturating_sub(1));
     finish(active, completed)?;
     Err(CliError::usage(format!(
@@ -236,6 +269,7 @@ fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     let (invariants, goals): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
     let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();
+
     let deadline = Instant::now() + SETTLE_TIMEOUT;
     while (!goals.is_empty() && passes(&goals)) || (step.kind == StepKind::Exercise && !passes(&invariants)) {
         if Instant::now() > deadline {
@@ -251,10 +285,7 @@ fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
 pub fn rebuild_before(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
     consent.confirm_loss(&user_objects::of_lab(&active.lab, &active.progress_file))?;
     let before: Vec<Step> = active.lab.prerequisites(&step.id).into_iter().cloned().collect();
-    let cluster = active.cluster();
-    if let Ok(cluster) = &cluster {
-        cluster.shutdown()?;
-    }
+    shut_down(active)?;
     build(active, None, &before, Some(step))?;
     active.report(ProgressEvent::Prepared(Some(step)))
 }

@@ -59,20 +59,27 @@ fn match_history(
     step: &Step,
     history: &mut dyn FnMut(&str) -> String,
 ) -> Typed {
-    let node_commands = step.commands.iter().filter(|command| command.node != LAB_NODE);
-    let typed = node_commands.map(|command| {
+    let mut matches = Vec::new();
+    for command in step.commands.iter().filter(|command| command.node != LAB_NODE) {
         let prefix = command_prefix(&command.line);
-        let before = lab.steps.iter().take(step.number - 1).filter(|step| state(step) == StepState::Done);
-        let same = |other: &&lab::Command| other.node == command.node && command_prefix(&other.line) == prefix;
-        let earlier_runs = before.flat_map(|step| &step.commands).filter(same).count();
+        let done_before = lab.steps.iter().take(step.number - 1).filter(|step| state(step) == StepState::Done);
+        let is_same = |other: &&lab::Command| other.node == command.node && command_prefix(&other.line) == prefix;
+        let earlier_runs = done_before.flat_map(|step| &step.commands).filter(is_same).count();
+
         let history = history(&command.node);
-        match history.lines().filter(|line| command_prefix(line).starts_with(&prefix)).count() > earlier_runs {
-            true if words(&history).contains(&words(&command.line)) => Typed::Exact,
-            true => Typed::Similar,
-            false => Typed::No,
-        }
-    });
-    typed.min().unwrap_or_default()
+        let runs = history.lines().filter(|line| command_prefix(line).starts_with(&prefix)).count();
+
+        matches.push(if runs <= earlier_runs {
+            Typed::No
+        } else if words(&history).contains(&words(&command.line)) {
+            Typed::Exact
+        } else {
+            Typed::Similar
+        });
+    }
+
+    // The step's worst match counts.
+    matches.into_iter().min().unwrap_or_default()
 }
 
 /// Normalizes whitespace and line continuations to single spaces.

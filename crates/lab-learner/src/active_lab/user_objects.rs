@@ -33,35 +33,51 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
     let known = Known::of(lab);
     let down = cluster.broken().map(|broken| broken.nodes).unwrap_or_default();
     let running_nodes = || cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name));
+
     let mut found = BTreeSet::new();
     for node in running_nodes() {
-        let location = format!(" on {}", node.name);
-        for (kind, path, name) in [("container", "/containers/json?all=1", "/Names/0"), ("volume", "/volumes", "/Name")]
-        {
-            let objects = list(cluster, &node.name, path).unwrap_or_default();
-            found.extend(known.unknown_names(&objects, name).map(|name| format!("the {kind} {name}{location}")));
-        }
-        let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
-        let files = cluster.exec(&node.name, &Command::Shell("ls /root".to_owned()), &options).unwrap_or_default();
-        let files = String::from_utf8_lossy(&files.stdout).into_owned();
-        found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{location}")));
+        found.extend(on_node(cluster, &node.name, &known));
     }
+
     // Find one manager that responds, and list all swarm objects through it. Give up if none responds: without a
     // leader, every further request would fail slowly.
     let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
-    let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
-        return found.into_iter().collect();
-    };
-    for (kind, path, name) in [
+    if let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) {
+        found.extend(in_swarm(cluster, &manager.name, &known));
+    }
+    found.into_iter().collect()
+}
+
+/// Lists the learner's containers, volumes and files on one node.
+fn on_node(cluster: &dyn Cluster, node: &str, known: &Known) -> Vec<String> {
+    let mut found = Vec::new();
+    for (kind, path, name_field) in
+        [("container", "/containers/json?all=1", "/Names/0"), ("volume", "/volumes", "/Name")]
+    {
+        let objects = list(cluster, node, path).unwrap_or_default();
+        found.extend(known.unknown_names(&objects, name_field).map(|name| format!("the {kind} {name} on {node}")));
+    }
+
+    let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
+    let listing = cluster.exec(node, &Command::Shell("ls /root".to_owned()), &options).unwrap_or_default();
+    let files = String::from_utf8_lossy(&listing.stdout);
+    found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name} on {node}")));
+    found
+}
+
+/// Lists the learner's swarm objects.
+fn in_swarm(cluster: &dyn Cluster, manager: &str, known: &Known) -> Vec<String> {
+    let mut found = Vec::new();
+    for (kind, path, name_field) in [
         ("service", "/services", "/Spec/Name"),
         ("secret", "/secrets", "/Spec/Name"),
         ("config", "/configs", "/Spec/Name"),
         ("network", "/networks", "/Name"),
     ] {
-        let objects = list(cluster, &manager.name, path).unwrap_or_default();
-        found.extend(known.unknown_names(&objects, name).map(|name| format!("the {kind} {name}")));
+        let objects = list(cluster, manager, path).unwrap_or_default();
+        found.extend(known.unknown_names(&objects, name_field).map(|name| format!("the {kind} {name}")));
     }
-    found.into_iter().collect()
+    found
 }
 
 /// Lists objects through a node's API. Returns `None` if the request fails.
@@ -83,11 +99,13 @@ struct Known(BTreeSet<String>);
 
 impl Known {
     fn of(lab: &Lab) -> Self {
-        let lines = |step: &lab::Step| -> Vec<String> {
-            let commands = step.commands_to_run().iter().chain(&step.reset).map(|command| command.line.clone());
-            commands.chain([step.task.clone()]).collect()
-        };
-        let text = lab.steps.iter().flat_map(lines).collect::<Vec<_>>().join(" ");
+        let mut lines = Vec::new();
+        for step in &lab.steps {
+            lines.extend(step.commands_to_run().iter().chain(&step.reset).map(|command| command.line.as_str()));
+            lines.push(&step.task);
+        }
+        let text = lines.join(" ");
+
         let part_of_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         let words = text.split(|c| !part_of_name(c)).map(|word| word.trim_matches('.').to_owned());
         Self(words.chain(BUILTIN_NETWORKS.map(str::to_owned)).collect())

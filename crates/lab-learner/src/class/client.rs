@@ -13,27 +13,42 @@ use rustls::pki_types::{DnsName, ServerName};
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 /// The maximum size of a response body, in bytes.
 const MAX_RESPONSE_BYTES: usize = 16 << 10;
 /// The maximum number of characters of server-supplied text to display.
 const MAX_LINE_CHARS: usize = 300;
 
+type Cause = Box<dyn std::error::Error + Send + Sync>;
+
 /// An error from a request to the class server.
 #[derive(Debug, thiserror::Error)]
 pub enum ClassError {
     /// The server is unreachable. Holds its address and the cause.
     #[error("can't reach the class server at {0} ({1}); check that you are on the same network as your teacher")]
-    Unreachable(String, String),
+    Unreachable(String, #[source] Cause),
     /// The server at this address has a certificate that doesn't match the class code.
     #[error(
         "the server at {0} doesn't match this class code, so nothing was sent to it. Check the code for typos; \
          if it is correct, show this message to your teacher"
     )]
     CertificateMismatch(String),
-    /// The server rejected the request, or its response is unusable.
+    /// The server rejected the request with this message.
     #[error("the request to the class server failed: {0}")]
     Refused(String),
+    /// The request can't be encoded, or TLS can't be configured.
+    #[error("the request to the class server failed: {0}")]
+    Setup(#[source] Cause),
+    /// The response isn't the expected JSON.
+    #[error("the request to the class server failed: invalid response: {0}")]
+    InvalidResponse(#[source] serde_json::Error),
+    /// The server speaks a newer version of the protocol.
+    #[error(
+        "the request to the class server failed: your teacher runs a newer version of swarmlab; install that version \
+         to join the class"
+    )]
+    NewerServer,
 }
 
 /// A client for one class server.
@@ -45,7 +60,7 @@ pub struct Client {
 impl Client {
     /// Creates a client for the class in this invitation, without connecting.
     pub fn new(class: &Invitation) -> Result<Self, ClassError> {
-        let tls = super::tls::client(class.code).map_err(|error| ClassError::Refused(error.to_string()))?;
+        let tls = super::tls::client(class.code).map_err(|error| ClassError::Setup(error.into()))?;
         Ok(Self { class: class.clone(), tls })
     }
 
@@ -54,16 +69,14 @@ impl Client {
         let mut welcome: Welcome = self.request(Method::GET, "/class", Vec::new(), timeout)?;
         welcome.title = sanitize(&welcome.title);
         if welcome.version > VERSION {
-            return Err(ClassError::Refused(
-                "your teacher runs a newer version of swarmlab; install that version to join the class".to_owned(),
-            ));
+            return Err(ClassError::NewerServer);
         }
         Ok(welcome)
     }
 
     /// Sends a message to the server and returns its reply.
     pub fn send(&self, message: &ClientMessage, timeout: Duration) -> Result<Reply, ClassError> {
-        let text = serde_json::to_vec(message).map_err(|error| ClassError::Refused(error.to_string()))?;
+        let text = serde_json::to_vec(message).map_err(|error| ClassError::Setup(error.into()))?;
         self.request(Method::POST, "/student", text, timeout)
     }
 
@@ -74,46 +87,57 @@ impl Client {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<T, ClassError> {
-        let unreachable =
-            |error: &dyn std::fmt::Display| ClassError::Unreachable(self.class.address.clone(), error.to_string());
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| unreachable(&error))?;
-        let response = runtime.block_on(async {
-            let timed_out = || unreachable(&format!("no response within {} s", timeout.as_secs()));
-            tokio::time::timeout(timeout, self.exchange(method, path, body)).await.map_err(|_| timed_out())?
-        });
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| self.unreachable(error))?;
+        let in_time =
+            runtime.block_on(async { tokio::time::timeout(timeout, self.exchange(method, path, body)).await });
         // Don't block on a DNS lookup that hangs.
         runtime.shutdown_background();
-        serde_json::from_slice(&response?).map_err(|error| ClassError::Refused(format!("invalid response: {error}")))
+
+        let Ok(response) = in_time else {
+            return Err(self.unreachable(format!("no response within {} s", timeout.as_secs())));
+        };
+        serde_json::from_slice(&response?).map_err(ClassError::InvalidResponse)
     }
 
     /// Sends one request on a new connection and returns the response body.
     pub async fn exchange(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, ClassError> {
-        let address = &self.class.address;
-        let unreachable = |error: &dyn std::fmt::Display| ClassError::Unreachable(address.clone(), error.to_string());
-        let stream = TcpStream::connect(address.as_str()).await.map_err(|error| unreachable(&error))?;
-        let name = DnsName::try_from("class.swarmlab.internal").map_err(|error| unreachable(&error))?;
-        let stream = TlsConnector::from(self.tls.clone()).connect(ServerName::DnsName(name), stream).await;
-        let stream = stream.map_err(|error| {
-            let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
-            if is_tls_error { ClassError::CertificateMismatch(address.clone()) } else { unreachable(&error) }
-        })?;
+        let stream = self.connect().await?;
+
         let secret = digits(u128::from(self.class.code.secret), 8);
-        let request = Request::builder().method(method).uri(path).header("Host", "class").header("Connection", "close");
-        let request = request.header("Authorization", format!("Bearer {secret}")).body(Full::new(Bytes::from(body)));
-        let response = http_connection::send(stream, request.map_err(|error| unreachable(&error))?)
-            .await
-            .map_err(|error| unreachable(&error))?;
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header("Host", "class")
+            .header("Connection", "close")
+            .header("Authorization", format!("Bearer {secret}"))
+            .body(Full::new(Bytes::from(body)))
+            .map_err(|error| self.unreachable(error))?;
+        let response = http_connection::send(stream, request).await.map_err(|error| self.unreachable(error))?;
+
         let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-            .collect()
-            .await
-            .map_err(|error| unreachable(&error))?
-            .to_bytes();
-        match status.is_success() {
-            true => Ok(body),
-            false => Err(ClassError::Refused(sanitize(&String::from_utf8_lossy(&body)))),
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
+        let body = body.map_err(|error| self.unreachable(error))?.to_bytes();
+        if !status.is_success() {
+            return Err(ClassError::Refused(sanitize(&String::from_utf8_lossy(&body))));
         }
+        Ok(body)
+    }
+
+    async fn connect(&self) -> Result<TlsStream<TcpStream>, ClassError> {
+        let address = &self.class.address;
+        let stream = TcpStream::connect(address.as_str()).await.map_err(|error| self.unreachable(error))?;
+        let name = DnsName::try_from("class.swarmlab.internal").map_err(|error| self.unreachable(error))?;
+
+        let handshake = TlsConnector::from(self.tls.clone()).connect(ServerName::DnsName(name), stream).await;
+        handshake.map_err(|error| {
+            let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
+            if is_tls_error { ClassError::CertificateMismatch(address.clone()) } else { self.unreachable(error) }
+        })
+    }
+
+    fn unreachable(&self, cause: impl Into<Cause>) -> ClassError {
+        ClassError::Unreachable(self.class.address.clone(), cause.into())
     }
 }
 

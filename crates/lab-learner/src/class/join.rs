@@ -50,12 +50,15 @@ impl Join {
     }
 }
 
+/// The class server is unreachable, which needn't keep the student from working.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}\nTo start the lab without joining a class, omit `--class`.")]
+struct CannotJoin(#[source] ClassError);
+
 fn connection_error(error: ClassError) -> CliError {
     match error {
-        ClassError::Unreachable(..) => {
-            CliError::usage(format!("{error}\nTo start the lab without joining a class, omit `--class`."))
-        }
-        _ => CliError::usage(error.to_string()),
+        ClassError::Unreachable(..) => CliError::other(CannotJoin(error)),
+        _ => CliError::other(error),
     }
 }
 
@@ -63,31 +66,38 @@ impl PendingJoin<'_> {
     /// Shows the student which data will be sent to the teacher, and joins the class. Entering a name counts as
     /// consent.
     pub fn enter(&self, lab: &Lab) -> Result<(), CliError> {
-        let title = &self.welcome.title;
         let progress_file = ProgressFile::load()?;
         let existing = progress_file.student(now()).filter(|student| student.class.code == self.class.code);
-        let student = match existing.filter(|_| self.join.name.is_none()) {
+        let student = match existing {
             // The student has already joined, but the address may have changed, for example if the teacher's laptop
             // moved.
-            Some(student) => Student { class: self.class.clone(), ..student.clone() },
-            None => {
-                say!("{}\n", wrap_to_terminal(&notice(title, &self.class.address)));
-                let name = self.join.name.clone().map_or_else(prompt_for_name, Ok)?;
-                let invalid_name =
-                    || CliError::usage(format!("`--name` must consist of 1 to {} printable characters", limits::NAME));
-                let name = clean(&name).ok_or_else(invalid_name)?;
-                let new = Student::new(self.class.clone(), title.clone(), name);
-                let new = new.map_err(CliError::io("cannot generate a student id"))?;
-                // A student who only changes their name keeps their id.
-                Student { student: existing.map_or(new.student.clone(), |existing| existing.student.clone()), ..new }
-            }
+            Some(student) if self.join.name.is_none() => Student { class: self.class.clone(), ..student.clone() },
+            // A student who only changes their name keeps their id.
+            Some(renamed) => Student { student: renamed.student.clone(), ..self.new_student()? },
+            None => self.new_student()?,
         };
+
         // The lab daemon sends all later updates. Send the first one here, so that the student sees if it's rejected.
-        self.client
-            .send(&ClientMessage::Here(student.state(&progress_file, lab)), TIMEOUT)
-            .map_err(connection_error)?;
-        say!("{}, you are in the class `{title}`.", student.name);
+        let message = ClientMessage::Here(student.state(&progress_file, lab));
+        self.client.send(&message, TIMEOUT).map_err(connection_error)?;
+
+        say!("{}, you are in the class `{}`.", student.name, self.welcome.title);
         Ok(ProgressFile::edit(|progress_file| progress_file.join(student))?)
+    }
+
+    /// Shows the privacy notice, and asks for a name unless `--name` gave one.
+    fn new_student(&self) -> Result<Student, CliError> {
+        let title = &self.welcome.title;
+        say!("{}\n", wrap_to_terminal(&notice(title, &self.class.address)));
+
+        let name = self.join.name.clone().map_or_else(prompt_for_name, Ok)?;
+        let Some(name) = clean(&name) else {
+            return Err(CliError::usage(format!(
+                "`--name` must consist of 1 to {} printable characters",
+                limits::NAME
+            )));
+        };
+        Student::new(self.class.clone(), title.clone(), name).map_err(CliError::io("cannot generate a student id"))
     }
 }
 
@@ -97,10 +107,12 @@ fn prompt_for_name() -> Result<String, CliError> {
             "cannot ask for your name without a terminal, so nothing was sent; pass it with `--name NAME`",
         ));
     }
+
     print!("Enter your name to join, or leave it empty to cancel: ");
     let _ = std::io::stdout().flush();
     let mut name = String::new();
     std::io::stdin().read_line(&mut name).map_err(CliError::io("cannot read your name"))?;
+
     match clean(&name) {
         Some(name) => Ok(name),
         None => Err(CliError::usage(

@@ -12,6 +12,7 @@ pub mod tls;
 use std::time::{Duration, Instant};
 
 use classroom::room::BEAT;
+use classroom::room::code::Invitation;
 use classroom::room::message::ClientMessage;
 use lab::Lab;
 
@@ -51,44 +52,76 @@ pub fn report(client: &Client, message: &ClientMessage, timeout: Duration) -> Re
 /// Reports to the class server whenever the student's state changes, and periodically as a heartbeat. The lab daemon
 /// runs this for the lifetime of the lab.
 pub fn follow(lab: &Lab) {
-    let mut client: Option<(Student, Client)> = None;
-    let mut last_sent: Option<(ClientMessage, Instant)> = None;
-    let (mut failures, mut not_before) = (0u32, Instant::now());
+    let mut reporter: Option<Reporter> = None;
     // The progress file's mtime at the last read that found no class membership. Most learners never join a class, so
     // the file isn't read again until its mtime changes.
     let mut classless_mtime = None;
+
     loop {
         std::thread::sleep(POLL_INTERVAL);
         let mtime = ProgressFile::modified();
         if mtime == classless_mtime {
             continue;
         }
+
         let Ok(progress_file) = ProgressFile::load() else { continue };
         let open = progress_file.open().is_ok_and(|open| open.chapter == lab.id);
         let Some(student) = progress_file.student(now()).filter(|_| open) else {
             // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
-            (last_sent, classless_mtime) = (None, mtime.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL)));
+            classless_mtime = mtime.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL));
+            if let Some(reporter) = &mut reporter {
+                reporter.last_sent = None;
+            }
             continue;
         };
-        if client.as_ref().is_none_or(|(cached, _)| cached.class != student.class) {
-            match Client::new(&student.class) {
-                Ok(new) => client = Some((student.clone(), new)),
+
+        if reporter.as_ref().is_none_or(|reporter| reporter.class != student.class) {
+            match Reporter::new(&student.class) {
+                Ok(new) => reporter = Some(new),
                 Err(error) => return eprintln!("can't report progress to the class server: {error}"),
             }
-            (last_sent, failures, not_before) = (None, 0, Instant::now());
         }
-        let message = ClientMessage::Here(student.state(&progress_file, lab));
+        if let Some(reporter) = &mut reporter {
+            reporter.send_if_due(ClientMessage::Here(student.state(&progress_file, lab)));
+        }
+    }
+}
+
+/// Decides when to send a student's state to one class server.
+struct Reporter {
+    class: Invitation,
+    client: Client,
+    last_sent: Option<(ClientMessage, Instant)>,
+    /// The number of consecutive failed requests.
+    failures: u32,
+    backoff_until: Instant,
+}
+
+impl Reporter {
+    fn new(class: &Invitation) -> Result<Self, ClassError> {
+        let client = Client::new(class)?;
+        Ok(Self { class: class.clone(), client, last_sent: None, failures: 0, backoff_until: Instant::now() })
+    }
+
+    fn send_if_due(&mut self, message: ClientMessage) {
         let heartbeat = Duration::from_secs(BEAT.unsigned_abs());
-        let is_due = last_sent.as_ref().is_none_or(|(last, at)| *last != message || at.elapsed() >= heartbeat);
-        let Some((_, client)) = client.as_ref().filter(|_| is_due && Instant::now() >= not_before) else { continue };
-        match report(client, &message, TIMEOUT) {
-            Ok(()) => (last_sent, failures) = (Some((message, Instant::now())), 0),
+        let is_due = self.last_sent.as_ref().is_none_or(|(last, at)| *last != message || at.elapsed() >= heartbeat);
+        if !is_due || Instant::now() < self.backoff_until {
+            return;
+        }
+
+        match report(&self.client, &message, TIMEOUT) {
+            Ok(()) => {
+                self.last_sent = Some((message, Instant::now()));
+                self.failures = 0;
+            }
             Err(error) => {
-                if failures == 0 {
+                if self.failures == 0 {
                     eprintln!("{error}");
                 }
-                not_before = Instant::now() + (INITIAL_BACKOFF * 2u32.pow(failures.min(8))).min(MAX_BACKOFF);
-                failures += 1;
+                let backoff = INITIAL_BACKOFF * 2u32.pow(self.failures.min(8));
+                self.backoff_until = Instant::now() + backoff.min(MAX_BACKOFF);
+                self.failures += 1;
             }
         }
     }

@@ -75,6 +75,7 @@ fn provider() -> Arc<CryptoProvider> {
 /// Returns a client configuration that accepts only the certificate pinned by `code`.
 pub fn client(code: Code) -> Result<Arc<ClientConfig>, rustls::Error> {
     let provider = provider();
+
     // Cache the verified certificate, because the digest is slow to compute.
     let known: OnceLock<Vec<u8>> = OnceLock::new();
     let verifier = known_server::by_certificate(provider.clone(), move |certificate| {
@@ -87,6 +88,7 @@ pub fn client(code: Code) -> Result<Arc<ClientConfig>, rustls::Error> {
         let _ = known.set(certificate.to_vec());
         Ok(())
     });
+
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()

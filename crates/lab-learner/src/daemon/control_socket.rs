@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -103,38 +103,49 @@ fn serve(listener: &UnixListener, handle: &(dyn Fn(&UnixStream) -> std::io::Resu
 fn handle_request(client: &UnixStream) -> std::io::Result<()> {
     client.set_read_timeout(Some(TIMEOUT))?;
     client.set_write_timeout(Some(TIMEOUT))?;
+
     let mut line = String::new();
     BufReader::new(client.take(MAX_REQUEST_BYTES)).read_line(&mut line)?;
     let request: Request = serde_json::from_str(&line)?;
     if !allowed(&request.words) {
         return send(client, &Response::Exit(2));
     }
-    let (mut output, writer) = std::io::pipe()?;
+
+    let (output, writer) = std::io::pipe()?;
     let mut command = Command::new("/proc/self/exe");
     command.arg0("swarmlab").args(&request.words);
     command.env("CLICOLOR_FORCE", if request.colours { "1" } else { "0" });
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
-    // Drop `command` to close its copies of the pipe's write end. Otherwise, the loop below would never see EOF.
+    // Drop `command` to close its copies of the pipe's write end. Otherwise, `output` would never reach EOF.
     drop(command);
+
+    relay_output(output, client, &mut child)?;
+    let code = child.wait()?.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
+    send(client, &Response::Exit(code))
+}
+
+/// Sends a child's output to the client in whole lines, so that no UTF-8 character is split.
+fn relay_output(mut output: impl Read, client: &UnixStream, child: &mut Child) -> std::io::Result<()> {
     let mut bytes = [0u8; 4096];
     let mut pending = Vec::new();
     loop {
         let count = output.read(&mut bytes)?;
         pending.extend_from_slice(&bytes[..count]);
-        let complete_len =
-            if count == 0 { pending.len() } else { pending.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1) };
+        let at_end = count == 0;
+
+        let whole_lines = pending.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
+        let complete_len = if at_end { pending.len() } else { whole_lines };
         let text: Vec<u8> = pending.drain(..complete_len).collect();
         if !text.is_empty() && send(client, &Response::Text(String::from_utf8_lossy(&text).into_owned())).is_err() {
             // The client has disconnected.
             let _ = child.kill();
         }
-        if count == 0 {
-            break;
+
+        if at_end {
+            return Ok(());
         }
     }
-    let code = child.wait()?.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
-    send(client, &Response::Exit(code))
 }
 
 fn send(mut client: &UnixStream, response: &Response) -> std::io::Result<()> {

@@ -23,6 +23,7 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
     if words.iter().any(is_help_flag) || words.first().is_none_or(|first| first == "export") {
         return None;
     }
+
     let node = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
     if !control_socket::allowed(&words) {
         eprintln!(
@@ -33,6 +34,7 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
         );
         return Some(ExitCode::from(2));
     }
+
     Some(forward_to_daemon(words).unwrap_or_else(|_| {
         eprintln!("swarmlab: {node} isn't part of a chapter's lab, so there is nothing to check here");
         ExitCode::from(2)
@@ -45,6 +47,7 @@ fn forward_to_daemon(words: Vec<String>) -> std::io::Result<ExitCode> {
     let mut line = serde_json::to_vec(&Request { words, colours })?;
     line.push(b'\n');
     (&stream).write_all(&line)?;
+
     for line in BufReader::new(&stream).lines() {
         match serde_json::from_str(&line?)? {
             Response::Text(text) => {
@@ -55,6 +58,7 @@ fn forward_to_daemon(words: Vec<String>) -> std::io::Result<ExitCode> {
             Response::Exit(code) => return Ok(ExitCode::from(code)),
         }
     }
+
     eprintln!(
         "swarmlab: the lab didn't respond; try again, or leave this node and run the command on your own machine"
     );

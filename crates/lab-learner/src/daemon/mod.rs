@@ -41,40 +41,41 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn run(dir: &Path) -> Result<(), CliError> {
+    // Exit when the cluster does.
     let init = InitConnection::connect(dir).map_err(engine::EngineError::from)?;
     std::thread::spawn(move || {
         init.wait_for_exit();
         std::process::exit(0);
     });
+
     let active = ActiveLab::open(None)?;
     control_socket::open(dir, &active.lab.cluster.nodes());
     let lab = active.lab.clone();
     std::thread::spawn(move || crate::class::follow(&lab));
-    let homework = match &active.content {
-        Content::Assignment(folder) => Some(folder.clone()),
-        _ => None,
+
+    let Content::Assignment(folder) = active.content.clone() else {
+        watcher::follow_in_background(active, Background { before_poll: &|_| {}, every: None });
+        return Ok(());
     };
-    if homework.is_some() {
-        serve_lookups(dir, active.clone());
-    }
-    let before_poll = &|cluster: &dyn Cluster| {
-        if let Some(folder) = &homework
-            && let Err(error) = Notes::edit(folder, |notes| notes.follow(cluster))
-        {
-            eprintln!("{error}");
-        }
-    };
+
     // The commands that a student types produce no cluster events, so recording them requires polling.
-    let every = homework.is_some().then_some(MIN_INTERVAL);
-    watcher::follow_in_background(active, Background { before_poll, every });
+    serve_lookups(dir, active.clone());
+    let before_poll = &|cluster: &dyn Cluster| record_commands(&folder, cluster);
+    watcher::follow_in_background(active, Background { before_poll, every: Some(MIN_INTERVAL) });
     Ok(())
+}
+
+fn record_commands(folder: &Path, cluster: &dyn Cluster) {
+    if let Err(error) = Notes::edit(folder, |notes| notes.follow(cluster)) {
+        eprintln!("{error}");
+    }
 }
 
 fn serve_lookups(dir: &Path, active: ActiveLab) {
     let nodes = active.lab.cluster.nodes();
     let inventory = Mutex::default();
     let handler = move |client: &UnixStream, node: &str| {
-        let cluster = active.cluster().map_err(|error| std::io::Error::other(error.to_string()))?;
+        let cluster = active.cluster().map_err(std::io::Error::other)?;
         active.lab.steps.first().map_or(Ok(()), |step| lookup::answer(client, node, &*cluster, step, &inventory))
     };
     control_socket::listen(dir, &nodes, lookup::SOCKET, Arc::new(handler));

@@ -15,10 +15,12 @@ pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
     let file = quote(path);
     let redirect = |index: usize| if index == 0 { ">" } else { ">>" };
     let mut commands = Vec::new();
+
     let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
     if !["", "/root", "/tmp"].contains(&parent) {
         commands.push(format!("mkdir -p {}", quote(parent)));
     }
+
     match std::str::from_utf8(content).ok().filter(|text| fits_here_document(text)) {
         Some(text) => {
             let mut delimiter = "EOF".to_owned();
@@ -31,10 +33,12 @@ pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
         }
         None if content.is_empty() => commands.push(format!(": > {file}")),
         None => {
-            let chunks = content.chunks(CHUNK).enumerate();
-            commands.extend(chunks.map(|(index, chunk)| format!("{} {} {file}", print(chunk), redirect(index))));
+            for (index, chunk) in content.chunks(CHUNK).enumerate() {
+                commands.push(format!("{} {} {file}", print(chunk), redirect(index)));
+            }
         }
     }
+
     if executable {
         commands.push(format!("chmod +x {file}"));
     }

@@ -72,7 +72,9 @@ impl Snapshot {
     /// files.
     fn walk(&mut self, root: &Path) {
         let Ok(device) = fs::metadata(root).map(|metadata| metadata.dev()) else { return };
-        let (mut folders, mut remaining) = (std::collections::VecDeque::from([root.to_owned()]), MAX_ENTRIES);
+        let mut folders = std::collections::VecDeque::from([root.to_owned()]);
+        let mut remaining = MAX_ENTRIES;
+
         while let Some(folder) = folders.pop_front() {
             for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(remaining) {
                 remaining -= 1;
@@ -80,9 +82,11 @@ impl Snapshot {
                 if metadata.dev() != device || entry.file_name().to_str().is_none_or(is_ignored) {
                     continue;
                 }
-                match metadata.is_dir() {
-                    true => folders.push_back(entry.path()),
-                    false => self.add(&entry.path(), &metadata),
+
+                if metadata.is_dir() {
+                    folders.push_back(entry.path());
+                } else {
+                    self.add(&entry.path(), &metadata);
                 }
             }
         }

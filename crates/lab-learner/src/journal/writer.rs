@@ -10,7 +10,7 @@ use std::io::{self, IsTerminal, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::sync::mpsc;
 
 use classroom::shell;
@@ -54,8 +54,10 @@ pub fn record_file(path: &Path) -> io::Result<()> {
     if !Path::new(DIR).is_dir() {
         return Ok(());
     }
-    let (journal, path) = (Journal::open()?, path.canonicalize()?);
+    let journal = Journal::open()?;
+    let path = path.canonicalize()?;
     journal.append_file(now(), &path.to_string_lossy(), AsOf::Now)?;
+
     let Some(mut snapshot) = load::<Snapshot>("snapshot") else { return Ok(()) };
     snapshot.add(&path, &fs::metadata(&path)?);
     store("snapshot", &snapshot)
@@ -81,18 +83,23 @@ fn read(offset: u64) -> io::Result<()> {
             // Files that already exist are part of the exercise, not the student's work.
             store("snapshot", &Snapshot::take([]))?;
             let id = now();
-            store("id", &id).map(|()| id)?
+            store("id", &id)?;
+            id
         }
     };
+
+    // An editor may have saved files, although its command hasn't ended.
     if editor_is_open() {
         journal.scan(Vec::new(), Vec::new(), |_| true)?;
     }
+
     let mut file: &File = &journal.0;
     let header = Header { id, size: file.metadata()?.len() };
     let mut events = Vec::new();
     file.seek(SeekFrom::Start(offset))?;
     file.take(MAX_READ as u64).read_to_end(&mut events)?;
     drop(journal);
+
     let mut out = io::stdout().lock();
     writeln!(out, "{}", serde_json::to_string(&header)?)?;
     out.write_all(&events)?;
@@ -103,36 +110,43 @@ fn read(offset: u64) -> io::Result<()> {
 fn run(argv: &[String]) -> ExitCode {
     extern "C" fn ignore_signal(_: i32) {}
     let Some((program, args)) = argv.split_first() else { return ExitCode::from(2) };
-    let (line, pid) = (super::command_line(argv), std::process::id().to_string());
+    let line = super::command_line(argv);
+    let pid = std::process::id().to_string();
     warn(Journal::open().and_then(|journal| journal.begin(&pid, &line)));
+
     // SAFETY: the handler does nothing. An empty handler is used instead of `SIG_IGN`, because the child process would
     // inherit `SIG_IGN`.
     let _ = unsafe { signal(Signal::SIGINT, SigHandler::Handler(ignore_signal)) };
+
     let records_input = !io::stdin().is_terminal() && classify::reads_input(&line);
     let (sender, copied) = mpsc::channel();
-    let child =
-        Command::new(program).args(args).stdin(if records_input { Stdio::piped() } else { Stdio::inherit() }).spawn();
-    let status = child.and_then(|mut child| {
-        if let Some(input) = child.stdin.take() {
-            std::thread::spawn(move || relay(input, &sender));
-        }
-        child.wait()
-    });
-    let code = match status {
+    let stdin = if records_input { Stdio::piped() } else { Stdio::inherit() };
+    let code = match run_and_copy_input(Command::new(program).args(args).stdin(stdin), sender) {
         Ok(status) => status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1),
         Err(error) => {
             eprintln!("swarmlab: run {program:?}: {error}");
             2
         }
     };
+
     let input = records_input.then(|| copied.try_iter().flatten().collect());
     warn(Journal::open().and_then(|journal| journal.end(&pid, code, input)));
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
+/// Runs a command until it exits. If its standard input is a pipe, [relays](relay) ours to it.
+fn run_and_copy_input(command: &mut Command, copy: mpsc::Sender<Vec<u8>>) -> io::Result<ExitStatus> {
+    let mut child = command.spawn()?;
+    if let Some(input) = child.stdin.take() {
+        std::thread::spawn(move || relay(input, &copy));
+    }
+    child.wait()
+}
+
 /// Forwards standard input to the writer `to`, and sends a copy of the first bytes to the channel `copy`.
 fn relay(mut to: impl Write, copy: &mpsc::Sender<Vec<u8>>) {
-    let (mut bytes, mut total) = ([0; 4096], 0);
+    let mut bytes = [0; 4096];
+    let mut total = 0;
     while let Ok(count @ 1..) = io::stdin().read(&mut bytes) {
         if total <= MAX_INPUT {
             total += count;
@@ -169,7 +183,8 @@ impl Journal {
         let mut found = if is_left_out { lookup::Found::default() } else { lookup::ask(&[line.to_owned()], AsOf::Now) };
         let meanings = found.meanings.pop().unwrap_or_default();
 
-        let (at, shell) = (now(), session());
+        let at = now();
+        let shell = session();
         store(&format!("pending-{shell}-{pid}"), &Pending { at, line: line.to_owned(), cwd })?;
         self.append(&Event::Begin { at, shell, line: line.to_owned(), meanings, converged: found.converged })
     }
@@ -179,31 +194,41 @@ impl Journal {
         let name = format!("pending-{}-{pid}", session());
         let Some(Pending { at: began, line, cwd }) = load(&name) else { return Ok(()) };
         fs::remove_file(Path::new(DIR).join(name))?;
-        let calls = shell::calls(&line);
-        let by_hand =
-            calls.iter().any(classify::edits) || classify::only_displays(&line) || classify::needs_keyboard(&line);
-        // Files written by a script that was piped into a shell don't count as edited by hand. The grader recreates
-        // them by running the same script.
-        let by_hand = by_hand && input.is_none();
-        let edited = by_hand || editor_is_open();
-        let is_output =
-            |path: &str| calls.iter().flat_map(|call| &call.outputs).any(|output| Path::new(path).ends_with(output));
-        // The command line may have run `cd` before the editor, so resolve file names against both the old and the new
-        // working directory.
-        let mut named = edited_files(&line, &cwd);
-        named.extend(edited_files(&line, &std::env::current_dir().unwrap_or_default()));
-        self.scan(Vec::new(), named, |path| edited && (by_hand || !is_output(path)))?;
+        self.scan_after(&line, &cwd, input.is_some())?;
+
+        // Input that was typed on a terminal is in a file.
         let typed = Path::new(DIR).join(format!("input-{pid}"));
         let input = input.or_else(|| read_start(&typed, MAX_INPUT).ok());
         let _ = fs::remove_file(typed);
-        let with_input = input.filter(|input| (1..=MAX_INPUT).contains(&input.len())).map(|input| match &*line {
-            "bash" | "sh" => String::from_utf8_lossy(&input).trim().to_owned(),
-            _ if calls.len() == 1 => format!("{} | {line}", restore_script::print(&input)),
-            _ => format!("{} | {{ {line}\n}}", restore_script::print(&input)),
-        });
 
+        let input = input.filter(|input| (1..=MAX_INPUT).contains(&input.len()));
+        let with_input = input.map(|input| supply_input(&line, &input));
         let meanings = with_input.clone().and_then(|line| lookup::ask(&[line], AsOf::LastLookup).meanings.pop());
         self.append(&Event::End { began, at: now(), status, with_input, meanings: meanings.unwrap_or_default() })
+    }
+
+    /// Records the files that were edited by hand while `line` ran. The command began in `cwd`.
+    fn scan_after(&self, line: &str, cwd: &Path, has_piped_input: bool) -> io::Result<()> {
+        let calls = shell::calls(line);
+        let is_interactive =
+            calls.iter().any(classify::edits) || classify::only_displays(line) || classify::needs_keyboard(line);
+
+        // The command line may have run `cd` before the editor, so resolve file names against both the old and the new
+        // working directory.
+        let mut opened = edited_files(line, cwd);
+        opened.extend(edited_files(line, &std::env::current_dir().unwrap_or_default()));
+
+        // Files written by a script that was piped into a shell don't count as edited by hand. The grader recreates
+        // them by running the same script.
+        if is_interactive && !has_piped_input {
+            return self.scan(Vec::new(), opened, |_| true);
+        }
+
+        // An editor in another terminal may have saved any file except the command's own outputs.
+        let is_editing = editor_is_open();
+        let outputs: Vec<_> = calls.iter().flat_map(|call| &call.outputs).collect();
+        let is_output = |path: &str| outputs.iter().any(|output| Path::new(path).ends_with(output));
+        self.scan(Vec::new(), opened, |path| is_editing && !is_output(path))
     }
 
     /// Records the changed files that `filter` accepts. Only the usual directories are scanned, plus two lists of files
@@ -224,10 +249,10 @@ impl Journal {
         let (Ok(content), Ok(data)) = (read_start(Path::new(path), MAX_FILE), fs::metadata(path)) else {
             return Ok(());
         };
-        let commands = match content.len() <= MAX_FILE {
-            true => restore_script::write_file(path, &content, data.permissions().mode() & 0o100 != 0),
-            false => Vec::new(),
-        };
+
+        let executable = data.permissions().mode() & 0o100 != 0;
+        let commands =
+            if content.len() <= MAX_FILE { restore_script::write_file(path, &content, executable) } else { Vec::new() };
         let meanings = lookup::ask(&commands, moment).meanings;
         self.append(&Event::File { at, path: path.to_owned(), commands, meanings })
     }
@@ -235,6 +260,15 @@ impl Journal {
     fn append(&self, event: &Event) -> io::Result<()> {
         let mut file: &File = &self.0;
         file.write_all((serde_json::to_string(event)? + "\n").as_bytes())
+    }
+}
+
+/// Returns a command line that does what `line` did when it read `input`.
+fn supply_input(line: &str, input: &[u8]) -> String {
+    match line {
+        "bash" | "sh" => String::from_utf8_lossy(input).trim().to_owned(),
+        _ if shell::calls(line).len() == 1 => format!("{} | {line}", restore_script::print(input)),
+        _ => format!("{} | {{ {line}\n}}", restore_script::print(input)),
     }
 }
 

@@ -78,21 +78,19 @@ impl Student {
 
     /// Lowers the hand because the teacher has answered request number `hand`. The next request gets a higher number.
     pub fn helped(&mut self, hand: u32) {
-        (self.raised, self.up) = (self.raised.max(hand), false);
+        self.raised = self.raised.max(hand);
+        self.up = false;
     }
 
     /// Returns the state that is reported to the class server.
     pub fn state(&self, progress_file: &ProgressFile, lab: &Lab) -> State {
-        let mark = |step: &lab::Step| {
-            let mark = mark(&progress_file.step(&lab.id, &step.id));
-            (mark != Mark::default()).then(|| (step.id.clone(), mark))
-        };
+        let marks = lab.steps.iter().map(|step| (step.id.clone(), mark(&progress_file.step(&lab.id, &step.id))));
         State {
             student: self.student.clone(),
             name: self.name.clone(),
             chapter: lab.id.clone(),
             at: progress_file.progress(lab).current(lab).map(|step| step.id.clone()),
-            steps: lab.steps.iter().filter_map(mark).collect::<BTreeMap<_, _>>(),
+            steps: marks.filter(|(_, mark)| *mark != Mark::default()).collect::<BTreeMap<_, _>>(),
             hand: self.hand(),
         }
     }
@@ -147,6 +145,7 @@ mod tests {
             hands.push(student.hand());
         }
         assert_eq!(hands, [0, 1, 1, 0, 2, 0]);
+
         // The server may report a higher request number than the student has reached. This happens after rejoining
         // under another name, which resets the student's counter but not the server's.
         student.helped(7);

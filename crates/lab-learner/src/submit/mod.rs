@@ -49,59 +49,107 @@ pub struct Options {
 
 /// Updates the sheet, prints a summary of each answer, and writes the `.zip` file to hand in.
 pub fn submit(options: &Options) -> Result<(), CliError> {
-    let handout_dir = options.handout.clone();
-    let not_a_handout = || {
-        CliError::usage(format!(
-            "{} is not an assignment handout; run this command in your handout folder",
-            handout_dir.display()
-        ))
-    };
-    let content = Content::find(Some(&handout_dir)).map_err(|_| not_a_handout())?;
-    let homework = Homework::of(&content)?.ok_or_else(not_a_handout)?;
-    let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
-    let path = handout_dir.join(sheet::FILE);
+    let homework = open_handout(&options.handout)?;
+    let assignment = &homework.class.assignment;
+    let edition = &homework.class.any;
+
+    let path = options.handout.join(sheet::FILE);
     let text = read_sheet(&path)?;
-    sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| CliError::usage(newer.to_string()))?;
+    sheet::check_format(&path.to_string_lossy(), &text).map_err(CliError::other)?;
     let (existing, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
-    let student = options.student.clone().or_else(|| student_in(&homework, &existing));
-    let student = student
-        .or_else(|| ask("Enter the student id that you use in this course: "))
-        .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
-    Notes::read(&handout_dir)?;
-    record_or_warn(|recorder| recorder.collect());
-    let (notes, progress_file) = (Notes::read(&handout_dir)?, ProgressFile::load()?);
-    let work: Vec<Work<'_>> = assignment
-        .exercises()
-        .map(|id| Work {
-            written: answer_in(&existing, id),
-            attempts: notes.attempts(id),
-            submitted: notes.submitted.get(id),
-        })
-        .collect();
+    let student = identify_student(options, &homework, &existing)?;
+
+    // Choose each exercise's answer from the sheet and the recorded attempts.
+    let notes = latest_notes(&options.handout)?;
+    let progress_file = ProgressFile::load()?;
+    let work: Vec<Work<'_>> = assignment.exercises().map(|id| work_on(id, &existing, &notes)).collect();
     let picked = picked_attempts(options, &homework)?;
     let choices = choose(options, &homework, &progress_file, &work, &picked)?;
 
-    let changed = choices.iter().filter(|choice| choice.candidates[0].origin != Origin::Sheet);
-    let changed = changed.map(|choice| (choice.exercise.id.clone(), choice.candidates[0].commands.clone())).collect();
+    // Write the answers into the sheet. A sheet that is empty or belongs to another assignment is replaced.
     let hints = hints(&homework, &progress_file, &existing);
     let is_ours = !existing.answers.is_empty() && existing.assignment.as_ref().is_none_or(|id| *id == assignment.id);
     let base = if is_ours { text.clone() } else { sheet::write(assignment, edition, None, &BTreeMap::new(), &hints) };
-    let updated = sheet::update(&base, edition, &student, &changed, &hints);
-    write_sheet(&handout_dir, &text, &updated)?;
-    let (written, diagnostics) = Sheet::read(sheet::FILE, &updated, assignment, edition);
-    Notes::edit(&handout_dir, |notes| {
-        for (choice, work) in choices.iter().zip(&work) {
-            let id = &choice.exercise.id;
-            let read_back = Some(answer_in(&written, id)).filter(|_| !picked.contains_key(id));
-            let receipt = work.receipt(choice.candidates[0].origin, read_back.as_deref());
-            notes.submitted.extend(receipt.map(|receipt| (id.clone(), receipt)));
-        }
-    })?;
+    let updated = sheet::update(&base, edition, &student, &changed_answers(&choices), &hints);
+    write_sheet(&options.handout, &text, &updated)?;
 
-    for (index, (choice, work)) in choices.iter().zip(&work).enumerate() {
-        let solved = progress_file.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
-        summary::print(index + 1, choice, work, solved && assignment.show_checks);
+    // Read it back, as the grader will.
+    let (written, diagnostics) = Sheet::read(sheet::FILE, &updated, assignment, edition);
+    store_receipts(&options.handout, &written, &choices, &work, &picked)?;
+    let warnings = warnings(&diagnostics, &notes);
+    print_summary(&homework, &progress_file, &choices, &work, &warnings);
+
+    if options.confirm && !agrees_to_pack(&path) {
+        say!("Nothing was packed. Edit {} and run `swarmlab submit` again.", path.display());
+        return Ok(());
     }
+    let file = pack(&options.handout, &homework, &student)?;
+
+    let Some(report_path) = &options.report else { return Ok(()) };
+    let answers = choices.iter().zip(&work).map(|(choice, work)| report::Answer::of(choice, work)).collect();
+    let report = report::Report { file: &file, answers, warnings: &warnings };
+    std::fs::write(report_path, serde_json::json!(report).to_string()).map_err(CliError::io("cannot write the report"))
+}
+
+fn open_handout(dir: &Path) -> Result<Homework, CliError> {
+    match Content::find(Some(dir)) {
+        Ok(Content::Assignment(folder)) => Homework::read(&folder),
+        _ => Err(CliError::usage(format!(
+            "{} is not an assignment handout; run this command in your handout folder",
+            dir.display()
+        ))),
+    }
+}
+
+fn identify_student(options: &Options, homework: &Homework, sheet: &Sheet) -> Result<String, CliError> {
+    let known = options.student.clone().or_else(|| student_in(homework, sheet));
+    known
+        .or_else(|| ask("Enter the student id that you use in this course: "))
+        .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))
+}
+
+/// Returns the notes, including the commands that the lab daemon hasn't collected yet.
+fn latest_notes(handout_dir: &Path) -> Result<Notes, CliError> {
+    // Fail on a damaged file before the recorder warns about it.
+    Notes::read(handout_dir)?;
+    record_or_warn(|recorder| recorder.collect());
+    Notes::read(handout_dir)
+}
+
+fn work_on<'n>(exercise: &str, sheet: &Sheet, notes: &'n Notes) -> Work<'n> {
+    Work {
+        written: answer_in(sheet, exercise),
+        attempts: notes.attempts(exercise),
+        submitted: notes.submitted.get(exercise),
+    }
+}
+
+/// Returns the chosen answers that aren't in the sheet yet, by exercise id.
+fn changed_answers(choices: &[Choice<'_>]) -> BTreeMap<String, Vec<Typed>> {
+    let changed = choices.iter().filter(|choice| choice.candidates[0].origin != Origin::Sheet);
+    changed.map(|choice| (choice.exercise.id.clone(), choice.candidates[0].commands.clone())).collect()
+}
+
+/// Notes what was written, so that the next `submit` can recognize manual edits.
+fn store_receipts(
+    handout_dir: &Path,
+    written: &Sheet,
+    choices: &[Choice<'_>],
+    work: &[Work<'_>],
+    picked: &BTreeMap<String, usize>,
+) -> Result<(), CliError> {
+    Notes::edit(handout_dir, |notes| {
+        for (choice, work) in choices.iter().zip(work) {
+            let id = &choice.exercise.id;
+            let read_back = if picked.contains_key(id) { None } else { Some(answer_in(written, id)) };
+            if let Some(receipt) = work.receipt(choice.candidates[0].origin, read_back.as_deref()) {
+                notes.submitted.insert(id.clone(), receipt);
+            }
+        }
+    })
+}
+
+fn warnings(diagnostics: &[lab::Diagnostic], notes: &Notes) -> Vec<String> {
     let mut warnings: Vec<String> = diagnostics.iter().take(limits::NOTES).map(ToString::to_string).collect();
     for node in notes.overflowing() {
         warnings.push(format!(
@@ -109,35 +157,55 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
              `swarmlab start EXERCISE --fresh` to start the exercise again."
         ));
     }
-    warnings.iter().for_each(|warning| say!("\n{warning}"));
-    if !assignment.show_checks {
+    warnings
+}
+
+fn print_summary(
+    homework: &Homework,
+    progress_file: &ProgressFile,
+    choices: &[Choice<'_>],
+    work: &[Work<'_>],
+    warnings: &[String],
+) {
+    let show_checks = homework.class.assignment.show_checks;
+    for (index, (choice, work)) in choices.iter().zip(work).enumerate() {
+        let solved = progress_file.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
+        summary::print(index + 1, choice, work, solved && show_checks);
+    }
+
+    for warning in warnings {
+        say!("\n{warning}");
+    }
+    if !show_checks {
         say!("\nThis assignment doesn't show whether an exercise is solved, so your answers weren't tested.");
     }
+
     let empty = choices.iter().filter(|choice| choice.candidates[0].commands.is_empty()).count();
     if empty > 0 {
         say!("\nYou have {} without an answer.", count(empty, "exercise"));
     }
-    if options.confirm && std::io::stdin().is_terminal() {
-        let answer = ask(&format!("\nPack the current version of {} into the .zip to hand in? [Y/n] ", path.display()))
-            .unwrap_or_default();
-        if answer.to_lowercase().starts_with('n') {
-            say!("Nothing was packed. Edit {} and run `swarmlab submit` again.", path.display());
-            return Ok(());
-        }
-    }
-    let name = format!("{}-{}", assignment.id, Student::unknown(&student).file_name());
-    let files = folder::submission_files(&handout_dir, &assignment.id)?;
-    let packed = handout_dir.join(format!("{name}.zip"));
+}
+
+/// Asks whether to pack the sheet. The default, also without a terminal, is yes.
+fn agrees_to_pack(sheet: &Path) -> bool {
+    let answer = ask(&format!("\nPack the current version of {} into the .zip to hand in? [Y/n] ", sheet.display()));
+    !answer.unwrap_or_default().to_lowercase().starts_with('n')
+}
+
+/// Writes the `.zip` file to hand in, and returns its name.
+fn pack(handout_dir: &Path, homework: &Homework, student: &str) -> Result<String, CliError> {
+    let assignment = &homework.class.assignment;
+    let name = format!("{}-{}", assignment.id, Student::unknown(student).file_name());
+    let files = folder::submission_files(handout_dir, &assignment.id)?;
+    let file_name = format!("{name}.zip");
+    let packed = handout_dir.join(&file_name);
     replace(&packed, &archive::pack(&name, &files)).map_err(CliError::io("cannot write the .zip file"))?;
+
     say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
     if let Some(due) = &assignment.due {
         say!("It is due {}.", due.shown());
     }
-
-    let Some(path) = &options.report else { return Ok(()) };
-    let answers = choices.iter().zip(&work).map(|(choice, work)| report::Answer::of(choice, work)).collect();
-    let report = report::Report { file: &format!("{name}.zip"), answers, warnings: &warnings };
-    std::fs::write(path, serde_json::json!(report).to_string()).map_err(CliError::io("cannot write the report"))
+    Ok(file_name)
 }
 
 /// Returns the id that [`submit`] uses by default, if the handout or its sheet has one.
@@ -165,44 +233,48 @@ fn choose<'h>(
     let mut choices = Vec::new();
     for (exercise, work) in homework.exercises().iter().zip(work) {
         let candidates = match picked.get(&exercise.id) {
-            Some(number) => vec![work.attempt(*number).ok_or_else(|| {
-                let id = &exercise.id;
-                CliError::usage(format!(
-                    "`{id}` has no attempt {number}; run `swarmlab submit` to see the number of attempts"
-                ))
-            })?],
+            Some(number) => vec![work.attempt(*number).ok_or_else(|| no_such_attempt(&exercise.id, *number))?],
             None => work.candidates(options.overwrite),
         };
         choices.push(Choice { exercise, candidates, replay: None });
     }
+
     if homework.class.assignment.show_checks && options.replay {
         interrupt::watch();
         interrupt::set_exit_message(
             "nothing was packed; run `swarmlab submit --no-replay` to pack without testing your answers",
         );
-        let mut files = classroom::Files::new();
-        for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
-            if path != sheet::FILE {
-                files
-                    .add(sheet::FILE, path, content.to_vec())
-                    .map_err(|diagnostic| CliError::usage(diagnostic.to_string()))?;
-            }
-        }
+
         let engine = progress_file.last().map_or("embedded", |open| &open.engine);
-        preview::replay(homework, engine, &files, &mut choices)?;
+        preview::replay(homework, engine, &files_beside_sheet(homework)?, &mut choices)?;
     }
     Ok(choices)
 }
 
+fn no_such_attempt(id: &str, number: usize) -> CliError {
+    CliError::usage(format!("`{id}` has no attempt {number}; run `swarmlab submit` to see the number of attempts"))
+}
+
+fn files_beside_sheet(homework: &Homework) -> Result<classroom::Files, CliError> {
+    let mut files = classroom::Files::new();
+    for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
+        if path != sheet::FILE {
+            files.add(sheet::FILE, path, content.to_vec()).map_err(CliError::other)?;
+        }
+    }
+    Ok(files)
+}
+
 /// Parses the `--attempt` options into attempt numbers by exercise id.
 fn picked_attempts(options: &Options, homework: &Homework) -> Result<BTreeMap<String, usize>, CliError> {
-    let pick = |text: &String| {
+    let mut picked = BTreeMap::new();
+    for text in &options.attempts {
         let invalid =
             || CliError::usage(format!("--attempt {text}: expected an exercise and a number, such as `scale=1`"));
         let (name, number) = text.split_once('=').ok_or_else(invalid)?;
-        Ok((homework.named(name)?.id.clone(), number.parse().map_err(|_| invalid())?))
-    };
-    options.attempts.iter().map(pick).collect()
+        picked.insert(homework.named(name)?.id.clone(), number.parse().map_err(|_| invalid())?);
+    }
+    Ok(picked)
 }
 
 fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
@@ -226,10 +298,9 @@ fn read_sheet(path: &Path) -> Result<String, CliError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(limits::TEXT_BYTES as u64 + 1).read_to_end(&mut bytes)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(CliError::usage(format!("{}: {error}", path.display())))
+            Err(CliError::caused_by(path.display().to_string(), error))
         }
-        _ => classroom::decode(&path.display().to_string(), &bytes)
-            .map_err(|diagnostic| CliError::usage(diagnostic.to_string())),
+        _ => classroom::decode(&path.display().to_string(), &bytes).map_err(CliError::other),
     }
 }
 
@@ -243,6 +314,7 @@ fn write_sheet(handout_dir: &Path, old: &str, new: &str) -> Result<(), CliError>
             diagnostic.found
         ))
     })?;
+
     if new != old {
         replace(&handout_dir.join(BACKUP), old.as_bytes()).map_err(CliError::io(BACKUP))?;
         replace(&handout_dir.join(sheet::FILE), new.as_bytes()).map_err(CliError::io(sheet::FILE))?;

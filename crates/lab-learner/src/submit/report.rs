@@ -57,10 +57,9 @@ impl Answer {
         }
 
         let replay = choice.replay.as_ref().map(|replayed| &replayed.replay);
-        let trouble = replay.and_then(|replay| replay.trouble.as_ref());
-        warnings.extend(
-            trouble.map(|why| format!("This machine can't test your answer ({why}). This doesn't affect your grade.")),
-        );
+        if let Some(why) = replay.and_then(|replay| replay.trouble.as_ref()) {
+            warnings.push(format!("This machine can't test your answer ({why}). This doesn't affect your grade."));
+        }
 
         let checks = replay.iter().flat_map(|replay| &replay.checks).map(|check| Check {
             words: check.words.clone(),

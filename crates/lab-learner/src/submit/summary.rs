@@ -18,8 +18,10 @@ use lab_runner::say;
 /// Prints the summary of one exercise. `solved` is whether `swarmlab check` has passed for it in the student's lab.
 pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) {
     let paint = Paint::stdout();
-    let (id, answer) = (&choice.exercise.id, &choice.candidates[0]);
+    let id = &choice.exercise.id;
+    let answer = &choice.candidates[0];
     say!("\n{}", paint.bold(&format!("{number}. {}", choice.exercise.title)));
+
     if answer.commands.is_empty() {
         say!("  (no answer; run `swarmlab start {id}` to start this exercise)");
         if solved {
@@ -27,12 +29,24 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         }
         return;
     }
+
     for command in &answer.commands {
         let (line, _) = facts::split(&command.line);
         say!("  {} {}", paint.with(&format!("{}$", command.node), "36"), line.replace('\n', "\n  > "));
     }
+    print_origin(id, answer.origin, work);
+
+    let gaps = gaps(answer.origin, work);
+    for gap in &gaps {
+        say!("  {} {gap}", paint.with("Warning:", "33"));
+    }
+    print_verdict(choice, solved, !gaps.is_empty());
+}
+
+/// Says where the answer to exercise `id` comes from, if there was a choice.
+fn print_origin(id: &str, origin: Origin, work: &Work<'_>) {
     let attempts = work.attempts.iter().filter(|lines| transcript::changes_something(lines)).count();
-    match answer.origin {
+    match origin {
         Origin::Attempt(number) if attempts > 1 => {
             say!(
                 "  This is attempt {number} of {attempts}. To hand in a different attempt, run `swarmlab submit \
@@ -54,14 +68,16 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         }
         _ => {}
     }
-    let gaps = gaps(answer.origin, work);
-    for gap in &gaps {
-        say!("  {} {gap}", paint.with("Warning:", "33"));
-    }
+}
+
+/// Prints the result of the replay, and explains it if it disagrees with the student's lab.
+fn print_verdict(choice: &Choice<'_>, solved: bool, has_gaps: bool) {
+    let id = &choice.exercise.id;
     let Some(Replayed { replay, .. }) = &choice.replay else { return };
     let difference = difference(choice);
 
-    if print_replay(choice, replay) {
+    let replay_passed = print_replay(choice, replay);
+    if replay_passed {
         if !solved {
             say!(
                 "  `swarmlab check` hasn't passed for this exercise in your lab, but that doesn't matter. Grading \
@@ -73,7 +89,7 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
             "  Your lab counted this exercise as solved, but your answer fails on a fresh cluster like the one used \
              for grading."
         );
-        say!("  {}", difference.unwrap_or_else(|| likely_cause(answer.origin, replay, !gaps.is_empty())));
+        say!("  {}", difference.unwrap_or_else(|| likely_cause(choice.candidates[0].origin, replay, has_gaps)));
         say!("  Fix the answer in sheet.md, or run `swarmlab start {id} --fresh` and solve the exercise again.");
     } else if let Some(difference) = difference {
         say!("  {difference} Unless you change that, your teacher will have to decide on the points.");
@@ -103,14 +119,16 @@ pub fn finding<'c>(choice: &Choice<'_>, check: &'c CheckReport) -> Option<&'c st
 fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let paint = Paint::stdout();
     let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
-    if let Some(reason) = replay.trouble.as_ref().or(replay.checks.first().filter(|_| skipped).map(|check| &check.seen))
-    {
+    let skip_reason = if skipped { replay.checks.first().map(|check| &check.seen) } else { None };
+    if let Some(reason) = replay.trouble.as_ref().or(skip_reason) {
         say!("  Replay: this machine can't test your answer ({reason}). This doesn't affect your grade.");
         return false;
     }
+
     let failed: Vec<_> = replay.checks.iter().filter(|check| check.status == Status::Fail).collect();
     let verdict = if failed.is_empty() { paint.with("solved", "32") } else { paint.with("not solved", "31") };
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
+
     for check in &failed {
         say!("    fails: {}", check.words);
         if let Some(seen) = finding(choice, check) {
@@ -125,7 +143,9 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
 fn likely_cause(origin: Origin, replay: &Replay, has_gaps: bool) -> String {
     // The lab has no exit codes for commands that were written by hand.
     let has_failed = |ran: &&Ran| ran.end != End::Exit(0) && Annotation::of(&ran.command).is_none();
-    if let Some(ran) = replay.commands.iter().find(has_failed).filter(|_| !matches!(origin, Origin::Attempt(_))) {
+    if !matches!(origin, Origin::Attempt(_))
+        && let Some(ran) = replay.commands.iter().find(has_failed)
+    {
         return format!(
             "`{}` failed in the replay: {}",
             ran.command.lines().next().unwrap_or_default(),

@@ -72,9 +72,11 @@ impl Opened {
         let pty = nix::pty::openpty(&size, None)?;
         let end = || pty.slave.try_clone();
         command.stdin(end()?).stdout(end()?).stderr(end()?);
+
         // Programs that are spawned later must not inherit this terminal and keep it open.
         nix::fcntl::fcntl(&pty.master, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC))?;
         nix::fcntl::fcntl(&pty.slave, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC))?;
+
         // SAFETY: both calls are async-signal-safe.
         unsafe {
             command.pre_exec(|| {
@@ -86,6 +88,7 @@ impl Opened {
                 Ok(())
             });
         }
+
         let child = command.spawn()?;
         Ok(Self { terminal: pty.master, program: Program::Host(child) })
     }
@@ -135,6 +138,7 @@ impl Terminal {
     ) -> Self {
         let shared = Arc::new(Mutex::new(Shared { file: None, size }));
         let handle = Self { typed, shared: Arc::clone(&shared) };
+
         std::thread::spawn(move || {
             let code = match open(size).and_then(|opened| prepare(opened, &shared, keys)) {
                 Ok((mut program, output)) => {

@@ -12,13 +12,18 @@ use lab_runner::executor::{Executor, Observer};
 /// Checks the upcoming steps once. Returns each step's number and whether its checks passed. For an exercise, only the
 /// preconditions are checked.
 pub fn poll(active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, CliError> {
-    let (lab, progress, snapshot) = (active.lab.clone(), active.progress(), active.clone());
+    // The executor borrows a copy, because reporting progress changes `active`.
+    let snapshot = active.clone();
+    let progress = active.progress();
     let lacks = |feature: &str| snapshot.lacks(feature);
-    let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));
+    let executor = Executor::new(cluster, &lacks);
+    let observer = Observer::new(cluster);
+
     let mut results = Vec::new();
-    for (step, checks) in progress.watched(&lab) {
+    for (step, checks) in progress.watched(&snapshot.lab) {
         let passes = executor.first_failing_in(&observer, checks).is_none();
         results.push((step.number, passes));
+
         match (step.kind, passes) {
             (StepKind::Exercise, true) => active.report(ProgressEvent::Started(step))?,
             (StepKind::Demo, true) => {

@@ -69,11 +69,14 @@ impl Focus {
         if self.standing != Standing::Passed || self.settled {
             return Ok(None);
         }
+
+        // A step that was already completed when it came on screen isn't news.
         active.refresh()?;
         if active.state(&self.step.id) != StepState::Open && !self.saw_failing {
             self.settled = true;
             return Ok(None);
         }
+
         let mut evidence = Evidence::default();
         evidence.saw_failing = self.saw_failing;
         Ok(match active.credit(cluster, &self.step, evidence)? {

@@ -130,35 +130,55 @@ struct Watch<'a> {
 
 impl<'a> Watch<'a> {
     fn new(active: ActiveLab, subscriber: &'a dyn Fn(WatchEvent), background: Option<Background<'a>>) -> Self {
-        let (progress, ahead) = Default::default();
         let pace = Pace::begin();
-        Self { active, subscriber, background, pace, focus: None, progress, status: None, ahead, changed: false }
+        Self {
+            active,
+            subscriber,
+            background,
+            pace,
+            focus: None,
+            progress: None,
+            status: None,
+            ahead: Vec::new(),
+            changed: false,
+        }
     }
 
     fn run(mut self, control: &Control) {
         let mut serial = 0;
+
         loop {
             let request = *control.lock();
             if request.cancelled {
                 return;
             }
+
             if self.focus.as_ref().map(Focus::index) != request.step {
                 self.focus = request.step.and_then(|at| self.active.lab.steps.get(at)).map(Focus::new);
             }
-            if std::mem::replace(&mut serial, request.serial) != request.serial {
+            if serial != request.serial {
+                serial = request.serial;
                 // Forget what was last sent, so that a new request gets a result even if that result hasn't changed.
                 self.status = None;
             }
+
             let began = Instant::now();
             if let Err(error) = self.poll() {
                 self.send(WatchEvent::Error(error.to_string()));
             }
-            let next = Instant::now() + cooldown(began.elapsed()).min(MIN_INTERVAL * 2);
-            let is_active = std::mem::take(&mut self.changed) || self.focus.as_ref().is_some_and(Focus::is_confirming);
-            let longest = self.max_interval();
-            self.pace.wait(is_active, longest, |time| control.wait_while(time, |latest| latest.serial == serial));
-            control.wait_while(next.saturating_duration_since(Instant::now()), |latest| latest.may_wait);
+            self.wait_for_next_poll(control, serial, began.elapsed());
         }
+    }
+
+    /// Waits until a poll is due, or until there is a request after the one numbered `serial`.
+    fn wait_for_next_poll(&mut self, control: &Control, serial: usize, poll_duration: Duration) {
+        let cooldown_ends = Instant::now() + cooldown(poll_duration).min(MIN_INTERVAL * 2);
+        let is_active = std::mem::take(&mut self.changed) || self.focus.as_ref().is_some_and(Focus::is_confirming);
+        let longest = self.max_interval();
+        self.pace.wait(is_active, longest, |time| control.wait_while(time, |latest| latest.serial == serial));
+
+        // Only an urgent request cuts the cooldown short.
+        control.wait_while(cooldown_ends.saturating_duration_since(Instant::now()), |latest| latest.may_wait);
     }
 
     fn max_interval(&self) -> Duration {
@@ -171,24 +191,18 @@ impl<'a> Watch<'a> {
 
     fn poll(&mut self) -> Result<(), CliError> {
         // Attach on every poll, because `reset` may have replaced the cluster.
-        let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.active.cluster());
+        let needs_cluster = self.focus.is_some() || self.background.is_some();
+        let cluster = needs_cluster.then(|| self.active.cluster());
         if let (Some(background), Some(Ok(cluster))) = (&self.background, &cluster) {
             (background.before_poll)(&**cluster);
         }
+
+        // Progress is reported even if the cluster isn't running.
         self.active.refresh()?;
         self.send_progress();
-        let chapter = &self.active.lab.id;
-        match self.active.progress_file.open() {
-            Ok(open) if open.chapter == *chapter && !open.unfinished => {}
-            // swarmlab is running earlier steps to prepare the lab, so changes in the cluster aren't the learner's
-            // work.
-            Ok(open) if open.chapter == *chapter => return Err(CliError::usage("the lab is being prepared")),
-            _ => {
-                return Err(CliError::usage(format!(
-                    "the lab for {chapter} was closed; run `swarmlab learn {chapter}` to reopen it"
-                )));
-            }
-        }
+
+        self.ensure_ready()?;
+
         let Some(cluster) = cluster.transpose()? else { return Ok(()) };
         self.pace.listen_to(&*cluster);
         if self.background.is_some() {
@@ -196,6 +210,25 @@ impl<'a> Watch<'a> {
             self.changed |= ahead != self.ahead;
             self.ahead = ahead;
         }
+        self.poll_focus(&*cluster)
+    }
+
+    /// Fails unless the lab is still open and in the learner's hands.
+    fn ensure_ready(&self) -> Result<(), CliError> {
+        let chapter = &self.active.lab.id;
+        match self.active.progress_file.open() {
+            Ok(open) if open.chapter == *chapter && !open.unfinished => Ok(()),
+            // swarmlab is running earlier steps to prepare the lab, so changes in the cluster aren't the learner's
+            // work.
+            Ok(open) if open.chapter == *chapter => Err(CliError::usage("the lab is being prepared")),
+            _ => Err(CliError::usage(format!(
+                "the lab for {chapter} was closed; run `swarmlab learn {chapter}` to reopen it"
+            ))),
+        }
+    }
+
+    /// Evaluates the step on screen, and credits it if it passes.
+    fn poll_focus(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
         let Some(focus) = &mut self.focus else { return Ok(()) };
         let step = &self.active.lab.steps[focus.index()];
         if self.progress.as_ref().is_some_and(|progress| progress.is_optional(step)) {
@@ -204,10 +237,11 @@ impl<'a> Watch<'a> {
             return Ok(());
         }
 
-        let checks = focus.poll(&self.active, &*cluster);
+        let checks = focus.poll(&self.active, cluster);
         self.send(checks);
+
         let Some(focus) = &mut self.focus else { return Ok(()) };
-        if let Some(event) = focus.credit(&mut self.active, &*cluster)? {
+        if let Some(event) = focus.credit(&mut self.active, cluster)? {
             self.send_progress();
             self.send(event);
         }
@@ -228,10 +262,14 @@ impl<'a> Watch<'a> {
     }
 
     fn send(&mut self, event: WatchEvent) {
-        let is_status = matches!(event, WatchEvent::Checks(..) | WatchEvent::Error(_));
-        if !is_status || self.status.replace(event.clone()).as_ref() != Some(&event) {
-            self.changed = true;
-            (self.subscriber)(event);
+        if matches!(event, WatchEvent::Checks(..) | WatchEvent::Error(_)) {
+            if self.status.as_ref() == Some(&event) {
+                return;
+            }
+            self.status = Some(event.clone());
         }
+
+        self.changed = true;
+        (self.subscriber)(event);
     }
 }

@@ -54,10 +54,12 @@ impl Pace {
     /// Waits until the next poll is due. `changed` is whether the last poll found a change. `wait` sleeps for the given
     /// duration, and returns `true` to poll immediately.
     pub fn wait(&mut self, changed: bool, max_interval: Duration, mut wait: impl FnMut(Duration) -> bool) {
-        let (poll_duration, began) = (self.poll_began.elapsed(), Instant::now());
+        let poll_duration = self.poll_began.elapsed();
+        let began = Instant::now();
         if changed {
             self.quiet_since = began;
         }
+
         let total = interval(poll_duration, self.quiet_since.elapsed(), max_interval);
         let mut slice = interval(poll_duration, Duration::ZERO, max_interval);
         while !slice.is_zero() {

@@ -72,9 +72,11 @@ impl Work {
         // The cluster of a replaced handout wouldn't match the imported record of its commands.
         let progress_file = ProgressFile::load()?;
         let replaced: Vec<PathBuf> = handouts.iter().filter_map(|directory| directory.canonicalize().ok()).collect();
-        let known = progress_file.known_chapters().into_iter();
-        chapters
-            .extend(known.filter(|id| replaced.iter().any(|directory| progress_file.origin(id) == Some(directory))));
+        for id in progress_file.known_chapters() {
+            if replaced.iter().any(|directory| progress_file.origin(id) == Some(directory)) {
+                chapters.insert(id);
+            }
+        }
 
         Ok(Imported { chapters: chapters.into_iter().map(str::to_owned).collect(), handouts })
     }

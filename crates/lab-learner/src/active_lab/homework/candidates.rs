@@ -49,23 +49,43 @@ impl Work<'_> {
     pub fn candidates(&self, overwrite: bool) -> Vec<Candidate> {
         let sheet = Candidate { origin: Origin::Sheet, commands: self.written.clone() };
         if overwrite || !self.is_edited() {
-            let numbers = (1..=self.attempts.len()).rev();
-            let changes = |number: &usize| transcript::changes_something(self.attempts[number - 1]);
-            let versions = |number| [self.attempt(number), self.until_solved(number)];
-            let mut recorded: Vec<Candidate> =
-                numbers.filter(changes).take(MAX_TRIED).flat_map(versions).flatten().collect();
+            let recorded = self.recent_attempts();
             if recorded.is_empty() {
-                recorded.push(self.attempt(self.attempts.len()).unwrap_or(sheet));
+                return vec![self.attempt(self.attempts.len()).unwrap_or(sheet)];
             }
             return recorded;
         }
-        let Some(submitted) = self.submitted.filter(|submitted| self.continues(submitted)) else { return vec![sheet] };
-        if !transcript::changes_something(self.latest().get(submitted.lines..).unwrap_or_default()) {
-            return vec![sheet];
+
+        match self.sheet_and_newer() {
+            Some(extended) => vec![extended, sheet],
+            None => vec![sheet],
         }
+    }
+
+    /// Returns the last attempts that changed something, newest first. Each is followed by the part that solved the
+    /// exercise, if that is shorter.
+    fn recent_attempts(&self) -> Vec<Candidate> {
+        let newest_first = (1..=self.attempts.len()).rev();
+        let with_changes = newest_first.filter(|number| transcript::changes_something(self.attempts[number - 1]));
+
+        let mut candidates = Vec::new();
+        for number in with_changes.take(MAX_TRIED) {
+            candidates.extend(self.attempt(number));
+            candidates.extend(self.until_solved(number));
+        }
+        candidates
+    }
+
+    /// Extends the answer in the sheet, if the student has continued the same attempt since the last `submit`.
+    fn sheet_and_newer(&self) -> Option<Candidate> {
+        let submitted = self.submitted.filter(|submitted| self.continues(submitted))?;
+        if !self.has_unused_work() {
+            return None;
+        }
+
         let newer = transcript::answer(self.latest()).into_iter().filter(|entry| entry.source >= submitted.lines);
         let commands = self.written.iter().cloned().chain(newer.map(|entry| entry.typed)).collect();
-        vec![Candidate { origin: Origin::SheetAndNewer, commands }, sheet]
+        Some(Candidate { origin: Origin::SheetAndNewer, commands })
     }
 
     /// Returns the attempt with this 1-based number, unless it has no commands.
@@ -160,15 +180,19 @@ mod tests {
 
     #[test]
     fn newer_work_replaces_a_recorded_answer_and_only_extends_an_edited_one() {
-        let (first, longer, other) = (attempt(1, &["a", "b"]), attempt(1, &["a", "b", "c"]), attempt(9, &["x"]));
+        let first = attempt(1, &["a", "b"]);
+        let longer = attempt(1, &["a", "b", "c"]);
+        let other = attempt(9, &["x"]);
         let work = Work { written: Vec::new(), attempts: vec![&first], submitted: None };
         let receipt = work.receipt(Origin::Attempt(1), Some(&sheet(&["a", "b"]))).unwrap();
+
         let second = |written: &[&str], attempts| Work { written: sheet(written), attempts, submitted: Some(&receipt) };
         assert_eq!(offered(&second(&["a", "b"], vec![&longer]), false), ["a b c"]);
         assert_eq!(offered(&second(&["a", "b"], vec![&first, &other]), false), ["x", "a b"]);
         assert_eq!(offered(&second(&["a"], vec![&first]), false), ["a"], "a deleted line stays deleted");
         assert_eq!(offered(&second(&["mine"], vec![&longer]), false), ["mine c", "mine"]);
         assert_eq!(offered(&second(&["mine"], vec![&longer]), true), ["a b c"]);
+
         let restarted = second(&["mine"], vec![&first, &other]);
         assert_eq!(offered(&restarted, false), ["mine"]);
         assert!(restarted.has_unused_work());
@@ -176,7 +200,8 @@ mod tests {
 
     #[test]
     fn a_sheet_without_a_receipt_is_replaced_only_if_it_was_recorded() {
-        let (lines, read_only) = (attempt(1, &["a", "b"]), attempt(9, &["docker node ls"]));
+        let lines = attempt(1, &["a", "b"]);
+        let read_only = attempt(9, &["docker node ls"]);
         let work =
             |written: &[&str]| Work { written: sheet(written), attempts: vec![&lines, &read_only], submitted: None };
         assert_eq!(offered(&work(&["a"]), false), ["a b"]);

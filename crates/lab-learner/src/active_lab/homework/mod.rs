@@ -53,10 +53,12 @@ impl Homework {
     pub fn named(&self, name: &str) -> Result<&Exercise, CliError> {
         let all = self.exercises();
         let numbered = name.parse::<usize>().ok().and_then(|number| all.get(number.checked_sub(1)?));
+        if let Some(exercise) = numbered.or_else(|| all.iter().find(|exercise| exercise.id == name)) {
+            return Ok(exercise);
+        }
+
         let known: Vec<&str> = all.iter().map(|exercise| exercise.id.as_str()).collect();
-        let missing =
-            || CliError::usage(format!("no exercise `{name}` in this assignment{}", suggestion(name, &known)));
-        numbered.or_else(|| all.iter().find(|exercise| exercise.id == name)).ok_or_else(missing)
+        Err(CliError::usage(format!("no exercise `{name}` in this assignment{}", suggestion(name, &known))))
     }
 
     /// Returns the exercise that corresponds to a step of a lab.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -76,64 +76,92 @@ pub struct Submitted {
     pub lines: usize,
 }
 
+/// The file can't be used.
+#[derive(Debug, thiserror::Error)]
+enum NotesError {
+    #[error("the log of your commands ({}) {source}", path.display())]
+    Read { path: PathBuf, source: ReadError },
+    #[error("can't write {}: {source}", path.display())]
+    Write { path: PathBuf, source: io::Error },
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error("can't be read: {0}")]
+    Io(io::Error),
+    #[error("is damaged ({0}). Fix the file, or rename it to start a new log. The answers in sheet.md aren't affected")]
+    Damaged(#[from] Damage),
+    #[error("has format_version {0}, but this swarmlab reads only version {FORMAT_VERSION}. Use a newer swarmlab")]
+    Newer(u32),
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Damage {
+    #[error("it is larger than {} MiB", MAX_BYTES >> 20)]
+    TooLarge,
+    #[error("0 isn't a valid format_version")]
+    VersionZero,
+    #[error(transparent)]
+    Json(serde_json::Error),
+}
+
 impl Notes {
     /// Reads the file in `folder`. A file that is damaged or from a newer version is an error, and is never
     /// overwritten.
     pub fn read(folder: &Path) -> Result<Self, CliError> {
+        let path = folder.join(FILE);
+        let notes = Self::read_file(&path).map_err(|source| CliError::other(NotesError::Read { path, source }))?;
+        Ok(Self { folder: folder.to_owned(), ..notes })
+    }
+
+    fn read_file(path: &Path) -> Result<Self, ReadError> {
         #[derive(Deserialize)]
         struct Version {
             format_version: u32,
         }
-        let path = folder.join(FILE);
-        let refuse =
-            |reason: String| CliError::usage(format!("the log of your commands ({}) {reason}", path.display()));
-        let damaged = |reason: &dyn std::fmt::Display| {
-            refuse(format!(
-                "is damaged ({reason}). Fix the file, or rename it to start a new log. The answers in sheet.md aren't \
-                 affected"
-            ))
-        };
+
         let mut bytes = Vec::new();
-        match File::open(&path).and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)) {
+        match File::open(path).and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                return Ok(Self { format_version: FORMAT_VERSION, folder: folder.to_owned(), ..Self::default() });
+                return Ok(Self { format_version: FORMAT_VERSION, ..Self::default() });
             }
-            Err(error) => return Err(refuse(format!("can't be read: {error}"))),
-            Ok(size) if size > MAX_BYTES => return Err(damaged(&format!("it is larger than {} MiB", MAX_BYTES >> 20))),
+            Err(error) => return Err(ReadError::Io(error)),
+            Ok(size) if size > MAX_BYTES => return Err(Damage::TooLarge.into()),
             Ok(_) => {}
         }
-        match serde_json::from_slice::<Version>(&bytes).map_err(|error| damaged(&error))?.format_version {
-            0 => Err(damaged(&"0 isn't a valid format_version")),
-            FORMAT_VERSION => {
-                let notes = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
-                Ok(Self { folder: folder.to_owned(), ..notes })
-            }
-            newer => Err(refuse(format!(
-                "has format_version {newer}, but this swarmlab reads only version {FORMAT_VERSION}. Use a newer swarmlab"
-            ))),
+
+        let Version { format_version } = serde_json::from_slice(&bytes).map_err(Damage::Json)?;
+        match format_version {
+            0 => Err(Damage::VersionZero.into()),
+            FORMAT_VERSION => Ok(serde_json::from_slice(&bytes).map_err(Damage::Json)?),
+            newer => Err(ReadError::Newer(newer)),
         }
     }
 
     /// Modifies the file under a lock, because the lab daemon writes it too.
     pub fn edit<T>(folder: &Path, change: impl FnOnce(&mut Self) -> T) -> Result<T, CliError> {
         let path = folder.join(FILE);
-        let failed =
-            |reason: &dyn std::fmt::Display| CliError::usage(format!("can't write {}: {reason}", path.display()));
-        let lock = Flock::lock(File::open(folder).map_err(|error| failed(&error))?, FlockArg::LockExclusive);
-        let _lock = lock.map_err(|(_, errno)| failed(&errno))?;
+        let failed = |source| CliError::other(NotesError::Write { path: path.clone(), source });
+        let directory = File::open(folder).map_err(failed)?;
+        let _lock =
+            Flock::lock(directory, FlockArg::LockExclusive).map_err(|(_, errno)| failed(io::Error::other(errno)))?;
+
         let before = Self::read(folder)?;
         let mut notes = before.clone();
         let result = change(&mut notes);
         if notes != before {
-            let bytes = serde_json::to_vec(&notes).map_err(|error| failed(&error))?;
-            if bytes.len() > MAX_BYTES {
-                return Err(failed(
-                    &"the file has reached its size limit. Run `swarmlab submit`, then rename the file",
-                ));
-            }
-            replace(&path, &bytes).map_err(|error| failed(&error))?;
+            notes.write_file(&path).map_err(failed)?;
         }
         Ok(result)
+    }
+
+    fn write_file(&self, path: &Path) -> io::Result<()> {
+        let bytes = serde_json::to_vec(self)?;
+        if bytes.len() > MAX_BYTES {
+            let message = "the file has reached its size limit. Run `swarmlab submit`, then rename the file";
+            return Err(io::Error::new(ErrorKind::FileTooLarge, message));
+        }
+        replace(path, &bytes)
     }
 
     /// Starts a new attempt at an exercise, on fresh nodes. The previous attempt is kept unless all its commands were
@@ -142,6 +170,7 @@ impl Notes {
         self.now = Some(exercise.to_owned());
         self.seen.clear();
         self.journals.clear();
+
         if let Some(last) = self.typed.remove(exercise).filter(|lines| transcript::changes_something(lines)) {
             let earlier = self.earlier.entry(exercise.to_owned()).or_default();
             earlier.push(last);
@@ -197,11 +226,14 @@ impl Notes {
         let Some(result) = run(cluster, node, &["swarmlab", journal::MODE, "read", &offset.to_string()]) else {
             return false;
         };
+
         // Exit code 2 means that the node runs release 0.1.0, which has no `swarmlab journal` subcommand. Read the
         // node's shell history instead.
         if cursor.is_none() && (result.exit_code == 2 || self.seen.contains_key(node)) {
             self.read_history(cluster, node);
         }
+
+        // The output is a header and then one event per line. An incomplete last line is left for the next call.
         let mut lines = result.stdout.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
         let Some(Header { id, size }) = lines.next().and_then(|line| serde_json::from_slice(line).ok()) else {
             return false;
@@ -212,6 +244,7 @@ impl Notes {
             self.begin(exercise);
             return false;
         }
+
         let mut end = offset;
         for line in lines.filter(|_| offset < MAX_JOURNAL) {
             end += line.len() as u64;
@@ -220,6 +253,7 @@ impl Notes {
                 self.apply(exercise, node, event);
             }
         }
+
         self.seen.remove(node);
         self.journals.insert(node.to_owned(), Cursor { id, offset: end });
         end > offset && end < size
@@ -232,26 +266,33 @@ impl Notes {
 
     fn apply(&mut self, exercise: &str, node: &str, event: Event) {
         let lines = self.typed.entry(exercise.to_owned()).or_default();
-        let line = |at: u64, line: String| Line { node: node.to_owned(), line, at: Some(at), ..Line::default() };
+        let new_line = |at, line| Line { node: node.to_owned(), line, at: Some(at), ..Line::default() };
+
         match event {
-            Event::Begin { at, shell, line: text, meanings, converged } => {
-                lines.push(Line { shell: Some(shell), meanings, converged, ..line(at, text) })
+            Event::Begin { at, shell, line, meanings, converged } => {
+                lines.push(Line { shell: Some(shell), meanings, converged, ..new_line(at, line) })
             }
+
+            // Complete the line that `Begin` added.
             Event::End { began, at, status, with_input, meanings } => {
                 let is_match = |line: &&mut Line| line.node == node && line.at == Some(began) && line.file.is_none();
-                if let Some(command) = lines.iter_mut().rev().find(is_match) {
-                    (command.ended, command.status) = (Some(at), Some(status));
-                    command.line = with_input.unwrap_or_else(|| std::mem::take(&mut command.line));
-                    command.meanings.extend(meanings);
+                let Some(command) = lines.iter_mut().rfind(is_match) else { return };
+                command.ended = Some(at);
+                command.status = Some(status);
+                command.meanings.extend(meanings);
+                if let Some(with_input) = with_input {
+                    command.line = with_input;
                 }
             }
+
             Event::File { at, path, mut commands, mut meanings } => {
+                // An empty command marks a file that was too large to record.
                 if commands.is_empty() {
                     commands.push(String::new());
                 }
                 meanings.resize_with(commands.len(), Default::default);
                 for (text, meanings) in commands.into_iter().zip(meanings) {
-                    lines.push(Line { file: Some(path.clone()), meanings, ..line(at, text) });
+                    lines.push(Line { file: Some(path.clone()), meanings, ..new_line(at, text) });
                 }
             }
         }
@@ -307,6 +348,7 @@ mod tests {
             notes.begin("a");
             notes.push(Line { node: "manager1".into(), line: "docker node ls".into(), ..Line::default() });
         };
+
         Notes::edit(folder.path(), reopen).unwrap();
         Notes::edit(folder.path(), reopen).unwrap();
         let notes = Notes::read(folder.path()).unwrap();

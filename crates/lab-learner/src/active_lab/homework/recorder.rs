@@ -39,9 +39,9 @@ impl Recorder {
 
     /// Records a `swarmlab` command that began at time `at`, a timestamp from [`journal::now`].
     pub fn lab_command(&self, at: u64, line: String) -> Result<(), CliError> {
-        let (at, ended) = (Some(at), Some(journal::now()));
+        let ended = Some(journal::now());
         self.collect_then(|notes| {
-            notes.push(Line { node: LAB_NODE.into(), line, at, ended, status: Some(0), ..Line::default() })
+            notes.push(Line { node: LAB_NODE.into(), line, at: Some(at), ended, status: Some(0), ..Line::default() })
         })
     }
 

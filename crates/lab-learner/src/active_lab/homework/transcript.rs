@@ -81,7 +81,11 @@ pub fn changes_something(lines: &[Line]) -> bool {
 
 /// Returns warnings about the parts of an attempt that the grader can't reproduce.
 pub fn gaps(lines: &[Line]) -> Vec<String> {
-    let gap = |line: &Line| match &line.file {
+    lines.iter().filter_map(gap).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+fn gap(line: &Line) -> Option<String> {
+    match &line.file {
         Some(path) if line.line.is_empty() => Some(format!(
             "{path} on {} is larger than {} KiB, so it wasn't recorded. Copy the file into the folder that contains \
              sheet.md.",
@@ -94,8 +98,7 @@ pub fn gaps(lines: &[Line]) -> Vec<String> {
             line.line
         )),
         _ => None,
-    };
-    lines.iter().filter_map(gap).collect::<BTreeSet<_>>().into_iter().collect()
+    }
 }
 
 /// Converts a recorded attempt into an answer.
@@ -107,24 +110,17 @@ pub fn answer(lines: &[Line]) -> Vec<Entry> {
     let mut entries = Vec::new();
     let mut last_change = lines.iter().filter_map(|line| line.at).min();
     for (index, (source, line)) in replayed.iter().enumerate() {
-        let mut push = |text: String, solves: bool| {
-            entries.push(Entry { typed: Typed { node: line.node.clone(), line: text }, source: *source, solves });
-        };
+        let typed = |text| Typed { node: line.node.clone(), line: text };
         if let Some(number) = shells.entry(&line.node).or_default().switch_for(line) {
-            push(annotation::switch_to_shell(number), false);
+            entries.push(Entry { typed: typed(annotation::switch_to_shell(number)), source: *source, solves: false });
         }
 
-        let mut text = without_control_characters(line.line.trim());
-        let mut facts = Facts::default();
-        facts.meanings = line.meanings.clone();
-        facts.claim = claim.filter(|(at, _)| *at == index).map(|(_, claim)| claim);
-        if line.status == Some(0) && text == "docker swarm unlock" {
-            text = format!("echo {TYPED_KEY} | {text}");
-            facts.meanings.insert(TYPED_KEY.to_owned(), Some(inventory::UNLOCK_KEY.to_owned()));
-        }
-        match interruption(line, replayed.get(index + 1).map(|(_, next)| next)) {
-            Some(after) => text = Annotation::Interrupted(after).append_to(&text),
-            None => facts.status = line.status,
+        let next = replayed.get(index + 1).map(|(_, next)| next);
+        let (text, mut facts) = without_keyboard(line, next);
+        if let Some((claimed_after, claim)) = claim
+            && claimed_after == index
+        {
+            facts.claim = Some(claim);
         }
 
         // The timing of a command that changes nothing doesn't matter.
@@ -133,9 +129,29 @@ pub fn answer(lines: &[Line]) -> Vec<Entry> {
             facts.converged = line.converged;
             last_change = line.ended.or(line.at);
         }
-        push(facts.append_to(&text), facts.claim.is_some_and(|claim| claim.failed == 0));
+
+        let solves = facts.claim.is_some_and(|claim| claim.failed == 0);
+        entries.push(Entry { typed: typed(facts.append_to(&text)), source: *source, solves });
     }
     entries
+}
+
+/// Returns a command and its facts, rewritten so that nobody has to enter an unlock key or press Ctrl-C.
+fn without_keyboard(line: &Line, next: Option<&Line>) -> (String, Facts) {
+    let mut text = without_control_characters(line.line.trim());
+    let mut facts = Facts::default();
+    facts.meanings = line.meanings.clone();
+
+    if line.status == Some(0) && text == "docker swarm unlock" {
+        text = format!("echo {TYPED_KEY} | {text}");
+        facts.meanings.insert(TYPED_KEY.to_owned(), Some(inventory::UNLOCK_KEY.to_owned()));
+    }
+
+    match interruption(line, next) {
+        Some(after) => text = Annotation::Interrupted(after).append_to(&text),
+        None => facts.status = line.status,
+    }
+    (text, facts)
 }
 
 /// Returns the verdict to hand in, with the index of the replayed line that it follows. That is the last one that says solved,
@@ -167,6 +183,7 @@ fn interruption(line: &Line, next: Option<&Line>) -> Option<Duration> {
     if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
         return Some(between(began, ended));
     }
+
     // This `docker service` command was still waiting for tasks to start when the student ran the next command in
     // another terminal, probably to fix the service. The grader runs one command at a time, so it must interrupt the
     // first command to reach the second.
@@ -191,7 +208,12 @@ impl<'a> Shells<'a> {
         if index == self.owners.len() && classify::changes_shell(&line.line) {
             self.owners.push(terminal);
         }
-        (std::mem::replace(&mut self.current, index) != index).then_some(index + 1)
+
+        if index == self.current {
+            return None;
+        }
+        self.current = index;
+        Some(index + 1)
     }
 }
 
@@ -206,17 +228,24 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
         timed.extend(parts.into_iter().filter(is_replayed).map(|part| (part.at.unwrap_or(time), source, part)));
     }
     timed.sort_by_key(|(time, ..)| *time);
-    // If a file was saved several times with no command in between, keep only the last version.
-    let mut newer: BTreeMap<(String, String), u64> = BTreeMap::new();
-    timed.reverse();
-    timed.retain(|(time, _, line)| match &line.file {
-        Some(path) => newer.entry((line.node.clone(), path.clone())).or_insert(*time) == time,
-        None => {
-            newer.retain(|(node, _), _| *node != line.node);
-            true
+
+    // If a file was saved several times with no command in between, keep only the last version. Going backwards, that
+    // is the first one that we see after a command on its node.
+    let mut last_saved: BTreeMap<(String, String), u64> = BTreeMap::new();
+    let mut kept = Vec::new();
+    for (time, source, line) in timed.into_iter().rev() {
+        if let Some(path) = &line.file {
+            let last = *last_saved.entry((line.node.clone(), path.clone())).or_insert(time);
+            if time != last {
+                continue;
+            }
+        } else {
+            last_saved.retain(|(node, _), _| *node != line.node);
         }
-    });
-    timed.into_iter().rev().map(|(_, source, line)| (source, line)).collect()
+        kept.push((source, line));
+    }
+    kept.reverse();
+    kept
 }
 
 fn is_replayed(line: &Line) -> bool {
@@ -230,22 +259,14 @@ fn is_replayed(line: &Line) -> bool {
 fn split_at_editors(line: Line) -> Vec<Line> {
     let editors: Vec<_> = shell::calls(&line.line).into_iter().filter(classify::edits).collect();
     let (Some(first), Some(last)) = (editors.first(), editors.last()) else { return vec![line] };
-    let without_editors = |range: std::ops::Range<usize>| {
-        let mut text = line.line[range.clone()].to_owned();
-        for editor in editors.iter().rev().filter(|editor| range.contains(&editor.range.start)) {
-            // In a shell loop, `editor.range` may include a leading keyword such as `do`. Keep the keyword by starting
-            // at the editor's name.
-            let call = &line.line[editor.range.clone()];
-            let start =
-                editor.range.start + editor.words.first().and_then(|word| call.find(word.as_str())).unwrap_or(0);
-            text.replace_range(start - range.start..editor.range.end - range.start, "true");
-        }
-        text.trim_matches([' ', '\n', ';', '&', '|']).to_owned()
-    };
+    let without_editors = |range| replace_editors(&line.line, range, &editors);
     let after = |text: String| Line { line: text, at: line.ended.or(line.at), ..line.clone() };
+
+    // A loop or a pipeline can't be split, so all of it runs after the edits.
     if first.nested || last.nested || first.piped {
         return vec![after(without_editors(0..line.line.len()))];
     }
+
     let before = Line { line: without_editors(0..first.range.start), ended: line.at, status: None, ..line.clone() };
     let mut rest = after(without_editors(first.range.end..line.line.len()));
     if rest.status.is_some_and(|status| INTERRUPTED.contains(&status)) {
@@ -253,6 +274,20 @@ fn split_at_editors(line: Line) -> Vec<Line> {
         rest.ended = None;
     }
     vec![before, rest]
+}
+
+/// Returns the part of `line` in `range`, with `true` in place of each call of an editor.
+fn replace_editors(line: &str, range: std::ops::Range<usize>, editors: &[shell::Call]) -> String {
+    let mut text = line[range.clone()].to_owned();
+    for editor in editors.iter().rev().filter(|editor| range.contains(&editor.range.start)) {
+        // In a shell loop, `editor.range` may include a leading keyword such as `do`. Keep the keyword by starting
+        // at the editor's name.
+        let call = &line[editor.range.clone()];
+        let name_offset = editor.words.first().and_then(|word| call.find(word.as_str())).unwrap_or(0);
+        let start = editor.range.start + name_offset;
+        text.replace_range(start - range.start..editor.range.end - range.start, "true");
+    }
+    text.trim_matches([' ', '\n', ';', '&', '|']).to_owned()
 }
 
 /// Joins the lines of here-documents, which the shell history stores separately.
@@ -292,13 +327,16 @@ mod tests {
 
     /// Returns a command that ran on `manager1` between two times, given in seconds.
     fn ran(terminal: &str, (from, to): (u64, u64), status: i32, line: &str) -> Line {
-        let (at, ended, shell) = (Some(from * SECOND), Some(to * SECOND), Some(terminal.to_owned()));
+        let at = Some(from * SECOND);
+        let ended = Some(to * SECOND);
+        let shell = Some(terminal.to_owned());
         Line { node: "manager1".into(), line: line.into(), at, ended, status: Some(status), shell, ..Line::default() }
     }
 
     /// Returns a version of a file that was recorded just before `second`.
     fn saved(second: u64, line: &str) -> Line {
-        let (at, file) = (Some(second * SECOND - 1), Some("/root/a".to_owned()));
+        let at = Some(second * SECOND - 1);
+        let file = Some("/root/a".to_owned());
         Line { node: "manager1".into(), line: line.into(), at, file, ..Line::default() }
     }
 
@@ -331,6 +369,7 @@ mod tests {
             saved(9, "write 2"),
             ran("a", (10, 11), 0, "for f in a; do vi $f; done"),
         ];
+
         let expected = [
             "cd app",
             "write 1",
@@ -355,6 +394,7 @@ mod tests {
             ran("b", (34, 34), 0, "docker node update x"),
             Line { ended: None, status: None, ..ran("b", (60, 0), 0, "sleep 999") },
         ];
+
         let expected = [
             "docker service create a  # Ctrl-C after 2.0 s",
             "swarmlab fault kill worker1",
