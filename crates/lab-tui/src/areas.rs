@@ -35,39 +35,45 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     if Areas::too_small(window) {
         return Areas::default();
     }
-    let Rect { width, height, .. } = window;
-    let row = |x, y, width, height| Rect::new(window.x + x, window.y + y, width, height);
-    let footer = row(0, height - 1, width, 1);
-    let height = height - 1;
-    let book = |x, y, width, height: u16| {
-        let step = step.min(height.saturating_sub(1) / 2).max(2);
-        (row(x, y, width, 1), row(x, y + 1, width, height - 1 - step), row(x, y + height - step, width, step))
-    };
-    if !model.zoomed && width >= MIN_SIDE_BY_SIDE_WIDTH {
-        let left = (width * 2 / 5).clamp(50, 72);
-        let (title, text, step) = book(0, 0, left, height);
+    let (body, footer) = split_rows(window, window.height - 1);
+
+    if !model.zoomed && window.width >= MIN_SIDE_BY_SIDE_WIDTH {
+        let left = Rect { width: (body.width * 2 / 5).clamp(50, 72), ..body };
+        let between = Rect { x: left.right(), width: 1, ..body };
         // One column is for the divider and one for padding.
-        let right = width - left - 2;
-        let (tabs, shell) = (row(left + 2, 0, right, 1), row(left + 2, 1, right, height - 1));
-        let between = row(left, 0, 1, height);
-        return Areas { title, text, step, tabs, shell, between, footer };
+        let right = Rect { x: left.right() + 2, width: body.width - left.width - 2, ..body };
+        let (tabs, shell) = split_rows(right, 1);
+        return Areas { tabs, shell, between, footer, ..book_pane(left, step) };
     }
-    if !model.zoomed && height + 1 >= MIN_STACKED_HEIGHT {
-        let upper = height / 2;
-        let (title, text, step) = book(0, 0, width, upper);
-        let (tabs, shell) = (row(0, upper, width, 1), row(0, upper + 1, width, height - upper - 1));
-        return Areas { title, text, step, tabs, shell, footer, ..Areas::default() };
+
+    if !model.zoomed && window.height >= MIN_STACKED_HEIGHT {
+        let (upper, lower) = split_rows(body, body.height / 2);
+        let (tabs, shell) = split_rows(lower, 1);
+        return Areas { tabs, shell, footer, ..book_pane(upper, step) };
     }
+
+    // Only the focused pane is shown.
     if model.focus == Focus::Book {
-        let (title, text, step) = book(0, 0, width, height);
-        return Areas { title, text, step, footer, ..Areas::default() };
+        return Areas { footer, ..book_pane(body, step) };
     }
+
     // The step's summary stays visible above the shell. Two rows fit most messages, so the shell is rarely resized.
-    let summary = step.clamp(2, height / 3);
-    let step = row(0, 0, width, summary);
-    let tabs = row(0, summary, width, 1);
-    let shell = row(0, summary + 1, width, height - summary - 1);
-    Areas { step, tabs, shell, footer, ..Areas::default() }
+    let (summary, lower) = split_rows(body, step.clamp(2, body.height / 3));
+    let (tabs, shell) = split_rows(lower, 1);
+    Areas { step: summary, tabs, shell, footer, ..Areas::default() }
+}
+
+/// Stacks the title, the text and the step's panel, which gets at most half of the rows below the title.
+fn book_pane(pane: Rect, step_rows: u16) -> Areas {
+    let (title, rest) = split_rows(pane, 1);
+    let step_rows = step_rows.min(rest.height / 2).max(2);
+    let (text, step) = split_rows(rest, rest.height - step_rows);
+    Areas { title, text, step, ..Areas::default() }
+}
+
+/// Splits an area into its first `rows` and the rest.
+pub fn split_rows(area: Rect, rows: u16) -> (Rect, Rect) {
+    (Rect { height: rows, ..area }, Rect { y: area.y + rows, height: area.height - rows, ..area })
 }
 
 impl Areas {

@@ -40,27 +40,33 @@ pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) 
         too_small(window, buffer);
         return None;
     }
+
     let symbols = view.symbols;
     title(model, areas.title, symbols, buffer);
     for (line, row) in view.text.iter().skip(model.top).zip(areas.text.rows()) {
         buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
     }
     step(model, areas, view, buffer);
+
     for cell in areas.between.positions() {
         if let Some(cell) = buffer.cell_mut(cell) {
             cell.set_symbol(symbols.down).set_style(theme::FAINT);
         }
     }
+
     tabs(model, areas.tabs, view, buffer);
     let cursor = view.shell.filter(|_| !areas.shell.is_empty()).and_then(|shell| shell.draw(areas.shell, buffer));
+
     footer(model, areas.footer, symbols, buffer);
     let covered = overlay::draw(model, symbols, buffer);
     if !view.colours {
         for cell in &mut buffer.content {
-            (cell.fg, cell.bg) = (Color::Reset, Color::Reset);
+            cell.fg = Color::Reset;
+            cell.bg = Color::Reset;
         }
     }
-    cursor.filter(|_| model.focus == Focus::Shell && !covered)
+
+    if model.focus == Focus::Shell && !covered { cursor } else { None }
 }
 
 fn too_small(window: Rect, buffer: &mut Buffer) {
@@ -82,6 +88,7 @@ pub fn draw_justified(area: Rect, left: Line<'static>, right: Line<'static>, buf
     let width = usize::from(area.width);
     let right_width = right.width().min(width);
     let room = width.saturating_sub(right_width + usize::from(right_width > 0));
+
     let mut used = 0;
     let mut spans = Vec::new();
     for span in left.spans {
@@ -92,6 +99,7 @@ pub fn draw_justified(area: Rect, left: Line<'static>, right: Line<'static>, buf
             break;
         }
     }
+
     buffer.set_line(area.x, area.y, &Line::from(spans).style(left.style), area.width);
     let x = area.right() - u16::try_from(right_width).unwrap_or(0);
     buffer.set_line(x, area.y, &right, area.width);
@@ -113,18 +121,22 @@ fn title(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
 }
 
 fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
-    let (area, symbols) = (areas.step, view.symbols);
+    let area = areas.step;
+    let symbols = view.symbols;
     if area.is_empty() {
         return;
     }
-    let (first, rest) = (Rect { height: 1, ..area }, Rect { y: area.y + 1, height: area.height - 1, ..area });
+
+    let (first, rest) = areas::split_rows(area, 1);
     if areas.text.is_empty() {
         // A small window has room for only a summary above the shell.
         draw_justified(first, Line::default(), panel::marks(model, symbols), buffer, symbols.cut);
         return step_lines(area, view, buffer);
     }
-    let below = model.top + model.page.seen < model.page.lines;
-    let below = if below { format!(" {} more ", symbols.below) } else { String::new() };
+
+    // The first row is a rule that contains the heading, and says if the text above it continues.
+    let has_more_text = model.top + model.page.seen < model.page.lines;
+    let below = if has_more_text { format!(" {} more ", symbols.below) } else { String::new() };
     let room = usize::from(first.width).saturating_sub(columns(&below) + 4);
     let heading = format!(" {} ", cut(&panel::heading(model), room, symbols.cut));
     let rule = usize::from(first.width).saturating_sub(columns(&heading) + columns(&below) + 1);
@@ -135,6 +147,7 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
         Span::styled(below, theme::FAINT),
     ]);
     buffer.set_line(first.x, first.y, &line, first.width);
+
     step_lines(rest, view, buffer);
 }
 
@@ -157,24 +170,30 @@ fn tabs(model: &Model, area: Rect, view: &View<'_>, buffer: &mut Buffer) {
         return;
     }
     let symbols = view.symbols;
-    let style = |index: usize| match (index == model.tab, model.focus) {
-        (true, Focus::Book) => theme::TITLE,
-        (true, _) => theme::ACTIVE.patch(theme::STRONG),
-        _ if model.tabs[index].ended.is_some() => theme::FAINT,
-        _ => Style::new(),
-    };
+
     let (from, to) = tabs_in_view(model, area);
     let mut spans = Vec::new();
     if from > 0 {
         spans.push(Span::styled(symbols.cut, theme::FAINT));
     }
-    spans.extend((from..to).map(|index| Span::styled(tab_name(model, index), style(index))));
+    spans.extend((from..to).map(|index| Span::styled(tab_name(model, index), tab_style(model, index))));
     if to < model.tabs.len() {
         spans.push(Span::styled(symbols.cut, theme::FAINT));
     }
+
     let back = view.shell.map_or(0, Emulator::back);
     let right = if back > 0 { format!("{} {} back ", symbols.above, count(back, "line")) } else { String::new() };
     draw_justified(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
+}
+
+fn tab_style(model: &Model, index: usize) -> Style {
+    if index == model.tab {
+        if model.focus == Focus::Book { theme::TITLE } else { theme::ACTIVE.patch(theme::STRONG) }
+    } else if model.tabs[index].ended.is_some() {
+        theme::FAINT
+    } else {
+        Style::new()
+    }
 }
 
 fn tab_name(model: &Model, index: usize) -> String {
@@ -186,7 +205,10 @@ fn tab_name(model: &Model, index: usize) -> String {
 fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
     let width = |from: usize, to: usize| (from..to).map(|index| columns(&tab_name(model, index))).sum::<usize>() + 2;
     let room = usize::from(area.width).saturating_sub(SCROLL_INDICATOR_WIDTH);
-    let (mut from, mut to) = (0, model.tabs.len());
+
+    // Drop tabs from the end that is further from the active one.
+    let mut from = 0;
+    let mut to = model.tabs.len();
     while width(from, to) > room && to - from > 1 {
         if model.tab - from > to - 1 - model.tab { from += 1 } else { to -= 1 }
     }
@@ -206,29 +228,13 @@ pub fn tab_at(model: &Model, area: Rect, column: u16) -> Option<usize> {
 /// Draws the footer: as many key hints as fit, and the learner's progress.
 fn footer(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
     let (earned, possible) = model.points();
-    let points = match possible > 0 && area.width >= MIN_WIDTH_FOR_POINTS {
-        true => format!(", {earned} of {possible} points"),
-        false => String::new(),
-    };
+    let shows_points = possible > 0 && area.width >= MIN_WIDTH_FOR_POINTS;
+    let points = if shows_points { format!(", {earned} of {possible} points") } else { String::new() };
     let right = format!(" step {} of {}{points} ", model.at + 1, model.lab.steps.len());
-    let ended = model.tabs.get(model.tab).filter(|tab| tab.ended.is_some());
-    let command = model.next_command();
-    let command = command.as_deref().map(|command| ("Enter", command));
-    let fixed: &[(&str, &str)] = match (model.focus, ended) {
-        (Focus::Scrollback, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "stop scrolling")],
-        (Focus::Shell, Some(tab)) if tab.kind.is_command() => &[("Enter", "back to the step")],
-        (Focus::Shell, Some(_)) => &[("Enter", "new shell"), ("Ctrl-G", "the book")],
-        (Focus::Shell, None) => &[("n", "next"), ("?", "keys"), ("h", "hint")],
-        (Focus::Book, _) => {
-            &[("n p", "next, previous"), ("?", "keys"), ("Esc", "to the shell"), ("h", "hint"), ("Up Down", "scroll")]
-        }
-    };
-    let prefix = (model.focus == Focus::Shell && ended.is_none()).then_some(("Ctrl-G", "then"));
-    let command = command.filter(|_| prefix.is_some() || model.focus == Focus::Book);
-    let keys = prefix.into_iter().chain(command).chain(fixed.iter().copied());
+
     let mut room = usize::from(area.width).saturating_sub(columns(&right) + 1);
     let mut spans = Vec::new();
-    for (index, (key, description)) in keys.enumerate() {
+    for (index, (key, description)) in key_hints(model, model.next_command().as_deref()).into_iter().enumerate() {
         let needed = columns(key) + columns(description) + 3;
         if needed > room && index > 0 {
             break;
@@ -238,4 +244,33 @@ fn footer(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
         room = room.saturating_sub(needed);
     }
     draw_justified(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
+}
+
+/// Returns keys and what they do, the most useful first. `enter` is what the Enter key does in the book pane.
+fn key_hints<'a>(model: &Model, enter: Option<&'a str>) -> Vec<(&'a str, &'a str)> {
+    let enter = enter.map(|action| ("Enter", action));
+    let ended_tab = model.tabs.get(model.tab).filter(|tab| tab.ended.is_some());
+
+    match (model.focus, ended_tab) {
+        (Focus::Scrollback, _) => vec![("Up Down PgUp PgDn", "scroll"), ("any other key", "stop scrolling")],
+        (Focus::Shell, Some(tab)) if tab.kind.is_command() => vec![("Enter", "back to the step")],
+        (Focus::Shell, Some(_)) => vec![("Enter", "new shell"), ("Ctrl-G", "the book")],
+        (Focus::Shell, None) => {
+            let mut hints = vec![("Ctrl-G", "then")];
+            hints.extend(enter);
+            hints.extend([("n", "next"), ("?", "keys"), ("h", "hint")]);
+            hints
+        }
+        (Focus::Book, _) => {
+            let mut hints = Vec::from_iter(enter);
+            hints.extend([
+                ("n p", "next, previous"),
+                ("?", "keys"),
+                ("Esc", "to the shell"),
+                ("h", "hint"),
+                ("Up Down", "scroll"),
+            ]);
+            hints
+        }
+    }
 }

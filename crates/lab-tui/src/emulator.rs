@@ -192,15 +192,13 @@ impl Emulator {
     pub fn draw(&self, area: Rect, buffer: &mut Buffer) -> Option<Position> {
         let content = self.term.renderable_content();
         let offset = i32::try_from(content.display_offset).unwrap_or(0);
-        let in_view = |point: Point| {
-            let (row, column) = (u16::try_from(point.line.0 + offset).ok()?, u16::try_from(point.column.0).ok()?);
-            (row < area.height && column < area.width).then(|| Position::new(area.x + column, area.y + row))
-        };
+
         for cell in content.display_iter {
-            let Some(at) = in_view(cell.point) else { continue };
+            let Some(at) = position_in(area, cell.point, offset) else { continue };
             if cell.flags.intersects(Flags::WIDE_CHAR_SPACER | Flags::LEADING_WIDE_CHAR_SPACER) {
                 continue;
             }
+
             let is_selected = content.selection.is_some_and(|selection| selection.contains(cell.point));
             let style = if is_selected { style(cell.cell).add_modifier(Modifier::REVERSED) } else { style(cell.cell) };
             let mut text = String::from(if cell.c.is_control() { ' ' } else { cell.c });
@@ -209,12 +207,14 @@ impl Emulator {
                 // Only half of the wide character would fit.
                 text = " ".to_owned();
             }
+
             if let Some(target) = buffer.cell_mut(at) {
                 target.set_symbol(&text).set_style(style);
             }
         }
+
         let shown = content.cursor.shape != CursorShape::Hidden && content.display_offset == 0;
-        in_view(content.cursor.point).filter(|_| shown)
+        if shown { position_in(area, content.cursor.point, offset) } else { None }
     }
 
     /// Returns the screen contents as text.
@@ -223,6 +223,13 @@ impl Emulator {
         let end = Point::new(Line(self.term.screen_lines() as i32 - 1), self.term.last_column());
         self.term.bounds_to_string(Point::new(Line(0), Column(0)), end)
     }
+}
+
+/// Returns where a point of the grid is drawn, if it is visible in a view that is scrolled back by `offset` lines.
+fn position_in(area: Rect, point: Point, offset: i32) -> Option<Position> {
+    let row = u16::try_from(point.line.0 + offset).ok()?;
+    let column = u16::try_from(point.column.0).ok()?;
+    (row < area.height && column < area.width).then(|| Position::new(area.x + column, area.y + row))
 }
 
 fn style(cell: &Cell) -> Style {
@@ -322,6 +329,7 @@ mod tests {
             seed ^= seed << 17;
             seed % below
         };
+
         let parts = [
             "\x1b[?1049h",
             "\x1b[?1049l",
@@ -335,6 +343,7 @@ mod tests {
             "\x1bM",
             "long text ",
         ];
+
         let (mut emulator, _answered) = emulator((5, 20));
         for _ in 0..4_000 {
             match next(10) {
@@ -350,6 +359,7 @@ mod tests {
             let _ = emulator.selected();
             drawn(&emulator, 20, 5);
         }
+
         emulator.print(b"\x1bcstill here");
         assert!(emulator.text().contains("still here"));
     }

@@ -23,12 +23,10 @@ pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
         + u8::from(modifiers.contains(KeyModifiers::SHIFT))
         + 2 * u8::from(modifiers.contains(KeyModifiers::ALT))
         + 4 * u8::from(modifiers.contains(KeyModifiers::CONTROL));
-    let letter = |last: char| match number {
-        1 if modes.application_cursor => format!("\x1bO{last}"),
-        1 => format!("\x1b[{last}"),
-        _ => format!("\x1b[1;{number}{last}"),
-    };
+
+    let letter = |last| letter_sequence(last, number, modes.application_cursor);
     let tilde = |code: u8| if number == 1 { format!("\x1b[{code}~") } else { format!("\x1b[{code};{number}~") };
+
     let text = match event.code {
         KeyCode::Char(c) => return with_alt(character(c, modifiers), modifiers),
         KeyCode::Enter => return with_alt(vec![b'\r'], modifiers),
@@ -49,14 +47,20 @@ pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
         KeyCode::Delete => tilde(3),
         KeyCode::PageUp => tilde(5),
         KeyCode::PageDown => tilde(6),
-        KeyCode::F(n @ 1..=4) => {
-            let last = char::from(b'P' + n - 1);
-            if number == 1 { format!("\x1bO{last}") } else { format!("\x1b[1;{number}{last}") }
-        }
+        KeyCode::F(n @ 1..=4) => letter_sequence(char::from(b'P' + n - 1), number, true),
         KeyCode::F(n @ 5..=12) => tilde([15, 17, 18, 19, 20, 21, 23, 24][usize::from(n) - 5]),
         _ => String::new(),
     };
     text.into_bytes()
+}
+
+/// Encodes a key whose sequence ends in a letter. `modifiers` is xterm's parameter, which is 1 for none.
+fn letter_sequence(last: char, modifiers: u8, application_mode: bool) -> String {
+    match modifiers {
+        1 if application_mode => format!("\x1bO{last}"),
+        1 => format!("\x1b[{last}"),
+        _ => format!("\x1b[1;{modifiers}{last}"),
+    }
 }
 
 fn character(c: char, modifiers: KeyModifiers) -> Vec<u8> {
@@ -93,19 +97,23 @@ pub fn paste(text: &str, modes: Modes) -> Vec<u8> {
 
     // Remove control characters, so that the text can't end the bracketed paste early.
     let text: String = text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect();
-    match modes.bracketed_paste {
-        true => format!("\x1b[200~{text}\x1b[201~").into_bytes(),
-        false => text.replace('\n', "\r").into_bytes(),
+    if modes.bracketed_paste {
+        format!("\x1b[200~{text}\x1b[201~").into_bytes()
+    } else {
+        text.replace('\n', "\r").into_bytes()
     }
 }
 
 /// Encodes the input that replaces the shell's current line with a command, without running it.
 pub fn command(line: &str, modes: Modes) -> Vec<u8> {
-    let mut bytes = vec![0x15];
-    match modes.bracketed_paste {
-        true => bytes.extend(paste(line, modes)),
+    const CTRL_U: u8 = 0x15;
+
+    let mut bytes = vec![CTRL_U];
+    if modes.bracketed_paste {
+        bytes.extend(paste(line, modes));
+    } else {
         // Without bracketed paste, each newline would submit the line before it.
-        false => bytes.extend(paste(&joined(line), modes)),
+        bytes.extend(paste(&joined(line), modes));
     }
     bytes
 }
@@ -124,26 +132,32 @@ fn joined(line: &str) -> String {
 /// Encodes a mouse event at a zero-based cell of the terminal. If the program hasn't enabled mouse reporting, the wheel
 /// is sent as arrow keys.
 pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), modes: Modes) -> Vec<u8> {
-    let button = |button: MouseButton| match button {
-        MouseButton::Left => 0,
-        MouseButton::Middle => 1,
-        MouseButton::Right => 2,
-    };
+    if !modes.mouse {
+        return match event.kind {
+            MouseEventKind::ScrollUp => key(&KeyEvent::from(KeyCode::Up), modes).repeat(3),
+            MouseEventKind::ScrollDown => key(&KeyEvent::from(KeyCode::Down), modes).repeat(3),
+            _ => Vec::new(),
+        };
+    }
+
+    // This is xterm's SGR encoding.
     let (code, last) = match event.kind {
-        MouseEventKind::Down(which) => (button(which), 'M'),
-        MouseEventKind::Up(which) => (button(which), 'm'),
-        MouseEventKind::Drag(which) => (button(which) + 32, 'M'),
+        MouseEventKind::Down(button) => (button_code(button), 'M'),
+        MouseEventKind::Up(button) => (button_code(button), 'm'),
+        MouseEventKind::Drag(button) => (button_code(button) + 32, 'M'),
         MouseEventKind::ScrollUp => (64, 'M'),
         MouseEventKind::ScrollDown => (65, 'M'),
         _ => return Vec::new(),
     };
-    if modes.mouse {
-        return format!("\x1b[<{code};{};{}{last}", column + 1, row + 1).into_bytes();
-    }
-    match code {
-        64 => key(&KeyEvent::from(KeyCode::Up), modes).repeat(3),
-        65 => key(&KeyEvent::from(KeyCode::Down), modes).repeat(3),
-        _ => Vec::new(),
+
+    format!("\x1b[<{code};{};{}{last}", column + 1, row + 1).into_bytes()
+}
+
+fn button_code(button: MouseButton) -> u8 {
+    match button {
+        MouseButton::Left => 0,
+        MouseButton::Middle => 1,
+        MouseButton::Right => 2,
     }
 }
 
@@ -177,6 +191,7 @@ mod tests {
         ] {
             assert_eq!(String::from_utf8_lossy(&bytes(code, modifiers)), expected, "{code:?} {modifiers:?}");
         }
+
         let modes = Modes { application_cursor: true, ..Modes::default() };
         assert_eq!(key(&KeyEvent::from(KeyCode::Up), modes), b"\x1bOA");
     }

@@ -150,15 +150,16 @@ impl Model {
     pub fn new(lab: Arc<Lab>, progress: Vec<StepProgress>, at: usize) -> Self {
         let nodes = lab.cluster.nodes().into_iter().map(|node| Tab::new(Kind::Node(node)));
         let tabs: Vec<Tab> = nodes.chain([Tab::new(Kind::Host)]).collect();
-        let first = progress.iter().all(|step| step.state == StepState::Open);
+        let is_new_chapter = progress.iter().all(|step| step.state == StepState::Open);
         let welcome = "This is a real shell. Type the book's commands, or press Ctrl-G Enter to insert them.";
+
         let mut model = Self {
             lab,
             progress,
             at,
             checks: Vec::new(),
             busy: None,
-            note: first.then(|| (welcome.to_owned(), Tone::Plain)),
+            note: is_new_chapter.then(|| (welcome.to_owned(), Tone::Plain)),
             hint: None,
             has_new_hint: false,
             optional: Notices::default(),
@@ -217,6 +218,7 @@ impl Model {
             let from = std::mem::replace(&mut self.focus, Focus::Book);
             return if from == Focus::Scrollback { vec![Effect::ScrollToEnd] } else { Vec::new() };
         }
+
         match self.focus {
             Focus::Shell => self.key_for_shell(key),
             Focus::Scrollback => self.key_in_scrollback(key),
@@ -261,6 +263,7 @@ impl Model {
     }
 
     fn key_in_dialog(&mut self, dialog: Dialog, key: &KeyEvent) -> Vec<Effect> {
+        // Any key closes the dialog, unless it is reopened below.
         self.dialog = None;
         match (dialog, key.code) {
             (Dialog::Help, _) => {}
@@ -304,10 +307,12 @@ impl Model {
 
     fn act(&mut self, act: Action) -> Vec<Effect> {
         match act {
+            // An optional step can't run, so skip it or explain why.
             Action::Type if self.notice().is_some() => return self.act(Action::Next),
             Action::Hint | Action::Solve | Action::Reset if self.notice().is_some() => {
                 return self.act(Action::Details);
             }
+
             Action::Details => self.dialog = Some(Dialog::Details(0)),
             Action::Pull => return self.pull(),
             Action::Type => return self.type_command(),
@@ -322,16 +327,18 @@ impl Model {
             Action::Previous => return self.go_to(self.at.saturating_sub(1)),
             Action::Hint => return vec![Effect::Hint(self.at)],
             Action::Steps => self.dialog = Some(Dialog::Steps(self.at)),
+
             Action::Lines(lines) => self.scroll(lines),
             Action::Pages(pages) => {
                 // Keep two lines of overlap for context.
                 let page = i32::try_from(self.page.seen.saturating_sub(2).max(1)).unwrap_or(1);
                 self.scroll(pages * page);
             }
+
             Action::Shell(by) => {
                 let count = self.tabs.len();
-                let back = if by < 0 { count - 1 } else { 1 };
-                return self.go_to_tab((self.tab + back) % count);
+                let offset = if by < 0 { count - 1 } else { 1 };
+                return self.go_to_tab((self.tab + offset) % count);
             }
             Action::ShellNumber(number) if number <= self.tabs.len() => {
                 return self.go_to_tab(number - 1);
@@ -341,6 +348,7 @@ impl Model {
                 self.focus = Focus::Scrollback;
                 return vec![Effect::Scroll(10)];
             }
+
             Action::Zoom => self.zoomed = !self.zoomed,
             Action::Answers => self.answers = !self.answers,
             Action::Reveal => self.hidden.reveal(self.at),
@@ -375,7 +383,12 @@ impl Model {
     fn go_to(&mut self, at: usize) -> Vec<Effect> {
         self.at = at.min(self.lab.steps.len() - 1);
         self.checks = Vec::new();
-        (self.busy, self.note, self.hint, self.command, self.typed) = (None, None, None, 0, None);
+        self.busy = None;
+        self.note = None;
+        self.hint = None;
+        self.command = 0;
+        self.typed = None;
+
         self.show_step();
         vec![self.watch_effect()]
     }
@@ -422,12 +435,14 @@ impl Model {
         }
     }
 
+    /// Handles Enter in the book pane: runs the typed command, or else types the next one, or else moves on.
     fn type_command(&mut self) -> Vec<Effect> {
         if let Some(tab) = self.typed.take() {
             let mut effects = self.go_to_tab(tab);
             effects.push(Effect::Key(KeyCode::Enter.into()));
             return effects;
         }
+
         if self.step().commands.is_empty() {
             let text = "An exercise has no command to type. Press h for a hint.";
             self.note = Some((text.to_owned(), Tone::Plain));
@@ -436,6 +451,7 @@ impl Model {
         if self.command >= self.step().commands.len() {
             return self.act(Action::Next);
         }
+
         let tab = self.tab_of_step();
         self.focus = Focus::Shell;
         let mut effects = self.show(tab);
@@ -534,17 +550,12 @@ impl Model {
             WatchEvent::Optional(optional) => self.optional = optional,
             WatchEvent::Ending(ending) => self.ending = ending,
             WatchEvent::Checks(step, checks, busy) if step == self.at => {
-                (self.checks, self.busy) = (checks, busy.map(|what| format!("in progress: {what}")));
+                self.checks = checks;
+                self.busy = busy.map(|what| format!("in progress: {what}"));
             }
             WatchEvent::Done(step) if step == self.at => {
-                let next = match self.lab.steps.get(step + 1) {
-                    Some(next) if self.optional.get(next).is_some() => " Ctrl-G n goes to an optional step.".to_owned(),
-                    Some(next) if self.hidden.contains(next) => " Ctrl-G n goes to the next step.".to_owned(),
-                    Some(next) => format!(" Ctrl-G n goes to {}.", next.title),
-                    None => String::new(),
-                };
-                let word = if self.step().kind == StepKind::Exercise { "Well done!" } else { "Done." };
-                (self.note, self.hint) = (Some((format!("{word}{next}"), Tone::Good)), None);
+                self.note = Some((self.done_message(), Tone::Good));
+                self.hint = None;
             }
             WatchEvent::NotSetUp(step, missing) if step == self.at => {
                 let text = format!(
@@ -553,9 +564,24 @@ impl Model {
                 );
                 self.note = Some((text, Tone::Alert));
             }
-            WatchEvent::Error(why) => (self.busy, self.checks) = (Some(why), Vec::new()),
+            WatchEvent::Error(why) => {
+                self.busy = Some(why);
+                self.checks = Vec::new();
+            }
             // These events are for a step that is no longer the current one.
             WatchEvent::Checks(..) | WatchEvent::Done(_) | WatchEvent::NotSetUp(..) => {}
         }
+    }
+
+    /// Says that the current step is done, and what comes next.
+    fn done_message(&self) -> String {
+        let done = if self.step().kind == StepKind::Exercise { "Well done!" } else { "Done." };
+        let next = match self.lab.steps.get(self.at + 1) {
+            Some(next) if self.optional.get(next).is_some() => "an optional step",
+            Some(next) if self.hidden.contains(next) => "the next step",
+            Some(next) => &next.title,
+            None => return done.to_owned(),
+        };
+        format!("{done} Ctrl-G n goes to {next}.")
     }
 }

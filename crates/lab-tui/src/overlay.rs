@@ -41,14 +41,18 @@ fn draw_details(model: &Model, top: usize, symbols: &Symbols, buffer: &mut Buffe
         buffer.set_line(1, y, line, window.width - 1);
     }
 
-    let heading = (0, panel::heading(model), symbols.above, top > 0);
-    let keys = "Up Down scroll  h hint  m close  Esc to the shell".to_owned();
-    let footer = (window.height - 1, keys, symbols.below, top + rows < lines.len());
-    for (y, text, arrow, has_more) in [heading, footer] {
-        let more = if has_more { format!(" {arrow} more ") } else { String::new() };
-        let room = usize::from(window.width) - columns(&more) - 1;
-        buffer.set_string(0, y, format!(" {:room$}{more}", cut(&text, room, symbols.cut)), theme::ACTIVE);
-    }
+    let more_above = (top > 0).then_some(symbols.above);
+    let more_below = (top + rows < lines.len()).then_some(symbols.below);
+    let keys = "Up Down scroll  h hint  m close  Esc to the shell";
+    draw_bar(0, &panel::heading(model), more_above, symbols, buffer);
+    draw_bar(window.height - 1, keys, more_below, symbols, buffer);
+}
+
+/// Draws a highlighted row. With an `arrow`, it says that there is more text in that direction.
+fn draw_bar(y: u16, text: &str, arrow: Option<&str>, symbols: &Symbols, buffer: &mut Buffer) {
+    let more = arrow.map(|arrow| format!(" {arrow} more ")).unwrap_or_default();
+    let room = usize::from(buffer.area.width) - columns(&more) - 1;
+    buffer.set_string(0, y, format!(" {:room$}{more}", cut(text, room, symbols.cut)), theme::ACTIVE);
 }
 
 fn help() -> Vec<Line<'static>> {
@@ -72,6 +76,7 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
             section = &step.section;
             lines.push(Line::styled(cut(section, width, symbols.cut), theme::STRONG));
         }
+
         let sign = match model.state(index) {
             StepState::Done => symbols.done,
             StepState::Skipped => symbols.skipped,
@@ -85,12 +90,14 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
             String::new()
         };
         let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, model.hidden.title(step)), width, symbols.cut);
+
         if index == selected {
             selected_line = lines.len();
         }
         let style = if index == selected { theme::ACTIVE } else { Style::new() };
         lines.push(Line::styled(format!("{text:width$}"), style));
     }
+
     // Centre the selected step, unless it is near either end of the list.
     let first = selected_line.saturating_sub(room / 2).min(lines.len().saturating_sub(room));
     lines.into_iter().skip(first).take(room).collect()
@@ -109,6 +116,7 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
             format!("Reset \"{title}\" to try it again? You may lose anything you created that isn't part of a step.")
         }
     };
+
     let mut lines = wrap(&[(text, theme::PLAIN)], width.min(56), &Vec::new(), &Vec::new());
     lines.push(Line::default());
     lines.push(Line::from(vec![
@@ -127,30 +135,34 @@ fn frame(title: &str, lines: &[Line<'_>], symbols: &Symbols, buffer: &mut Buffer
     let width = u16::try_from(inner + 4).unwrap_or(u16::MAX).min(window.width);
     let height = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX).min(window.height);
     let area = Rect::new((window.width - width) / 2, (window.height - height) / 2, width, height);
+
     for at in area.positions() {
         if let Some(cell) = buffer.cell_mut(at) {
             cell.reset();
         }
     }
-    let across = symbols.across.repeat(usize::from(width).saturating_sub(2));
-    let corners = if symbols.down == "|" { ["+", "+", "+", "+"] } else { ["┌", "┐", "└", "┘"] };
-    let bottom = area.bottom() - 1;
-    buffer.set_string(area.x, area.y, format!("{}{across}{}", corners[0], corners[1]), theme::FAINT);
-    buffer.set_string(area.x, bottom, format!("{}{across}{}", corners[2], corners[3]), theme::FAINT);
+    border(area, symbols, buffer);
     buffer.set_string(area.x + 2, area.y, format!(" {title} "), theme::STRONG);
-    for y in area.y + 1..bottom {
-        buffer.set_string(area.x, y, symbols.down, theme::FAINT);
-        buffer.set_string(area.right() - 1, y, symbols.down, theme::FAINT);
-    }
+
+    let bottom = area.bottom() - 1;
     for (line, y) in lines.iter().zip(area.y + 1..bottom) {
         buffer.set_line(area.x + 2, y, line, width.saturating_sub(4));
     }
     if lines.len() > usize::from(height).saturating_sub(2) {
-        buffer.set_string(
-            area.x + 2,
-            bottom,
-            format!(" {} enlarge the window to see more ", symbols.cut),
-            theme::FAINT,
-        );
+        let advice = format!(" {} enlarge the window to see more ", symbols.cut);
+        buffer.set_string(area.x + 2, bottom, advice, theme::FAINT);
+    }
+}
+
+fn border(area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
+    let across = symbols.across.repeat(usize::from(area.width).saturating_sub(2));
+    let corners = if symbols.down == "|" { ["+", "+", "+", "+"] } else { ["┌", "┐", "└", "┘"] };
+    let bottom = area.bottom() - 1;
+    buffer.set_string(area.x, area.y, format!("{}{across}{}", corners[0], corners[1]), theme::FAINT);
+    buffer.set_string(area.x, bottom, format!("{}{across}{}", corners[2], corners[3]), theme::FAINT);
+
+    for y in area.y + 1..bottom {
+        buffer.set_string(area.x, y, symbols.down, theme::FAINT);
+        buffer.set_string(area.right() - 1, y, symbols.down, theme::FAINT);
     }
 }

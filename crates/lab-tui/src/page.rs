@@ -134,23 +134,17 @@ impl Reader {
                     self.push_text(&format!("{kind:?}. "), TextStyle::Strong);
                 }
             }
+
             Tag::List(first) => {
                 self.end_text();
                 self.lists.push(*first);
             }
-            Tag::Item => {
-                self.marker = Some(match self.lists.last_mut() {
-                    Some(Some(number)) => {
-                        *number += 1;
-                        format!("{}.", *number - 1)
-                    }
-                    _ => "-".to_owned(),
-                });
-            }
+            Tag::Item => self.marker = Some(self.next_marker()),
+
             Tag::CodeBlock(kind) => {
                 self.end_text();
                 let fenced = matches!(kind, CodeBlockKind::Fenced(_));
-                self.step = step().filter(|_| fenced);
+                self.step = if fenced { step() } else { None };
                 self.code = Some(String::new());
             }
             Tag::HtmlBlock => {
@@ -167,6 +161,7 @@ impl Reader {
             TagEnd::Strong => self.strong = self.strong.saturating_sub(1),
             TagEnd::Emphasis => self.emphasis = self.emphasis.saturating_sub(1),
             TagEnd::BlockQuote(_) => self.quotes = self.quotes.saturating_sub(1),
+
             TagEnd::Paragraph => {
                 self.end_text();
                 self.close = false;
@@ -180,6 +175,7 @@ impl Reader {
                 self.lists.pop();
                 self.close = !self.lists.is_empty();
             }
+
             TagEnd::Heading(level) => {
                 let runs = std::mem::take(&mut self.runs);
                 self.put(Block::Heading(number(level), runs));
@@ -191,6 +187,7 @@ impl Reader {
                     None => self.put(Block::Code(code.trim_end().to_owned())),
                 }
             }
+
             TagEnd::TableCell => {
                 let cell = std::mem::take(&mut self.runs);
                 if let Some(row) = self.rows.last_mut() {
@@ -204,6 +201,14 @@ impl Reader {
             TagEnd::HtmlBlock => self.html(),
             _ => {}
         }
+    }
+
+    /// Returns the number or bullet of the innermost list's next item.
+    fn next_marker(&mut self) -> String {
+        let Some(Some(number)) = self.lists.last_mut() else { return "-".to_owned() };
+        let marker = format!("{number}.");
+        *number += 1;
+        marker
     }
 
     fn style(&self) -> TextStyle {
@@ -248,24 +253,29 @@ impl Reader {
             if self.folded && !before.trim().is_empty() {
                 self.put(Block::Text(vec![Run { text: plain(before), style: TextStyle::Plain }]));
             }
+
             rest = after;
             if after.starts_with("/details") {
                 self.folded = false;
             } else if after.starts_with("summary") {
                 let summary = between(after, "<summary>", "</summary>").or_else(|| between(after, ">", "</summary>"));
+                // The summary stays visible, and what follows it is folded.
                 self.folded = false;
                 self.put(Block::Fold(inline(summary.unwrap_or_default())));
                 self.folded = true;
                 rest = after.split_once("</summary>").map_or("", |(_, rest)| rest);
             } else if after.starts_with("figure") {
-                let shown = between(after, "aria-label=\"", "\"").map(plain).unwrap_or_default();
-                let caption = between(after, "<figcaption>", "</figcaption>").map(plain).unwrap_or_default();
-                let words = [shown, caption].into_iter().filter(|part| !part.is_empty());
-                self.put(Block::Picture(words.collect::<Vec<_>>().join(" ")));
+                self.put(Block::Picture(describe_figure(after)));
                 rest = after.split_once("</figure>").map_or("", |(_, rest)| rest);
             }
         }
     }
+}
+
+fn describe_figure(html: &str) -> String {
+    let label = between(html, "aria-label=\"", "\"").map(plain).unwrap_or_default();
+    let caption = between(html, "<figcaption>", "</figcaption>").map(plain).unwrap_or_default();
+    [label, caption].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
 fn number(level: HeadingLevel) -> u8 {
@@ -330,6 +340,7 @@ mod tests {
                 other => panic!("{other:?}"),
             })
             .collect();
+
         let line = |depth, marker, close, text: &str| (depth, marker, close, text.to_owned());
         assert_eq!(
             actual,

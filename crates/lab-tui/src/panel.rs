@@ -74,6 +74,7 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
     if step.checks.is_empty() {
         lines.push(Line::styled("This step has no checks.", theme::FAINT));
     }
+
     if let Some(busy) = &model.busy {
         lines.extend(wrap(&[(busy.clone(), theme::FAINT)], width, &indent(), &indent()));
     }
@@ -122,6 +123,7 @@ fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let Some(hint) = &model.hint else { return Vec::new() };
     let step = model.step();
     let mut lines = vec![Line::default()];
+
     let failure_hint = model.checks.iter().find(|check| !is_satisfied(check)).and_then(|check| check.hint.as_ref());
     for line in failure_hint.iter().flat_map(|text| text.lines().skip(1)) {
         let next = vec![(" ".repeat(8), theme::PLAIN)];
@@ -130,6 +132,7 @@ fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     if failure_hint.is_some() && hint.shown > 0 {
         lines.push(Line::default());
     }
+
     for number in 1..hint.shown {
         lines.extend(numbered_hint(step, number, width, symbols));
     }

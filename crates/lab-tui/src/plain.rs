@@ -2,6 +2,7 @@
 //! checks as they pass, and reads simple commands.
 
 use std::io::{Write, stdin, stdout};
+use std::ops::ControlFlow;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use lab::report::CheckReport;
@@ -70,6 +71,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
         ending: None,
         watcher,
     };
+
     print_line(&format!("{}. Type one of: {COMMANDS}.", reader.active.lab.title));
     reader.print_step();
     reader.listen(&events, &receiver)
@@ -84,7 +86,8 @@ fn print_line(text: &str) {
 /// shell.
 fn read_line(events: Sender<Event>) {
     std::thread::spawn(move || {
-        let (mut line, mut byte) = (Vec::new(), [0]);
+        let mut line = Vec::new();
+        let mut byte = [0];
         while !line.ends_with(b"\n") && nix::unistd::read(stdin(), &mut byte) == Ok(1) {
             line.push(byte[0]);
         }
@@ -102,8 +105,8 @@ impl Reader {
                 Event::Line(None) => return Ok(()),
                 Event::Line(Some(line)) => {
                     match self.execute(&line) {
-                        Ok(true) => {}
-                        Ok(false) => return Ok(()),
+                        Ok(ControlFlow::Continue(())) => {}
+                        Ok(ControlFlow::Break(())) => return Ok(()),
                         Err(error) => print_line(&error.to_string()),
                     }
                     read_line(events.clone());
@@ -117,11 +120,12 @@ impl Reader {
         &self.active.lab.steps[self.at]
     }
 
-    /// Runs a command line. Returns `false` to quit.
-    fn execute(&mut self, line: &str) -> Result<bool, CliError> {
+    /// Runs a command line. Breaks if the learner quits.
+    fn execute(&mut self, line: &str) -> Result<ControlFlow<()>, CliError> {
         self.active.refresh()?;
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let id = self.step().id.clone();
+
         match word {
             "" => {}
             "next" | "n" => self.next()?,
@@ -143,10 +147,10 @@ impl Reader {
             }
             "reveal" => self.reveal()?,
             "answers" => self.answers(),
-            "quit" | "q" | "exit" => return Ok(false),
+            "quit" | "q" | "exit" => return Ok(ControlFlow::Break(())),
             _ => print_line(&format!("Type one of: {COMMANDS}.")),
         }
-        Ok(true)
+        Ok(ControlFlow::Continue(()))
     }
 
     fn next(&mut self) -> Result<(), CliError> {
@@ -209,13 +213,15 @@ impl Reader {
     }
 
     fn go_to(&mut self, at: usize) {
-        (self.at, self.checks, self.busy) = (at, Vec::new(), None);
+        self.at = at;
+        self.checks = Vec::new();
+        self.busy = None;
         self.watcher.watch_step(Some(at));
         self.print_step();
     }
 
-    /// Prints the current step and the text that introduces it.
-    fn print_step(&self) {
+    /// Prints the text between the previous step and the current one.
+    fn print_introduction(&self) {
         let state = |_: &Step| StepState::Open;
         let options = LayoutOptions {
             width: WIDTH,
@@ -228,16 +234,24 @@ impl Reader {
         };
         let sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
+
         print_line("");
         for line in sheet.lines.get(lines.from..lines.head).unwrap_or_default() {
             print_line(line.to_string().trim_end());
         }
+    }
+
+    /// Prints the current step and the text that introduces it.
+    fn print_step(&self) {
+        self.print_introduction();
+
         let step = self.step();
         if self.hidden.contains(step) {
             print_line(&format!("Step {}: {} {PREDICT}", step.number, self.hidden.title(step)));
         } else {
             print_line(&heading(step));
         }
+
         match step.kind {
             StepKind::Demo => {
                 for command in &step.commands {
@@ -301,7 +315,8 @@ impl Reader {
                         print_line(&format!("Passes now: {}", now.words));
                     }
                 }
-                (self.checks, self.busy) = (checks, busy);
+                self.checks = checks;
+                self.busy = busy;
                 if std::mem::take(&mut self.check_requested) {
                     self.print_checks();
                 }
@@ -314,6 +329,8 @@ impl Reader {
             WatchEvent::Done(at) if at == self.at => {
                 print_line(&format!("Done: {}. Type `next` to continue.", self.step().title))
             }
+
+            // The watcher repeats these messages, so `busy` remembers the last one.
             WatchEvent::NotSetUp(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
                 print_line(&not_set_up_message(&missing));
                 self.busy = Some(missing);

@@ -61,25 +61,32 @@ pub struct StepLines {
 pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet {
     let mut sheet = Sheet { lines: Vec::new(), steps: vec![StepLines::default(); lab.steps.len()] };
     let width = options.width.min(MAX_WIDTH);
-    let mut from = 0;
+    let mut introduction_start = 0;
+
     for item in items.iter().filter(|item| options.fold.is_none() || !item.folded) {
         if !item.close && !sheet.lines.is_empty() {
             sheet.lines.push(Line::default());
         }
+
         if let Block::Step(at) = item.block {
             let head = sheet.lines.len();
-            sheet
-                .lines
-                .extend(lab.steps.get(at).into_iter().flat_map(|step| self::step(lab, step, at, width, options)));
+            if let Some(step) = lab.steps.get(at) {
+                sheet.lines.extend(self::step(lab, step, at, width, options));
+            }
             let end = sheet.lines.len();
             if let Some(lines) = sheet.steps.get_mut(at) {
-                *lines = StepLines { from: from.min(head), head, end };
+                *lines = StepLines { from: introduction_start.min(head), head, end };
             }
-            from = end + 1;
+            introduction_start = end + 1;
         } else {
             sheet.lines.extend(block(item, width, options.symbols));
         }
-        if let (Block::Fold(_), Some(fold), Some(line)) = (&item.block, options.fold, sheet.lines.last_mut()) {
+
+        // After the caption of collapsed text, say how to expand it.
+        if matches!(item.block, Block::Fold(_))
+            && let Some(fold) = options.fold
+            && let Some(line) = sheet.lines.last_mut()
+        {
             line.spans.push(Span::styled(format!(": {fold}"), theme::FAINT));
         }
     }
@@ -100,19 +107,22 @@ pub fn piece(text: &str, width: usize, symbols: &Symbols) -> Vec<Line<'static>> 
 
 /// Converts Markdown spans to styled text, applying `style` on top of each span's own style.
 pub fn pieces(runs: &[Run], style: Style, symbols: &Symbols) -> Pieces {
-    let text = |run: &Run| match run.style {
-        TextStyle::Code => format!("{0}{1}{0}", symbols.code, run.text),
-        _ => run.text.clone(),
-    };
-    runs.iter().map(|run| (text(run), theme::of(run.style).patch(style))).collect()
+    let mut pieces = Vec::new();
+    for run in runs {
+        let quote = if run.style == TextStyle::Code { symbols.code } else { "" };
+        pieces.push((format!("{quote}{}{quote}", run.text), theme::of(run.style).patch(style)));
+    }
+    pieces
 }
 
 fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    // The first line has the list marker, and the following lines hang below its text.
     let depth = item.depth.saturating_sub(1) * 2 + if item.quoted { 2 } else { 0 };
     let marker = item.marker.as_ref().map_or_else(String::new, |marker| format!("{marker} "));
     let hang = if item.depth > 0 { columns(&marker).max(2) } else { 0 };
     let first = vec![(format!("{}{marker:hang$}", " ".repeat(depth)), theme::PLAIN)];
     let next = vec![(" ".repeat(depth + hang), theme::PLAIN)];
+
     match &item.block {
         Block::Heading(level, runs) => {
             let style = if *level <= 2 { theme::TITLE } else { theme::STRONG };
@@ -132,49 +142,67 @@ fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
 
 /// Lays out a table. If it is too wide, the widest columns are narrowed and their cells wrap.
 fn table(rows: &[Vec<Vec<Run>>], width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
-    let cell_width =
-        |cell: &Vec<Run>| pieces(cell, theme::PLAIN, symbols).iter().map(|(text, _)| columns(text)).sum::<usize>();
+    let widths = column_widths(rows, width, symbols);
+    let Some((header, body)) = rows.split_first() else { return Vec::new() };
+
+    let mut lines = table_row(header, &widths, theme::STRONG, symbols);
+    let rule = widths.iter().map(|width| symbols.across.repeat(*width)).collect::<Vec<_>>().join("  ");
+    lines.push(Line::styled(rule, theme::FAINT));
+    for row in body {
+        lines.extend(table_row(row, &widths, theme::PLAIN, symbols));
+    }
+    lines
+}
+
+fn column_widths(rows: &[Vec<Vec<Run>>], width: usize, symbols: &Symbols) -> Vec<usize> {
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let mut widths: Vec<usize> =
-        (0..count).map(|at| rows.iter().filter_map(|row| row.get(at)).map(cell_width).max().unwrap_or(0)).collect();
+    let mut widths: Vec<usize> = vec![0; count];
+    for row in rows {
+        for (column, cell) in row.iter().enumerate() {
+            let needed = pieces(cell, theme::PLAIN, symbols).iter().map(|(text, _)| columns(text)).sum();
+            widths[column] = widths[column].max(needed);
+        }
+    }
+
+    // Columns are two spaces apart.
     let room = width.saturating_sub(2 * count.saturating_sub(1)).max(count);
     while widths.iter().sum::<usize>() > room {
         if let Some(widest) = widths.iter_mut().max_by_key(|width| **width) {
             *widest -= 1;
         }
     }
+    widths
+}
+
+/// Wraps each cell within its column, and puts the cells' lines side by side.
+fn table_row(row: &[Vec<Run>], widths: &[usize], style: Style, symbols: &Symbols) -> Vec<Line<'static>> {
+    let mut cells = Vec::new();
+    for (cell, width) in row.iter().zip(widths) {
+        cells.push(wrap(&pieces(cell, style, symbols), *width, &Vec::new(), &Vec::new()));
+    }
+
     let mut lines = Vec::new();
-    for (number, row) in rows.iter().enumerate() {
-        let cells: Vec<Vec<Line<'static>>> = (row.iter().zip(&widths))
-            .map(|(cell, width)| {
-                let style = if number == 0 { theme::STRONG } else { theme::PLAIN };
-                wrap(&pieces(cell, style, symbols), *width, &Vec::new(), &Vec::new())
-            })
-            .collect();
-        for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
-            let mut spans = Vec::new();
-            for (cell, width) in cells.iter().zip(&widths) {
-                let line = cell.get(at).cloned().unwrap_or_default();
-                let missing = width.saturating_sub(line.width()) + 2;
-                spans.extend(line.spans);
-                spans.push(Span::raw(" ".repeat(missing)));
-            }
-            lines.push(Line::from(spans));
+    for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+        let mut spans = Vec::new();
+        for (cell, width) in cells.iter().zip(widths) {
+            let line = cell.get(at).cloned().unwrap_or_default();
+            let missing = width.saturating_sub(line.width()) + 2;
+            spans.extend(line.spans);
+            spans.push(Span::raw(" ".repeat(missing)));
         }
-        if number == 0 {
-            let rule = widths.iter().map(|width| symbols.across.repeat(*width)).collect::<Vec<_>>().join("  ");
-            lines.push(Line::styled(rule, theme::FAINT));
-        }
+        lines.push(Line::from(spans));
     }
     lines
 }
 
 fn step(lab: &Lab, step: &Step, at: usize, width: usize, options: &LayoutOptions<'_>) -> Vec<Line<'static>> {
     let is_current = options.at == Some(at);
-    let bar = match is_current {
-        true => Span::styled(format!("{} ", options.symbols.here), theme::STRONG),
-        false => Span::styled(format!("{} ", options.symbols.bar), theme::FAINT),
+    let bar = if is_current {
+        Span::styled(format!("{} ", options.symbols.here), theme::STRONG)
+    } else {
+        Span::styled(format!("{} ", options.symbols.bar), theme::FAINT)
     };
+
     let width = width.saturating_sub(2);
     let mut lines = wrap(&head(lab, step, options), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
     match step.kind {
@@ -188,6 +216,7 @@ fn step(lab: &Lab, step: &Step, at: usize, width: usize, options: &LayoutOptions
         }
         StepKind::Exercise => lines.extend(piece(&step.task, width, options.symbols)),
     }
+
     for line in &mut lines {
         line.spans.insert(0, bar.clone());
     }
@@ -231,11 +260,12 @@ pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
 fn output(command: &Command, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let text = command.recording.as_ref().map(|recording| recording.text.as_str()).unwrap_or_default();
     let shown = if text.lines().count() > OUTPUT_LINES + 1 { OUTPUT_LINES } else { OUTPUT_LINES + 1 };
-    let line = |line: &str| {
-        let text = line.replace("[..]", symbols.cut).replace('\t', "  ");
-        Line::from(Span::styled(cut(&text, width, symbols.cut), theme::FAINT))
-    };
-    let mut lines: Vec<Line<'static>> = text.lines().take(shown).map(line).collect();
+    let mut lines = Vec::new();
+    for line in text.lines().take(shown) {
+        let line = line.replace("[..]", symbols.cut).replace('\t', "  ");
+        lines.push(Line::from(Span::styled(cut(&line, width, symbols.cut), theme::FAINT)));
+    }
+
     let hidden = text.lines().count().saturating_sub(shown);
     if hidden > 0 {
         lines.push(Line::from(Span::styled(format!("{} {}", symbols.cut, count(hidden, "more line")), theme::FAINT)));

@@ -28,7 +28,9 @@ impl Shell {
         let (typed, keys) = channel();
         let emulator = Arc::new(Mutex::new(Emulator::new(size, typed.clone())));
         let has_output = Arc::new(AtomicBool::new(false));
-        let (screen, notified) = (Arc::clone(&emulator), Arc::clone(&has_output));
+
+        let screen = Arc::clone(&emulator);
+        let notified = Arc::clone(&has_output);
         let print = move |bytes: &[u8]| {
             lock(&screen).print(bytes);
             if !notified.swap(true, Ordering::SeqCst) {

@@ -83,10 +83,12 @@ fn render(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> 
     };
     let sheet = prose::lay_out(&page::chapter(CHAPTER, &model.lab), &model.lab, &options);
     model.page = Page { lines: sheet.lines.len(), seen: areas.text.height.into(), steps: sheet.steps.clone() };
+
     let (answers, _answered) = std::sync::mpsc::channel();
     let mut shell = Emulator::new((areas.shell.height, areas.shell.width), answers);
     shell.print(b"manager1$ docker ps\r\n\x1b[31mred\x1b[m");
     let view = View { text: &sheet.lines, step: &step, shell: Some(&shell), symbols, colours: true };
+
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
     let draw = |frame: &mut ratatui::Frame<'_>| {
         draw(model, &areas, &view, frame.buffer_mut());
@@ -237,7 +239,8 @@ fn every_dialog_renders_at_every_size() {
         for focus in [Focus::Shell, Focus::Book, Focus::Scrollback] {
             for size in [(1, 1), (20, 5), (56, 14), (57, 40), (80, 24), (126, 14), (200, 60)] {
                 let mut model = model();
-                (model.dialog, model.focus) = (dialog, focus);
+                model.dialog = dialog;
+                model.focus = focus;
                 report_all(&mut model, Status::Error);
                 model.hinted(0, 3);
                 let shown = render(&mut model, size, &ASCII);

@@ -2,7 +2,7 @@
 //!
 //! The loop never blocks on a node. Slow work runs on other threads, which send an event when they finish.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
@@ -103,6 +103,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     let mut chapter = page::chapter(chapter, &active.lab);
     // The title bar already shows the chapter's title.
     chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));
+
     let mut workbook = Workbook {
         chapter,
         shells: Vec::new(),
@@ -119,12 +120,14 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
         active,
         model,
     };
+
     let signals = Signals::catch().map_err(CliError::io("cannot install signal handlers"))?;
     let mut window = Window::open().map_err(CliError::io("cannot set up the terminal"))?;
     if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
         // If only one pane fits, start with the book.
         workbook.model.focus = Focus::Book;
     }
+
     workbook.listen(signals);
     workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
     let result = workbook.event_loop(&mut window, &receiver);
@@ -144,6 +147,7 @@ impl Workbook {
             }
             let _ = keys.send(Event::Stop);
         });
+
         let events = self.events.clone();
         std::thread::spawn(move || {
             signals.wait();
@@ -158,6 +162,7 @@ impl Workbook {
     fn event_loop(&mut self, window: &mut Window, receiver: &Receiver<Event>) -> std::io::Result<()> {
         let mut last_draw = Instant::now();
         self.draw(window)?;
+
         loop {
             let Ok(first) = receiver.recv() else { return Ok(()) };
             let mut next = Some(first);
@@ -172,6 +177,7 @@ impl Workbook {
                     Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 };
             }
+
             self.draw(window)?;
             last_draw = Instant::now();
         }
@@ -187,6 +193,7 @@ impl Workbook {
             }
             Event::Input(Input::Mouse(mouse)) => self.mouse(window, &mouse),
             Event::Input(_) => Vec::new(),
+
             Event::Watch(watch_event) => {
                 self.model.on_watch_event(watch_event);
                 Vec::new()
@@ -201,6 +208,7 @@ impl Workbook {
                 }
                 Vec::new()
             }
+
             Event::Printed => Vec::new(),
             Event::Ended(tab, code) => {
                 if let Some(shell) = self.shells.get(tab).and_then(Option::as_ref) {
@@ -210,6 +218,7 @@ impl Workbook {
             }
             Event::Stop => return false,
         };
+
         let keep_running = self.act(window, effects);
         self.type_pending();
         keep_running
@@ -227,6 +236,7 @@ impl Workbook {
                 Effect::Open(tab) if self.shells.get(tab).is_some_and(Option::is_some) => {}
                 Effect::Open(tab) | Effect::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
                 Effect::Close(tab) => self.shells.truncate(tab),
+
                 Effect::Watch(step) => self.watcher.watch_step(step),
                 Effect::Hint(step) => self.in_background(move |active| {
                     let wanted = active.lab.steps.get(step).cloned()?;
@@ -237,6 +247,7 @@ impl Workbook {
                     active.move_past(&passed).ok()?;
                     None
                 }),
+
                 Effect::Scroll(lines) => {
                     if let Some(shell) = self.shell() {
                         shell.emulator().scroll(lines);
@@ -259,7 +270,8 @@ impl Workbook {
 
     /// Runs `work` on another thread and sends its result to the event loop.
     fn in_background(&self, work: impl FnOnce(&mut ActiveLab) -> Option<Event> + Send + 'static) {
-        let (mut active, events) = (self.active.clone(), self.events.clone());
+        let mut active = self.active.clone();
+        let events = self.events.clone();
         std::thread::spawn(move || {
             if let Some(event) = work(&mut active) {
                 let _ = events.send(event);
@@ -270,29 +282,20 @@ impl Workbook {
     /// Starts the shell for a tab.
     fn open(&mut self, tab: usize, window: Rect) {
         let Some(kind) = self.model.tabs.get(tab).map(|tab| tab.kind.clone()) else { return };
-        let (active, tools) = (self.active.clone(), self.tools.clone());
-        let open = move |size: (u16, u16)| match kind {
-            Kind::Node(node) => {
-                let cluster = active.cluster()?;
-                let shell = cluster.open_shell(&node, size, &host_shell::environment())?;
-                Opened::on_node(shell).map_err(OpenError::Io)
-            }
-            Kind::Host => Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io),
-            Kind::Pull(images) => Opened::on_host(host_shell::pull(&images), size).map_err(OpenError::Io),
-            Kind::Work(work, step) => {
-                let step = active.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
-                Opened::on_host(host_shell::work(work, &step), size).map_err(OpenError::Io)
-            }
-        };
         let shell = areas::divide(window, &self.model, 2).shell;
         let size = if shell.is_empty() { (window.height, window.width) } else { (shell.height, shell.width) };
-        let (printed, ended) = (self.events.clone(), self.events.clone());
+
+        let active = self.active.clone();
+        let tools = self.tools.clone();
+        let printed = self.events.clone();
+        let ended = self.events.clone();
         let shell = Shell::start(
-            open,
+            move |size| open_terminal(kind, &active, &tools, size),
             size,
             move || drop(printed.send(Event::Printed)),
             move |code| drop(ended.send(Event::Ended(tab, code))),
         );
+
         while self.shells.len() <= tab {
             self.shells.push(None);
         }
@@ -308,6 +311,7 @@ impl Workbook {
         {
             shell.resize((self.areas.shell.height, self.areas.shell.width));
         }
+
         let emulator = self.shell().map(Shell::emulator);
         let view = View {
             text: &self.sheet.lines,
@@ -324,6 +328,7 @@ impl Workbook {
         if area.is_empty() {
             return;
         }
+
         let key = LayoutKey {
             width: area.width.saturating_sub(2),
             at: self.model.at,
@@ -332,7 +337,8 @@ impl Workbook {
             progress: self.model.progress.clone(),
             optional: self.model.optional.clone(),
         };
-        let before = self.layout_key.as_ref().map(|before| before.width);
+        let width_before = self.layout_key.as_ref().map(|before| before.width);
+
         if self.layout_key.as_ref() != Some(&key) {
             let state = |step: &lab::Step| key.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
             let options = LayoutOptions {
@@ -348,12 +354,29 @@ impl Workbook {
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
+
         // The scroll position is a line number, so it's no longer valid once the text is wrapped to a new width. Scroll
         // to the current step instead.
-        if before != Some(key.width) {
+        if width_before != Some(key.width) {
             self.model.show_step();
         }
         self.layout_key = Some(key);
+
+        // Keep the position within the text, which may have become shorter.
         self.model.scroll(0);
     }
+}
+
+/// Starts a tab's program. This can block on a node.
+fn open_terminal(kind: Kind, active: &ActiveLab, tools: &Path, size: (u16, u16)) -> Result<Opened, OpenError> {
+    let opened = match kind {
+        Kind::Node(node) => Opened::on_node(active.cluster()?.open_shell(&node, size, &host_shell::environment())?),
+        Kind::Host => Opened::on_host(host_shell::shell(tools), size),
+        Kind::Pull(images) => Opened::on_host(host_shell::pull(&images), size),
+        Kind::Work(work, step) => {
+            let step = active.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
+            Opened::on_host(host_shell::work(work, &step), size)
+        }
+    };
+    Ok(opened?)
 }

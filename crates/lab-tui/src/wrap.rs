@@ -17,23 +17,22 @@ pub fn columns(text: &str) -> usize {
 pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pieces) -> Vec<Line<'static>> {
     let mut out = Out { width: width.max(1), next: next.clone(), lines: Vec::new(), line: first.clone(), used: 0 };
     out.used = measure(first);
+
+    // Whitespace is held back until the next word, which turns it into one space or a line break.
     let mut gap: Option<Style> = None;
     let mut has_word = false;
     for word in words(pieces) {
         match word {
-            Word::Blank(style) => gap = Some(style),
+            Word::Blank(style) if has_word => gap = Some(style),
+            Word::Blank(_) => {}
             Word::Solid(word) => {
-                let word_width = measure(&word);
-                let blank = usize::from(gap.is_some() && has_word);
-                if has_word && out.used + blank + word_width > out.width {
-                    out.end_line();
-                } else if let Some(style) = gap.filter(|_| has_word) {
-                    out.push(" ", style);
+                if let Some(style) = gap.take() {
+                    let fits = out.used + 1 + measure(&word) <= out.width;
+                    if fits { out.push(" ", style) } else { out.end_line() }
                 }
                 for (text, style) in word {
                     out.push(&text, style);
                 }
-                gap = None;
                 has_word = true;
             }
         }

@@ -57,19 +57,20 @@ impl Workbook {
     pub(super) fn type_pending(&mut self) {
         let Some(PendingCommand { tab, line: Some(line), .. }) = &self.pending else { return };
         let Some(Some(shell)) = self.shells.get(*tab) else { return };
-        let (ready, modes) = {
-            let emulator = shell.emulator();
-            (emulator.has_begun(), emulator.modes())
-        };
-        if !ready {
+        let emulator = shell.emulator();
+        if !emulator.has_begun() {
             return;
         }
+        let modes = emulator.modes();
+        drop(emulator);
+
         if modes.alternate_screen {
             let text = "Can't type the command while a full-screen program is running. Quit that program first.";
             self.model.note = Some((text.to_owned(), Tone::Alert));
             self.pending = None;
             return;
         }
+
         shell.send_input(key_bytes::command(line, modes));
         if let Some(pending) = self.pending.take() {
             pending.keys.iter().for_each(|key| self.key(pending.tab, key));
@@ -77,34 +78,42 @@ impl Workbook {
     }
 
     pub(super) fn mouse(&mut self, window: &mut Window, mouse: &MouseEvent) -> Vec<Effect> {
-        let at = (mouse.column, mouse.row);
+        let MouseEvent { column, row, .. } = *mouse;
+        let is_click = matches!(mouse.kind, MouseEventKind::Down(_));
         let wheel = match mouse.kind {
             MouseEventKind::ScrollUp => 3,
             MouseEventKind::ScrollDown => -3,
             _ => 0,
         };
+
         if let Some(Dialog::Details(top)) = self.model.dialog {
             self.model.scroll_details(top, -wheel);
-            return Vec::new();
-        }
-        if self.areas.in_book(at.0, at.1) {
-            match mouse.kind {
-                MouseEventKind::Down(_) => self.model.focus = Focus::Book,
-                _ => self.model.scroll(-wheel),
+        } else if self.areas.in_book(column, row) {
+            if is_click {
+                self.model.focus = Focus::Book;
+            } else {
+                self.model.scroll(-wheel);
             }
-            return Vec::new();
+        } else if is_click && self.areas.tabs.contains((column, row).into()) {
+            if let Some(tab) = draw::tab_at(&self.model, self.areas.tabs, column) {
+                return self.model.go_to_tab(tab);
+            }
+        } else if let Some(at) = self.areas.in_shell(column, row) {
+            self.mouse_in_shell(window, mouse, at, wheel);
         }
-        if self.areas.tabs.contains(at.into()) && matches!(mouse.kind, MouseEventKind::Down(_)) {
-            return draw::tab_at(&self.model, self.areas.tabs, at.0)
-                .map_or_else(Vec::new, |tab| self.model.go_to_tab(tab));
-        }
-        let (Some(at), Some(shell)) = (self.areas.in_shell(at.0, at.1), self.shell()) else { return Vec::new() };
+        Vec::new()
+    }
+
+    /// Passes a mouse event to a program that wants it. Otherwise selects, pastes, or scrolls back by `wheel` lines.
+    fn mouse_in_shell(&mut self, window: &mut Window, mouse: &MouseEvent, at: (u16, u16), wheel: i32) {
+        let Some(shell) = self.shell() else { return };
         let mut emulator = shell.emulator();
         let modes = emulator.modes();
         if modes.mouse || (modes.alternate_screen && wheel != 0) {
             shell.send_input(key_bytes::mouse(mouse, at, modes));
-            return Vec::new();
+            return;
         }
+
         let mut copied = None;
         match mouse.kind {
             MouseEventKind::Down(MouseButton::Left) => emulator.select_from(at),
@@ -118,6 +127,7 @@ impl Workbook {
             _ => emulator.scroll(wheel),
         }
         drop(emulator);
+
         if let Some(text) = copied {
             // A terminal without OSC 52 clipboard support ignores the copy request, but middle-click paste still works.
             let _ = window.copy(&text);
@@ -126,6 +136,5 @@ impl Workbook {
         if matches!(mouse.kind, MouseEventKind::Down(_)) {
             self.model.focus = Focus::Shell;
         }
-        Vec::new()
     }
 }
