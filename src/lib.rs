@@ -36,6 +36,7 @@ pub fn main() -> ExitCode {
     let called_as = args.first().and_then(|arg0| Path::new(arg0).file_name()).and_then(|name| name.to_str());
     let mode = args.get(1).and_then(|arg| arg.to_str());
     let rest = args.get(2..).unwrap_or_default();
+
     match (called_as, mode) {
         // This arm comes first, so that `docker probe` is treated as an unknown `docker` command and not as swarmlab's
         // internal `probe` subcommand.
@@ -48,6 +49,8 @@ pub fn main() -> ExitCode {
         (Some(name), _) if stand_ins::NAMES.contains(&name) => stand_ins::main(name, &args[1..]),
         (Some(editor::NAME), _) => editor::main(&strings(args.get(1..).unwrap_or_default()).collect::<Vec<_>>()),
         (Some("netview"), _) => netview::main(args),
+
+        // Under its own name, the first argument selects the mode.
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),
         (_, Some("attendant")) => daemon::main(rest),
         (_, Some("forwarder")) => forward::main(rest),

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use super::remedy::with_remedy;
 use lab_learner::consent::Consent;
 use lab_runner::error::CliError;
 
@@ -68,10 +69,11 @@ pub struct Listen {
 impl Listen {
     /// Returns the address, if one was given. Fails if it can't be bound on this machine.
     pub fn address(&self) -> Result<Option<IpAddr>, CliError> {
-        if let Some(address) = self.listen {
-            let refused =
-                |error| CliError::usage(format!("--listen {address}: {error}; use an IP address of this machine"));
-            TcpListener::bind((address, 0)).map_err(refused)?;
+        if let Some(address) = self.listen
+            && let Err(error) = TcpListener::bind((address, 0))
+        {
+            let error = with_remedy(error, "use an IP address of this machine");
+            return Err(CliError::caused_by(format!("--listen {address}"), error));
         }
         Ok(self.listen)
     }

@@ -1,6 +1,6 @@
 //! `swarmlab book`: builds the book without an mdBook installation, and checks its links.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
@@ -46,43 +46,52 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     match &args.action {
-        Action::Build { dest, online } => {
-            let machine = online.as_deref().map(online::Machine::read).transpose().map_err(CliError::other)?;
-            if online.is_some() {
-                lab_web::check_libraries().map_err(|missing| CliError::usage(missing.to_string()))?;
-            }
-            let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
-            let built = build(&content, dest.as_deref(), true)?;
-            if let Some(machine) = machine {
-                let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-                online::publish(&built, &content.tree(scratch.path())?, &machine)
-                    .map_err(CliError::io("cannot build the online book"))?;
-                say!("Built the book in {}. Upload that directory to any static web host.", built.display());
-                return Ok(ExitCode::SUCCESS);
-            }
-            say!("Built the book in {}. Open {} to read it.", built.display(), built.join("index.html").display());
-            Ok(ExitCode::SUCCESS)
-        }
-        Action::Check { built } => {
-            let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-            let built = match built {
-                Some(built) => built.clone(),
-                None => build(&content, Some(scratch.path()), true)?,
-            };
-            let found = links::check(&built).map_err(CliError::io("cannot read the built book"))?;
-            for broken in &found.broken {
-                say!("{broken}");
-            }
-            say!("Checked {} pages with {} links and images: {} broken", found.pages, found.links, found.broken.len());
-            let mut has_sound_quizzes = true;
-            for id in content.ids()? {
-                let source = content.source(&id)?;
-                for problem in lab_runner::preprocessor::quiz::problems(&lab::unix_text(&source.chapter)) {
-                    say!("{}: {problem}", source.chapter_path);
-                    has_sound_quizzes = false;
-                }
-            }
-            Ok(if found.broken.is_empty() && has_sound_quizzes { ExitCode::SUCCESS } else { ExitCode::from(1) })
+        Action::Build { dest, online } => build_book(&content, dest.as_deref(), online.as_deref()),
+        Action::Check { built } => check_book(&content, built.as_deref()),
+    }
+}
+
+fn build_book(content: &Content, dest: Option<&Path>, machine: Option<&Path>) -> Result<ExitCode, CliError> {
+    let machine = machine.map(online::Machine::read).transpose().map_err(CliError::other)?;
+    if machine.is_some() {
+        lab_web::check_libraries().map_err(CliError::other)?;
+    }
+
+    let default_dest = content.folder().is_none().then_some(Path::new("swarmlab-book"));
+    let built = build(content, dest.or(default_dest), true)?;
+
+    if let Some(machine) = machine {
+        let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
+        online::publish(&built, &content.tree(scratch.path())?, &machine)
+            .map_err(CliError::io("cannot build the online book"))?;
+        say!("Built the book in {}. Upload that directory to any static web host.", built.display());
+    } else {
+        say!("Built the book in {}. Open {} to read it.", built.display(), built.join("index.html").display());
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check_book(content: &Content, built: Option<&Path>) -> Result<ExitCode, CliError> {
+    let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
+    let built = match built {
+        Some(built) => built.to_owned(),
+        None => build(content, Some(scratch.path()), true)?,
+    };
+
+    let found = links::check(&built).map_err(CliError::io("cannot read the built book"))?;
+    for broken in &found.broken {
+        say!("{broken}");
+    }
+    say!("Checked {} pages with {} links and images: {} broken", found.pages, found.links, found.broken.len());
+
+    let mut has_sound_quizzes = true;
+    for id in content.ids()? {
+        let source = content.source(&id)?;
+        for problem in lab_runner::preprocessor::quiz::problems(&lab::unix_text(&source.chapter)) {
+            say!("{}: {problem}", source.chapter_path);
+            has_sound_quizzes = false;
         }
     }
+
+    Ok(if found.broken.is_empty() && has_sound_quizzes { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }

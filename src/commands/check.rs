@@ -41,18 +41,16 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             "your teacher has turned off `swarmlab check` for this assignment; run `swarmlab submit` when you're done",
         ));
     }
+
     let cluster = active.cluster()?;
-    if args.of.step.is_none()
-        && homework.is_none()
-        && let Some(next) = active.overtaken_by(&*cluster, &step)
-    {
+
+    // Unless the step was named or assigned, check the one that the learner most likely means.
+    let may_switch = args.of.step.is_none() && homework.is_none();
+    if may_switch && let Some(next) = active.overtaken_by(&*cluster, &step) {
         say!("You've already moved past {}.\n", heading(&step));
         step = next.clone();
     }
-    if args.of.step.is_none()
-        && homework.is_none()
-        && let Some(done) = active.take_unannounced_step(&*cluster, &step)?
-    {
+    if may_switch && let Some(done) = active.take_unannounced_step(&*cluster, &step)? {
         if done.is_observable() {
             print_done(&active, &done);
             return Ok(ExitCode::SUCCESS);

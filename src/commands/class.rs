@@ -163,9 +163,11 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
+    // Students can leave a class from any directory.
     if matches!(args.action, Action::Leave) {
         return leave();
     }
+
     let content = Content::find(args.labs.path())?;
     let assignment_dir = |named: &Option<PathBuf>| folder::assignment(named.as_deref(), &[Path::new(".")]);
     match &args.action {
@@ -176,85 +178,14 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             return verify(&assignment_dir(folder)?, &content, usize::from(*variants), Jobs::of(*jobs));
         }
         Action::Handout { folder, student, roster, out } => {
-            let assignment_dir = assignment_dir(folder)?;
-            let out = out.clone().unwrap_or_else(|| assignment_dir.join("handout"));
-            let mut revision = with_edits(&assignment_dir, &content)?;
-            let class = &mut revision.class;
-            if roster.is_some() && class.roster.students.is_empty() {
-                return Err(CliError::usage("the assignment has no roster yet; save the worksheet as roster.csv"));
-            }
-            roster.iter().try_for_each(|file| class.add_roster(file))?;
-
-            let written = assignment::write_handouts(class, student.as_deref(), &out)?;
-            update::print_changes(&revision);
-            print_handouts(written, &out);
-            update::print_frozen(&revision);
-            warn_of_own_chapters(&revision.class);
-
-            let packed = if student.is_none() { assignment::pack_for_moodle(&revision.class, &out)? } else { None };
-            if let Some(packed) = packed {
-                say!("To deliver them in Moodle, upload {} as multiple feedback files.", packed.display());
-            } else if roster.is_some() {
-                return Err(CliError::usage(
-                    "no feedback files were written. They need a [variant] table in assignment.toml, and the grading \
-                     worksheet of a Moodle assignment without groups or anonymous submissions",
-                ));
-            }
+            hand_out(&assignment_dir(folder)?, &content, student.as_deref(), roster.as_deref(), out.clone())?;
         }
-        Action::Add { name, folder, from } => {
-            let dir = assignment_dir(folder)?;
-            lab_teach::scaffold::add_exercise(&dir, &content, name, from.as_deref())?;
-            say!("Added the exercise `{name}` to {}", dir.join(folder::ASSIGNMENT).display());
-            say!("  its text     {}", dir.join("exercises").join(name).join("chapter.md").display());
-            say!("  its checks   {}", dir.join("exercises").join(name).join("lab.toml").display());
-            say!("  verify it    swarmlab class verify {}", dir.display());
-        }
+        Action::Add { name, folder, from } => add_exercise(&assignment_dir(folder)?, &content, name, from.as_deref())?,
         Action::Ci { folder, system, shards, out } => {
-            let Revision { class, basis, .. } = Revision::prepare(&assignment_dir(folder)?, &content, Adopt::Nothing)?;
-            if let Some(warning) = freeze::unadopted_edits(&class, &content)? {
-                eprintln!("Warning: {warning}.");
-            }
-            let name = system.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-            say!(
-                "{}",
-                ci::generate(
-                    *system,
-                    &class,
-                    &basis,
-                    *shards,
-                    env!("SWARMLAB_RELEASE"),
-                    &out.clone().unwrap_or_else(|| class.folder.join(name))
-                )?
-            );
+            generate_autograder(&assignment_dir(folder)?, &content, *system, *shards, out.clone())?;
         }
-        Action::Fetch { url, folder, out } => {
-            let class = Class::read(&assignment_dir(folder)?, &content)?;
-            let out = out.clone().unwrap_or_else(|| class.folder.join("submissions"));
-            let token = std::env::var("TOKEN").ok().filter(|token| !token.is_empty());
-            match repositories::fetch(&class, url, token.as_deref(), &out)? {
-                0 => {
-                    return Err(CliError::usage(
-                        "no repository could be fetched; check the roster, the URL and $TOKEN",
-                    ));
-                }
-                found => say!("Fetched {found} of the class's repositories to {}", out.display()),
-            }
-        }
-        Action::Table { folders } => {
-            let mut classes = Vec::new();
-            let mut has_questions = false;
-            for folder in folders {
-                let results = read_grades(folder)?;
-                for question in &results.questions {
-                    eprintln!("{}: still to decide: {question}.", folder.display());
-                    has_questions = true;
-                }
-                classes.push(results.class);
-            }
-
-            say!("{}", classroom::report::table::term(&classes).trim_end());
-            return Ok(ExitCode::from(u8::from(has_questions)));
-        }
+        Action::Fetch { url, folder, out } => fetch(&assignment_dir(folder)?, &content, url, out.clone())?,
+        Action::Table { folders } => return print_table(folders),
         Action::Open(args) => open::run(args, &content)?,
         Action::Update(args) => update::run(args, &content)?,
         Action::Leave => {}
@@ -266,6 +197,101 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         Action::Schema { of: Schema::Assignment } => say!("{}", classroom::assignment::SCHEMA.trim_end()),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn hand_out(
+    dir: &Path,
+    content: &Content,
+    student: Option<&str>,
+    worksheet: Option<&Path>,
+    out: Option<PathBuf>,
+) -> Result<(), CliError> {
+    let out = out.unwrap_or_else(|| dir.join("handout"));
+    let mut revision = with_edits(dir, content)?;
+    let class = &mut revision.class;
+    if let Some(worksheet) = worksheet {
+        if class.roster.students.is_empty() {
+            return Err(CliError::usage("the assignment has no roster yet; save the worksheet as roster.csv"));
+        }
+        class.add_roster(worksheet)?;
+    }
+
+    let written = assignment::write_handouts(class, student, &out)?;
+    update::print_changes(&revision);
+    print_handouts(written, &out);
+    update::print_frozen(&revision);
+    warn_of_own_chapters(&revision.class);
+
+    let packed = if student.is_none() { assignment::pack_for_moodle(&revision.class, &out)? } else { None };
+    if let Some(packed) = packed {
+        say!("To deliver them in Moodle, upload {} as multiple feedback files.", packed.display());
+    } else if worksheet.is_some() {
+        return Err(CliError::usage(
+            "no feedback files were written. They need a [variant] table in assignment.toml, and the grading \
+             worksheet of a Moodle assignment without groups or anonymous submissions",
+        ));
+    }
+    Ok(())
+}
+
+fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str>) -> Result<(), CliError> {
+    lab_teach::scaffold::add_exercise(dir, content, name, from)?;
+
+    let exercise_dir = dir.join("exercises").join(name);
+    say!("Added the exercise `{name}` to {}", dir.join(folder::ASSIGNMENT).display());
+    say!("  its text     {}", exercise_dir.join("chapter.md").display());
+    say!("  its checks   {}", exercise_dir.join("lab.toml").display());
+    say!("  verify it    swarmlab class verify {}", dir.display());
+    Ok(())
+}
+
+fn generate_autograder(
+    dir: &Path,
+    content: &Content,
+    system: ci::System,
+    shards: u8,
+    out: Option<PathBuf>,
+) -> Result<(), CliError> {
+    let Revision { class, basis, .. } = Revision::prepare(dir, content, Adopt::Nothing)?;
+    if let Some(warning) = freeze::unadopted_edits(&class, content)? {
+        eprintln!("Warning: {warning}.");
+    }
+
+    let system_name = system.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
+    let out = out.unwrap_or_else(|| class.folder.join(system_name));
+    let instructions = ci::generate(system, &class, &basis, shards, env!("SWARMLAB_RELEASE"), &out)?;
+    say!("{instructions}");
+    Ok(())
+}
+
+fn fetch(dir: &Path, content: &Content, url: &str, out: Option<PathBuf>) -> Result<(), CliError> {
+    let class = Class::read(dir, content)?;
+    let out = out.unwrap_or_else(|| class.folder.join("submissions"));
+    let token = std::env::var("TOKEN").ok().filter(|token| !token.is_empty());
+
+    let found = repositories::fetch(&class, url, token.as_deref(), &out)?;
+    if found == 0 {
+        return Err(CliError::usage("no repository could be fetched; check the roster, the URL and $TOKEN"));
+    }
+    say!("Fetched {found} of the class's repositories to {}", out.display());
+    Ok(())
+}
+
+/// Prints the points of several assignments. The exit code is 1 if the teacher still has something to decide.
+fn print_table(folders: &[PathBuf]) -> Result<ExitCode, CliError> {
+    let mut classes = Vec::new();
+    let mut has_questions = false;
+    for folder in folders {
+        let results = read_grades(folder)?;
+        for question in &results.questions {
+            eprintln!("{}: still to decide: {question}.", folder.display());
+            has_questions = true;
+        }
+        classes.push(results.class);
+    }
+
+    say!("{}", classroom::report::table::term(&classes).trim_end());
+    Ok(ExitCode::from(u8::from(has_questions)))
 }
 
 /// Returns the edition that `class handout` hands out.
@@ -291,10 +317,12 @@ fn warn_of_own_chapters(class: &Class) {
 
 fn read_grades(folder: &Path) -> Result<classroom::report::Results, CliError> {
     let places = [folder.join("grades").join(reports::RESULTS), folder.join(reports::RESULTS), folder.to_owned()];
-    let grades = places.iter().find(|file| file.is_file()).map(|file| reports::FORMAT.read(file)).transpose();
-    let missing =
-        || CliError::usage(format!("{} has no grades yet; run `swarmlab grade` for it first", folder.display()));
-    grades.map_err(|error| CliError::usage(error.to_string()))?.flatten().ok_or_else(missing)
+    if let Some(file) = places.iter().find(|file| file.is_file())
+        && let Some(results) = reports::FORMAT.read(file).map_err(CliError::other)?
+    {
+        return Ok(results);
+    }
+    Err(CliError::usage(format!("{} has no grades yet; run `swarmlab grade` for it first", folder.display())))
 }
 
 fn leave() -> Result<ExitCode, CliError> {
@@ -337,52 +365,60 @@ fn print_browser_limits(class: &Class) {
 
 fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, CliError> {
     let class = with_edits(assignment_dir, content)?.class;
+
+    // A variant belongs to a student, so make up students if the roster has too few.
     let has_variants = !class.assignment.choices.is_empty();
     let ids = class.roster.students.iter().map(|student| student.id.clone());
     let generated = (1..).map(|number| format!("student-{number}"));
     let ids: Vec<String> = ids.chain(generated).take(if has_variants { variants } else { 1 }).collect();
+
     let engine = engine::by_name("embedded")?;
     interrupt::watch();
     eprintln!("Verifying {}, {} at a time.", count(class.any.exercises.len(), "exercise"), jobs.base);
     let (proved, leaks) = proof::prove(&class, &ids, jobs, &*engine, content, |result| {
-        eprintln!(
-            "  {}{}",
-            result.exercise,
-            if has_variants { format!(", variant for {}", result.variant) } else { String::new() }
-        );
+        let suffix = if has_variants { format!(", variant for {}", result.variant) } else { String::new() };
+        eprintln!("  {}{suffix}", result.exercise);
     })?;
+
     let mut problems = leaks.len();
     for result in &proved {
         let suffix = if has_variants { format!(" (variant for {})", result.variant) } else { String::new() };
         say!("\n{}{suffix}", result.exercise);
-        match &result.proofs {
-            Ok(proofs) => {
-                say!("{}", report::proofs(proofs).trim_end());
-                problems += proofs.iter().filter(|proof| proof.wrong.is_some()).count();
-            }
-            Err(error) => {
-                let unsupported = matches!(error, StartError::Unsupported(_));
-                say!(
-                    "  WRONG: {}{error}",
-                    if unsupported { "this exercise can't be verified on this machine: " } else { "" }
-                );
-                problems += 1;
-            }
-        }
-        for answer in &result.answers {
-            say!("{}", lab_teach::grader::examples::lines(answer));
-            problems += usize::from(answer.objection.is_some());
-        }
+        problems += print_proved(result);
     }
     for leak in &leaks {
         say!("\nWRONG: the handout reveals something that students shouldn't see: {leak}");
     }
     print_browser_limits(&class);
+
     match problems {
         0 => say!("\nEvery exercise can be solved: its checks fail at first, and pass once the solution has run."),
         n => say!("\n{} found", count(n, "problem")),
     }
     Ok(if problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Prints what verifying one exercise found, and returns the number of problems.
+fn print_proved(result: &proof::Proved) -> usize {
+    let mut problems = 0;
+    match &result.proofs {
+        Ok(proofs) => {
+            say!("{}", report::proofs(proofs).trim_end());
+            problems += proofs.iter().filter(|proof| proof.wrong.is_some()).count();
+        }
+        Err(error) => {
+            let unsupported = matches!(error, StartError::Unsupported(_));
+            let prefix = if unsupported { "this exercise can't be verified on this machine: " } else { "" };
+            say!("  WRONG: {prefix}{error}");
+            problems += 1;
+        }
+    }
+
+    for answer in &result.answers {
+        say!("{}", lab_teach::grader::examples::lines(answer));
+        problems += usize::from(answer.objection.is_some());
+    }
+    problems
 }
 
 fn print_next_steps(name: &str, class: &Class) {

@@ -20,44 +20,47 @@ pub struct Args {
     action: Action,
 }
 
+#[derive(Debug, clap::Args)]
+struct UpArgs {
+    /// Cluster name
+    #[arg(default_value = DEFAULT)]
+    name: String,
+    /// Number of managers [default: 1]
+    #[arg(long, conflicts_with = "plain")]
+    managers: Option<usize>,
+    /// Number of workers [default: 0]
+    #[arg(long, conflicts_with = "plain")]
+    workers: Option<usize>,
+    /// Start this many standalone engines instead of a swarm
+    #[arg(long)]
+    plain: Option<usize>,
+    /// Engine that runs the nodes: embedded, docker or dockerd
+    #[arg(long, default_value = "embedded")]
+    engine: String,
+    /// How long managers wait for a heartbeat from the leader before starting an election, such as 1s [default:
+    /// 10s]
+    #[arg(long, value_name = "TIME", value_parser = election)]
+    election_timeout: Option<Duration>,
+    /// Run in the foreground, and stop the cluster when this command exits
+    #[arg(long)]
+    foreground: bool,
+    /// Limit processes, memory and disk for untrusted commands, and fail if the limits can't be enforced
+    #[arg(long)]
+    strict: bool,
+    /// Give the nodes and their containers a route to the internet and your local network (needs slirp4netns)
+    #[arg(long, conflicts_with = "strict")]
+    internet: bool,
+    /// Let every node read and write this directory at /shared
+    #[arg(long, value_name = "DIR", value_parser = directory, conflicts_with = "strict")]
+    share: Option<PathBuf>,
+    #[command(flatten)]
+    listen: Listen,
+}
+
 #[derive(Debug, clap::Subcommand)]
 enum Action {
     /// Start a cluster that runs until `cluster down`
-    Up {
-        /// Cluster name
-        #[arg(default_value = DEFAULT)]
-        name: String,
-        /// Number of managers [default: 1]
-        #[arg(long, conflicts_with = "plain")]
-        managers: Option<usize>,
-        /// Number of workers [default: 0]
-        #[arg(long, conflicts_with = "plain")]
-        workers: Option<usize>,
-        /// Start this many standalone engines instead of a swarm
-        #[arg(long)]
-        plain: Option<usize>,
-        /// Engine that runs the nodes: embedded, docker or dockerd
-        #[arg(long, default_value = "embedded")]
-        engine: String,
-        /// How long managers wait for a heartbeat from the leader before starting an election, such as 1s [default:
-        /// 10s]
-        #[arg(long, value_name = "TIME", value_parser = election)]
-        election_timeout: Option<Duration>,
-        /// Run in the foreground, and stop the cluster when this command exits
-        #[arg(long)]
-        foreground: bool,
-        /// Limit processes, memory and disk for untrusted commands, and fail if the limits can't be enforced
-        #[arg(long)]
-        strict: bool,
-        /// Give the nodes and their containers a route to the internet and your local network (needs slirp4netns)
-        #[arg(long, conflicts_with = "strict")]
-        internet: bool,
-        /// Let every node read and write this directory at /shared
-        #[arg(long, value_name = "DIR", value_parser = directory, conflicts_with = "strict")]
-        share: Option<PathBuf>,
-        #[command(flatten)]
-        listen: Listen,
-    },
+    Up(UpArgs),
     /// List published ports and their addresses on this machine
     Ports {
         /// Cluster name
@@ -130,65 +133,8 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(action: Action) -> Result<ExitCode, CliError> {
     match action {
-        Action::Up {
-            name,
-            managers,
-            workers,
-            plain,
-            engine,
-            election_timeout,
-            foreground,
-            strict,
-            internet,
-            share,
-            listen,
-        } => {
-            if (internet || share.is_some()) && !["embedded", "dockerd"].contains(&engine.as_str()) {
-                return Err(CliError::usage(format!("--internet and --share aren't supported with --engine {engine}")));
-            }
-            if engine == "dockerd" && election_timeout.is_some() {
-                return Err(CliError::usage(
-                    "--election-timeout isn't supported with --engine dockerd, because Docker Engine's election \
-                     timeout is fixed at 10 s",
-                ));
-            }
-            let plain = plain.unwrap_or(0);
-            let swarm = plain == 0;
-            let spec = ClusterSpec {
-                name,
-                managers: managers.unwrap_or(usize::from(swarm)),
-                workers: workers.unwrap_or(0),
-                plain,
-                form_swarm: swarm,
-                lifetime: if foreground { Lifetime::Foreground } else { Lifetime::Detached },
-                listen: listen.address()?,
-                binds: Vec::new(),
-                settings: BTreeMap::new(),
-                election_timeout,
-                heartbeat: None,
-                persistent: false,
-                resume: false,
-                snapshot: None,
-                strict,
-                host_dir: share,
-                internet,
-                images: ImageAccess::to(ImageSource::Registries),
-            };
-            up(&engine, &spec)?;
-        }
-        Action::Env { name, node } => {
-            let cluster = engine::attach(&name)?;
-            let first = || cluster.nodes().first().map(|node| node.name.clone());
-            let node = node.or_else(first).unwrap_or_default();
-            let socket = cluster.socket(&node)?;
-            println!("export DOCKER_HOST=unix://{}", socket.display());
-
-            // With these plugins, Docker's CLI builds with BuildKit, even if the engine says that it has none.
-            if ["docker-buildx", "docker-compose"].into_iter().any(|name| docker_endpoint::find_plugin(name).is_some())
-            {
-                println!("export DOCKER_BUILDKIT=0");
-            }
-        }
+        Action::Up(args) => up(&args.engine, &cluster_spec(&args)?)?,
+        Action::Env { name, node } => print_env(&name, node)?,
         Action::Exec { name, node, command } => {
             let code = engine::attach(&name)?.run(&node, &command)?;
             return Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)));
@@ -209,6 +155,55 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn cluster_spec(args: &UpArgs) -> Result<ClusterSpec, CliError> {
+    let engine = args.engine.as_str();
+    if (args.internet || args.share.is_some()) && !["embedded", "dockerd"].contains(&engine) {
+        return Err(CliError::usage(format!("--internet and --share aren't supported with --engine {engine}")));
+    }
+    if engine == "dockerd" && args.election_timeout.is_some() {
+        return Err(CliError::usage(
+            "--election-timeout isn't supported with --engine dockerd, because Docker Engine's election timeout is \
+             fixed at 10 s",
+        ));
+    }
+
+    let plain = args.plain.unwrap_or(0);
+    let form_swarm = plain == 0;
+    Ok(ClusterSpec {
+        name: args.name.clone(),
+        managers: args.managers.unwrap_or(usize::from(form_swarm)),
+        workers: args.workers.unwrap_or(0),
+        plain,
+        form_swarm,
+        lifetime: if args.foreground { Lifetime::Foreground } else { Lifetime::Detached },
+        listen: args.listen.address()?,
+        binds: Vec::new(),
+        settings: BTreeMap::new(),
+        election_timeout: args.election_timeout,
+        heartbeat: None,
+        persistent: false,
+        resume: false,
+        snapshot: None,
+        strict: args.strict,
+        host_dir: args.share.clone(),
+        internet: args.internet,
+        images: ImageAccess::to(ImageSource::Registries),
+    })
+}
+
+fn print_env(name: &str, node: Option<String>) -> Result<(), EngineError> {
+    let cluster = engine::attach(name)?;
+    let first = || cluster.nodes().first().map(|node| node.name.clone());
+    let node = node.or_else(first).unwrap_or_default();
+    println!("export DOCKER_HOST=unix://{}", cluster.socket(&node)?.display());
+
+    // With these plugins, Docker's CLI builds with BuildKit, even if the engine says that it has none.
+    if ["docker-buildx", "docker-compose"].into_iter().any(|name| docker_endpoint::find_plugin(name).is_some()) {
+        println!("export DOCKER_BUILDKIT=0");
+    }
+    Ok(())
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -232,20 +227,22 @@ fn directory(text: &str) -> std::io::Result<PathBuf> {
     if path.is_dir() { Ok(path) } else { Err(std::io::ErrorKind::NotADirectory.into()) }
 }
 
-fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {
-    let mut report = |progress: Progress| match progress {
+fn print_progress(cluster: &str, progress: Progress) {
+    match progress {
         Progress::Sandbox { nodes } => eprintln!("Booting {}", lab_runner::report::count(nodes, "node")),
         Progress::NodeReady { node } => eprintln!("  {node} is ready"),
         Progress::Joined { node } => eprintln!("  {node} joined the swarm"),
-        Progress::Done { elapsed } => {
-            eprintln!("{} is up after {:.1} s.", spec.name, elapsed.as_secs_f32());
-        }
-    };
-    let cluster = engine::by_name(engine)?.boot(spec, &mut report)?;
+        Progress::Done { elapsed } => eprintln!("{cluster} is up after {:.1} s.", elapsed.as_secs_f32()),
+    }
+}
+
+fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {
+    let cluster = engine::by_name(engine)?.boot(spec, &mut |progress| print_progress(&spec.name, progress))?;
     println!(
         "Use it:   eval \"$(swarmlab cluster env {name})\"\nStop it:  swarmlab cluster down {name}",
         name = spec.name
     );
+
     if spec.lifetime == Lifetime::Foreground {
         // Wait for a signal. The cluster stops when this process exits.
         nix::unistd::pause();

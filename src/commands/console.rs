@@ -41,8 +41,8 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: Args) -> Result<(), CliError> {
     let (name, managers) = swarm(&args)?;
-    let port_prefix = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-    let bind_error = |error| CliError::usage(format!("cannot listen for connections: {port_prefix}{error}"));
+    let port_suffix = args.port.map_or_else(String::new, |port| format!(": port {port}"));
+    let bind_error = |error| CliError::caused_by(format!("cannot listen for connections{port_suffix}"), error);
     let listener = listener::bind_local(args.port, PORT).map_err(bind_error)?;
     let port = listener.local_addr().map_err(bind_error)?.port();
 
@@ -52,6 +52,7 @@ fn execute(args: Args) -> Result<(), CliError> {
     let permission = if args.allow_changes { "view and change the swarm" } else { "view the swarm" };
     say!("Anyone who has this address can {permission}, so keep it private. Press Ctrl-C to stop the console.");
     let _ = std::io::stdout().flush();
+
     let console = Console { managers, name, key, changes: args.allow_changes, local: true };
     console.serve(&listener).map_err(CliError::usage)
 }
@@ -60,38 +61,40 @@ fn execute(args: Args) -> Result<(), CliError> {
 fn swarm(args: &Args) -> Result<(String, Vec<Docker>), CliError> {
     let default_name = "your swarm".to_owned();
     if !args.host.is_empty() {
-        return Ok((
-            default_name,
-            args.host.iter().map(|host| remote_manager(std::slice::from_ref(host))).collect::<Result<_, _>>()?,
-        ));
+        let managers = args.host.iter().map(|host| remote_manager(std::slice::from_ref(host)));
+        return Ok((default_name, managers.collect::<Result<_, _>>()?));
     }
+    if let Some(name) = &args.cluster {
+        return local_swarm(name, &*engine::attach(name)?);
+    }
+
+    // Without arguments, try the environment, the open lab, the only cluster, and then Docker's current context.
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    if args.cluster.is_none() && (is_set("DOCKER_HOST") || is_set("DOCKER_CONTEXT")) {
+    if is_set("DOCKER_HOST") || is_set("DOCKER_CONTEXT") {
         return Ok((default_name, vec![remote_manager(&[])?]));
     }
-    let only = || match engine::list().unwrap_or_default().as_slice() {
-        [only_cluster] => Some(only_cluster.name.clone()),
-        _ => None,
-    };
-    let (name, cluster) = match (&args.cluster, ActiveLab::open(None)) {
-        (None, Ok(active)) => (active.lab.title.clone(), active.cluster()?),
-        (named, _) => match named.clone().or_else(only) {
-            Some(name) => (name.clone(), engine::attach(&name)?),
-            None if endpoint(&[])?.to_string() != DEFAULT_HOST => {
-                return Ok((default_name, vec![remote_manager(&[])?]));
-            }
-            None => {
-                let message = "cannot tell which swarm to show, because no lab is open; pass a cluster name (see \
-                     `swarmlab cluster ls`), or pass a manager's address with --host";
-                return Err(CliError::usage(message));
-            }
-        },
-    };
-    let managers = managers(&*cluster)?;
-    match managers.is_empty() {
-        true => Err(CliError::usage(format!("{name} has no managers, so there is no swarm to show"))),
-        false => Ok((name, managers)),
+    if let Ok(active) = ActiveLab::open(None) {
+        return local_swarm(&active.lab.title, &*active.cluster()?);
     }
+    if let [only] = engine::list().unwrap_or_default().as_slice() {
+        return local_swarm(&only.name, &*engine::attach(&only.name)?);
+    }
+    if endpoint(&[])?.to_string() != DEFAULT_HOST {
+        return Ok((default_name, vec![remote_manager(&[])?]));
+    }
+
+    Err(CliError::usage(
+        "cannot tell which swarm to show, because no lab is open; pass a cluster name (see `swarmlab cluster ls`), or \
+         pass a manager's address with --host",
+    ))
+}
+
+fn local_swarm(name: &str, cluster: &dyn Cluster) -> Result<(String, Vec<Docker>), CliError> {
+    let managers = managers(cluster)?;
+    if managers.is_empty() {
+        return Err(CliError::usage(format!("{name} has no managers, so there is no swarm to show")));
+    }
+    Ok((name.to_owned(), managers))
 }
 
 /// Returns the endpoint that `docker -H HOST` would connect to.
@@ -102,7 +105,7 @@ fn endpoint(hosts: &[String]) -> Result<docker_endpoint::Endpoint, CliError> {
 }
 
 fn remote_manager(hosts: &[String]) -> Result<Docker, CliError> {
-    let connect = tunnel::to(endpoint(hosts)?).map_err(|error| CliError::usage(error.to_string()))?;
+    let connect = tunnel::to(endpoint(hosts)?).map_err(CliError::other)?;
     Ok(Docker::through(connect))
 }
 

@@ -1,6 +1,7 @@
 //! `swarmlab cp`: copies files between this machine and a node.
 
 use std::ffi::OsStr;
+use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -44,37 +45,58 @@ fn name_of(path: &str) -> &OsStr {
     Path::new(path).file_name().filter(|_| !path.ends_with("/.")).unwrap_or_default()
 }
 
+/// Why a copy failed.
+#[derive(Debug, thiserror::Error)]
+enum CopyError {
+    #[error("exactly one of them must be on a node, as in manager1:stack.yml")]
+    Direction,
+    #[error(transparent)]
+    Here(#[from] io::Error),
+    /// The node's end printed this message.
+    #[error("{0}")]
+    InNode(String),
+}
+
 fn execute(args: &Args) -> Result<(), CliError> {
-    let failed = |why: String| CliError::usage(format!("cannot copy {} to {}: {why}", args.source, args.destination));
-    let (in_node, here) = match (on_node(&args.source), on_node(&args.destination)) {
+    let failed = |error| CliError::caused_by(format!("cannot copy {} to {}", args.source, args.destination), error);
+    match (on_node(&args.source), on_node(&args.destination)) {
         (Some((node, path)), None) => {
-            let mut child = start(args, node, &["send".as_ref(), path.as_ref()])?;
-            let here = child.stdout.as_mut().map(|stream| {
-                copy::receive(&mut *stream, args.destination.as_ref(), name_of(path))?;
-                std::io::copy(&mut std::io::Read::take(stream, 1 << 20), &mut std::io::sink()).map(drop)
-            });
-            child.stdout = None;
-            (child, here)
+            let mut in_node = start(args, node, &["send".as_ref(), path.as_ref()])?;
+            let here = in_node.stdout.take().map_or(Ok(()), |stream| receive(stream, &args.destination, name_of(path)));
+            finish(in_node, here).map_err(failed)
         }
         (None, Some((node, path))) => {
-            std::fs::metadata(&args.source).map_err(|error| failed(error.to_string()))?;
-            let mut child = start(args, node, &["receive".as_ref(), path.as_ref(), name_of(&args.source)])?;
-            let here = child.stdin.take().map(|stream| copy::send(args.source.as_ref(), stream));
-            (child, here)
+            std::fs::metadata(&args.source).map_err(CopyError::Here).map_err(failed)?;
+            let mut in_node = start(args, node, &["receive".as_ref(), path.as_ref(), name_of(&args.source)])?;
+            let here = in_node.stdin.take().map_or(Ok(()), |stream| copy::send(args.source.as_ref(), stream));
+            finish(in_node, here).map_err(failed)
         }
-        _ => return Err(failed("exactly one of them must be on a node, as in manager1:stack.yml".into())),
-    };
-    let output = in_node.wait_with_output().map_err(|error| failed(error.to_string()))?;
-    let there = String::from_utf8_lossy(&output.stderr).replace(char::is_control, " ");
-    // When one side fails, the other sees only a broken stream.
-    let is_effect = |error: &std::io::Error| {
-        matches!(error.kind(), std::io::ErrorKind::BrokenPipe | std::io::ErrorKind::UnexpectedEof)
-    };
-    match here.transpose() {
-        Err(error) if !is_effect(&error) || output.status.success() => Err(failed(error.to_string())),
-        _ if !output.status.success() => Err(failed(there.trim().to_owned())),
-        _ => Ok(()),
+        _ => Err(failed(CopyError::Direction)),
     }
+}
+
+fn receive(mut stream: impl Read, destination: &str, name: &OsStr) -> io::Result<()> {
+    copy::receive(&mut stream, destination.as_ref(), name)?;
+    // Read the archive's padding too, so that the sender doesn't fail with a broken pipe.
+    io::copy(&mut stream.take(1 << 20), &mut io::sink())?;
+    Ok(())
+}
+
+/// Waits for the node's end of a copy, and combines its result with the result `here`.
+fn finish(in_node: Child, here: io::Result<()>) -> Result<(), CopyError> {
+    let output = in_node.wait_with_output()?;
+    if output.status.success() {
+        return Ok(here?);
+    }
+
+    // When one side fails, the other sees only a broken stream.
+    if let Err(error) = here
+        && !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::UnexpectedEof)
+    {
+        return Err(error.into());
+    }
+    let message = String::from_utf8_lossy(&output.stderr).replace(char::is_control, " ");
+    Err(CopyError::InNode(message.trim().to_owned()))
 }
 
 /// Starts the other end of the copy in a node.
@@ -88,10 +110,12 @@ fn start(args: &Args, node: &str, job: &[&OsStr]) -> Result<Child, CliError> {
             cluster_name(&lab.lab.id)
         }
     };
+
     let known: Vec<String> = engine::attach(&name)?.nodes().iter().map(|node| node.name.clone()).collect();
     if !known.iter().any(|known| known == node) {
         return Err(EngineError::NoSuchNode { node: node.to_owned(), known }.into());
     }
+
     let mut command = Command::new("/proc/self/exe");
     command.arg0("swarmlab").args(["cluster", "exec", &name, node, "--", "swarmlab", copy::MODE]).args(job);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

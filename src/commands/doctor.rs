@@ -35,28 +35,32 @@ pub fn run(args: Args) -> ExitCode {
         findings.extend(lab_cluster::trial::run());
     }
     let ok = is_fine(&findings);
+
     match args.format {
         Format::Json => {
             let report = serde_json::json!({ "format_version": 1, "ok": ok, "findings": findings });
             println!("{report:#}");
         }
         Format::Pretty => {
-            for finding in &findings {
-                let mark = match finding.severity {
-                    Severity::Ok => "ok     ",
-                    Severity::Note => "note   ",
-                    Severity::Missing => "MISSING",
-                };
-                println!("{mark}  {:<16}  {}", finding.id, wrap_finding(&finding.what));
-                if !finding.remedy.is_empty() {
-                    // Don't wrap the remedy, so that it can be copied.
-                    println!("{:1$}remedy: {2}", "", indent(), finding.remedy);
-                }
-            }
+            findings.iter().for_each(print_finding);
             println!("{}", if ok { "This machine can run labs." } else { "This machine can't run labs yet." });
         }
     }
     if ok { ExitCode::SUCCESS } else { ExitCode::from(1) }
+}
+
+fn print_finding(finding: &Finding) {
+    let mark = match finding.severity {
+        Severity::Ok => "ok     ",
+        Severity::Note => "note   ",
+        Severity::Missing => "MISSING",
+    };
+    println!("{mark}  {:<16}  {}", finding.id, wrap_finding(&finding.what));
+
+    if !finding.remedy.is_empty() {
+        // Don't wrap the remedy, so that it can be copied.
+        println!("{:1$}remedy: {2}", "", indent(), finding.remedy);
+    }
 }
 
 /// Returns the column at which a finding's text starts. In a narrow terminal, the text goes on its own line.

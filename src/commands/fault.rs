@@ -50,23 +50,30 @@ impl Target {
     /// Runs `action` on the cluster and prints its output. For the open lab, also records the command in the learner's
     /// progress.
     pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
-        let act = || -> Result<(), CliError> {
-            let cluster = self.open()?;
-            if self.cluster.is_some() {
-                say!("{}", action(&*cluster)?.trim_end());
-                return Ok(());
-            }
-            // Collect the nodes' command journals first, because a journal can't be read while its node is off.
-            record_or_warn(Recorder::collect);
-            let began = journal::now();
+        self.try_act(command, action).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
+    }
+
+    fn try_act(
+        &self,
+        command: &str,
+        action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>,
+    ) -> Result<(), CliError> {
+        let cluster = self.open()?;
+        if self.cluster.is_some() {
             say!("{}", action(&*cluster)?.trim_end());
-            let words = action_words(std::env::args(), command);
-            if words.split(' ').next() != Some("ls") {
-                record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
-            }
-            ActiveLab::open(self.labs.path())?.report(lab::ProgressEvent::Fault(&words))
-        };
-        act().map_or_else(CliError::report, |()| ExitCode::SUCCESS)
+            return Ok(());
+        }
+
+        // Collect the nodes' command journals first, because a journal can't be read while its node is off.
+        record_or_warn(Recorder::collect);
+        let began = journal::now();
+        say!("{}", action(&*cluster)?.trim_end());
+
+        let words = action_words(std::env::args(), command);
+        if words.split(' ').next() != Some("ls") {
+            record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
+        }
+        ActiveLab::open(self.labs.path())?.report(lab::ProgressEvent::Fault(&words))
     }
 }
 

@@ -5,9 +5,10 @@ use std::process::ExitCode;
 
 use classroom::grade::{Grade, Standing};
 use classroom::report::systems::{self, Repository};
-use classroom::report::{ClassGrades, Decisions, table};
+use classroom::report::{ClassGrades, Decisions, Results, table};
 
 use crate::commands::args::LabsDir;
+use crate::commands::remedy::with_remedy;
 use lab::suggestion;
 use lab_cluster::{engine, interrupt};
 use lab_runner::assignment::Class;
@@ -124,15 +125,82 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     if let Err(error) = args.folder.symlink_metadata() {
-        return Err(CliError::usage(format!(
-            "{}: {error}; pass a submission or a folder that contains the submissions",
-            args.folder.display()
-        )));
+        let error = with_remedy(error, "pass a submission or a folder that contains the submissions");
+        return Err(CliError::caused_by(args.folder.display().to_string(), error));
     }
     let content = Content::find(args.labs.path())?;
     let assignment_dir = folder::assignment(args.assignment.as_deref(), &[Path::new("."), &args.folder])?;
-    let mut class = Class::read(&assignment_dir, &content)?;
-    args.roster.iter().try_for_each(|file| class.add_roster(file))?;
+    let mut class = read_class(args, &assignment_dir, &content)?;
+
+    let engine = engine::by_name(&args.engine)?;
+    interrupt::watch();
+    interrupt::set_exit_message("run the same command again to resume");
+    if args.merge.is_empty() {
+        check_machine(args.trusted)?;
+    }
+
+    let download = open_download(args, &mut class, &content)?;
+    let scope = Scope::of(args, &class, &download);
+    let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
+    let options = grade_options(args, &scope, &out);
+    let graded = grader::grade(&class, download, &options, &*engine, &content)?;
+
+    if args.shard.is_some() {
+        return Ok(summary::shard(&graded.results, &out));
+    }
+    report(args, &class, graded, &scope, &out)
+}
+
+/// Whose work is graded.
+#[derive(PartialEq, Eq)]
+enum Scope {
+    /// The download is one submission.
+    Submission,
+    /// The student with this id, from a download of several.
+    Student(String),
+    /// Everybody.
+    Class,
+}
+
+impl Scope {
+    fn of(args: &Args, class: &Class, download: &Download) -> Self {
+        if download.is_single {
+            return Self::Submission;
+        }
+        let Some(name) = &args.student else { return Self::Class };
+
+        // A student can be named in any way that the roster knows.
+        match class.directory.find(name).one() {
+            Some(index) => Self::Student(class.roster.students[index].id.clone()),
+            None => Self::Student(name.clone()),
+        }
+    }
+
+    /// Returns the one grade that the teacher asked for, unless they asked for the class.
+    fn single_grade<'g>(&self, grades: &'g ClassGrades) -> Result<Option<&'g Grade>, CliError> {
+        let grades = &grades.grades;
+        match self {
+            // The grades include every student in the roster, so pick the one student who has a submission.
+            Self::Submission => Ok(grades.iter().find(|grade| !grade.submission.is_empty())),
+            Self::Student(id) => {
+                if let Some(grade) = grades.iter().find(|grade| grade.student.id.eq_ignore_ascii_case(id)) {
+                    return Ok(Some(grade));
+                }
+                let known: Vec<&str> = grades.iter().map(|grade| grade.student.id.as_str()).collect();
+                Err(CliError::usage(format!("no student `{id}`{}", roster_suggestion(id, &known))))
+            }
+            Self::Class => Ok(None),
+        }
+    }
+}
+
+/// Reads the assignment and its roster, and checks that they fit the arguments.
+fn read_class(args: &Args, assignment_dir: &Path, content: &Content) -> Result<Class, CliError> {
+    let mut class = Class::read(assignment_dir, content)?;
+    if let Some(file) = &args.roster {
+        class.add_roster(file)?;
+    }
+
     if class.assignment.handed_out {
         return Err(CliError::usage(format!(
             "{}: this is a student handout, which lacks the checks needed for grading; pass the original \
@@ -146,133 +214,142 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         let known: Vec<&str> = class.assignment.exercises().collect();
         return Err(CliError::usage(format!("no exercise `{id}` in this assignment{}", suggestion(id, &known))));
     }
-    let engine = engine::by_name(&args.engine)?;
-    interrupt::watch();
-    interrupt::set_exit_message("run the same command again to resume");
-    if !args.trusted && args.merge.is_empty() && !lab_sandbox::state::privileged() {
+    Ok(class)
+}
+
+/// Checks that this machine can safely run the students' commands.
+fn check_machine(trusted: bool) -> Result<(), CliError> {
+    if !trusted && !lab_sandbox::state::privileged() {
         return Err(CliError::usage(
             "grading needs root privileges to stop a student's commands from using up this machine's memory or disk \
              space; run this command with sudo, or add --trusted if you trust the students",
         ));
     }
-    if let Some(finding) = lab_cluster::machine::grading_layers().filter(|_| args.merge.is_empty()) {
+    if let Some(finding) = lab_cluster::machine::grading_layers() {
         eprintln!("Warning: {}. To avoid that, {}.", finding.what, finding.remedy);
     }
-    let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
+    Ok(())
+}
+
+/// Opens the submissions, and selects the version of the exercises that they answer.
+fn open_download(args: &Args, class: &mut Class, content: &Content) -> Result<Download, CliError> {
     let expected =
         Expectation { one: args.format.is_single() && args.student.is_none(), student: args.student.as_deref() };
-    let mut download = Download::open(&args.folder, &mut class, expected)?;
-    let about_tasks = lab_teach::freeze::select_tasks(&mut class, &download, &content)?;
+    let mut download = Download::open(&args.folder, class, expected)?;
+
+    let about_tasks = lab_teach::freeze::select_tasks(class, &download, content)?;
     if download.is_single || args.student.is_some() {
         about_tasks.iter().for_each(|warning| eprintln!("Warning: {warning}."));
     }
     download.warnings.extend(about_tasks);
-    let is_single = download.is_single;
-    // A student can be named in any way that the roster knows.
-    let known = args.student.as_ref().and_then(|name| class.directory.find(name).one());
-    let student = known.map(|at| class.roster.students[at].id.clone()).or(args.student.clone());
-    if args.format.is_single() && !is_single && args.student.is_none() {
+
+    if args.format.is_single() && !download.is_single && args.student.is_none() {
         let text = "this folder contains several submissions, but the chosen --format supports only one; pass a \
                     single submission or add --student ID";
         return Err(CliError::usage(format!("{}: {text}", args.folder.display())));
     }
+    Ok(download)
+}
+
+fn decisions(args: &Args) -> Decisions {
     let mut decisions = Decisions::default();
     decisions.overwrite = args.overwrite;
     decisions.accept_drafts = args.accept_drafts;
     decisions.ignore_status = args.ignore_status;
     decisions.accept_replays = args.accept_replays;
-    let options = GradeOptions {
-        decisions,
+    decisions
+}
+
+fn grade_options(args: &Args, scope: &Scope, out: &Path) -> GradeOptions {
+    GradeOptions {
+        decisions: decisions(args),
         shard: args.shard,
         merged: args.merge.iter().map(|shard| shard.join("replays")).collect(),
         cache_dir: out.join("replays"),
-        student: student.clone().filter(|_| !is_single),
+        student: if let Scope::Student(id) = scope { Some(id.clone()) } else { None },
         exercise: args.exercise.clone(),
         again: args.again,
         jobs: Jobs::of(args.jobs),
-    };
-    let Graded { mut results, left_out } = grader::grade(&class, download, &options, &*engine, &content)?;
-    if args.shard.is_some() {
-        return Ok(summary::shard(&results, &out));
     }
-    let write_error = |error: std::io::Error| {
-        CliError::usage(format!("{}: {error}; choose another folder with --out", out.display()))
-    };
-    single(&results.class, is_single, student.as_deref())?;
-    let is_complete = left_out == 0 && !is_single;
-    let written = if is_complete {
-        reports::all(&class, &mut results, decisions, &out).map_err(write_error)?
-    } else {
-        Default::default()
-    };
+}
+
+/// Writes the reports, prints the results in the chosen format, and returns the exit code.
+fn report(args: &Args, class: &Class, graded: Graded, scope: &Scope, out: &Path) -> Result<ExitCode, CliError> {
+    let Graded { mut results, left_out } = graded;
+
+    // Reject an unknown student before anything is written.
+    scope.single_grade(&results.class)?;
+    let mut written = reports::Written::default();
+    if left_out == 0 && *scope != Scope::Submission {
+        written = reports::all(class, &mut results, decisions(args), out).map_err(|error| write_error(out, error))?;
+    }
+
     let grades = &results.class;
-    let single_grade = single(grades, is_single, student.as_deref())?;
-    let report =
-        single_grade.map(|grade| reports::one(&class, &results, grade, &out)).transpose().map_err(write_error)?;
+    let single_grade = scope.single_grade(grades)?;
+    let (single_report, _) = match single_grade {
+        Some(grade) => reports::one(class, &results, grade, out).map_err(|error| write_error(out, error))?,
+        None => Default::default(),
+    };
+
     match (args.format, single_grade) {
-        (Format::Pretty, Some(_)) => say!("{}", report.unwrap_or_default().0.trim_end()),
+        (Format::Pretty, Some(_)) => say!("{}", single_report.trim_end()),
         (Format::Pretty, None) if args.exercise.is_some() => summary::exercise(grades, args.exercise.as_deref()),
-        (Format::Pretty, None) => summary::class(&results, &written, &out),
+        (Format::Pretty, None) => summary::class(&results, &written, out),
         (Format::Json, _) => say!("{}", results.json().trim_end()),
         (Format::Csv, _) => say!("{}", table::csv_with(grades, &results.remarks).trim_end()),
         (Format::Nbgrader, _) => say!("{}", table::nbgrader(&class.assignment, grades).trim_end()),
         (Format::Junit, _) => say!("{}", systems::junit(grades).trim_end()),
-        (format, Some(grade)) => {
-            let text = match format {
-                Format::Gradescope => systems::gradescope_with(grade, results.remarks_of(&grade.student.id)),
-                // Exercism requires exit code 0, so only the status can say that there is no result yet.
-                Format::Exercism if results.is_withheld(&grade.student.id) => {
-                    let message = "A teacher has to review this submission before it gets a result.";
-                    Some(serde_json::json!({ "version": 3, "status": "error", "message": message }).to_string())
-                }
-                Format::Exercism => Some(systems::exercism(grade)),
-                _ => systems::classroom50(grade, &repository()),
-            };
-            match text {
-                Some(text) => say!("{}", text.trim_end()),
-                None => return Err(CliError::usage(infrastructure_error(grade))),
-            }
-        }
+        (format, Some(grade)) => say!("{}", for_autograder(format, &results, grade)?.trim_end()),
         (_, None) => {}
     }
-    let is_class = single_grade.is_none();
-    if is_class {
-        summary::problems(&results);
-    } else if is_single {
-        summary::file_notes(&results);
-    }
-    let is_withheld = single_grade.is_some_and(|grade| results.is_withheld(&grade.student.id));
-    if is_withheld {
-        summary::questions(&results);
-    }
 
-    let ungraded = |grade: &&Grade| grade.standing == Standing::Trouble;
-    let ungraded = grades.grades.iter().filter(ungraded).count();
-    Ok(if ungraded > 0 && left_out == 0 && args.format != Format::Exercism {
-        ExitCode::from(2)
-    } else if is_withheld && args.format != Format::Exercism
-        || is_class && !(results.is_complete() && results.questions.is_empty())
-    {
-        ExitCode::from(1)
-    } else {
-        ExitCode::SUCCESS
-    })
+    print_notes(&results, single_grade, scope);
+    Ok(exit_code(args.format, &results, single_grade, left_out))
 }
 
-/// Returns one student's grade, if the teacher asked to grade only one submission or one student.
-fn single<'g>(grades: &'g ClassGrades, is_single: bool, student: Option<&str>) -> Result<Option<&'g Grade>, CliError> {
-    if is_single {
-        // The grades include every student in the roster, so pick the one student who has a submission.
-        return Ok(grades.grades.iter().find(|grade| !grade.submission.is_empty()));
+fn write_error(out: &Path, error: std::io::Error) -> CliError {
+    CliError::caused_by(out.display().to_string(), with_remedy(error, "choose another folder with --out"))
+}
+
+/// Formats a grade for one of the systems that grade a single submission.
+fn for_autograder(format: Format, results: &Results, grade: &Grade) -> Result<String, CliError> {
+    let text = match format {
+        Format::Gradescope => systems::gradescope_with(grade, results.remarks_of(&grade.student.id)),
+        // Exercism requires exit code 0, so only the status can say that there is no result yet.
+        Format::Exercism if results.is_withheld(&grade.student.id) => {
+            let message = "A teacher has to review this submission before it gets a result.";
+            Some(serde_json::json!({ "version": 3, "status": "error", "message": message }).to_string())
+        }
+        Format::Exercism => Some(systems::exercism(grade)),
+        _ => systems::classroom50(grade, &repository()),
+    };
+    text.ok_or_else(|| CliError::usage(infrastructure_error(grade)))
+}
+
+/// Prints what the teacher should know or decide.
+fn print_notes(results: &Results, single_grade: Option<&Grade>, scope: &Scope) {
+    let Some(grade) = single_grade else { return summary::problems(results) };
+    if *scope == Scope::Submission {
+        summary::file_notes(results);
     }
-    if let Some(id) = student {
-        let found = grades.grades.iter().find(|grade| grade.student.id.eq_ignore_ascii_case(id));
-        let known: Vec<&str> = grades.grades.iter().map(|grade| grade.student.id.as_str()).collect();
-        return found
-            .map(Some)
-            .ok_or_else(|| CliError::usage(format!("no student `{id}`{}", roster_suggestion(id, &known))));
+    if results.is_withheld(&grade.student.id) {
+        summary::questions(results);
     }
-    Ok(None)
+}
+
+fn exit_code(format: Format, results: &Results, single_grade: Option<&Grade>, left_out: usize) -> ExitCode {
+    // Exercism requires exit code 0 for every submission.
+    let may_fail = format != Format::Exercism;
+    let has_ungraded = results.class.grades.iter().any(|grade| grade.standing == Standing::Trouble);
+    if may_fail && has_ungraded && left_out == 0 {
+        return ExitCode::from(2);
+    }
+
+    let needs_teacher = match single_grade {
+        Some(grade) => may_fail && results.is_withheld(&grade.student.id),
+        None => !results.is_complete() || !results.questions.is_empty(),
+    };
+    if needs_teacher { ExitCode::from(1) } else { ExitCode::SUCCESS }
 }
 
 fn infrastructure_error(grade: &Grade) -> String {

@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
+use lab::{Step, StepKind};
 use lab_cluster::host_command::describe_down_node;
+use lab_learner::active_lab::homework::Homework;
 use lab_learner::active_lab::{ActiveLab, heading};
 use lab_runner::error::CliError;
 use lab_runner::text::wrap_to_terminal;
@@ -23,9 +25,12 @@ fn execute(args: &Args) -> Result<(), CliError> {
             "this assignment has no hints; for help, read the book chapter that this exercise is taken from",
         ));
     }
+
     let cluster = active.cluster()?;
     let shown_step = active.shown(&step);
     say!("{}", heading(&shown_step));
+
+    // Problems with the lab itself come before problems with the learner's work.
     for down in active.unexpected_down_nodes(&*cluster, &step) {
         say!("\n{}.", describe_down_node(&down));
     }
@@ -38,6 +43,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         say!("\n{}", super::step::no_swarm_message(&shown_step));
         return Ok(());
     }
+
     let failure = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);
     match failure {
         Some(failure) => say!("\n{failure}"),
@@ -45,20 +51,27 @@ fn execute(args: &Args) -> Result<(), CliError> {
             say!("\nAll checks pass right now. Run `swarmlab check {}` to mark the step as done.", shown_step.number)
         }
     }
-    if step.hints.is_empty() {
-        if step.kind == lab::StepKind::Demo {
-            say!("\nRun the commands from the chapter:");
-            for line in active.lines(&step) {
-                say!("  {line}");
-            }
-        }
-        return Ok(());
+
+    if !step.hints.is_empty() {
+        return print_hints(&mut active, &step, homework.as_ref());
     }
-    let shown = active.next_hint(&step)?;
+    if step.kind == StepKind::Demo {
+        say!("\nRun the commands from the chapter:");
+        for line in active.lines(&step) {
+            say!("  {line}");
+        }
+    }
+    Ok(())
+}
+
+/// Reveals one more of the author's hints, and says how to get more help.
+fn print_hints(active: &mut ActiveLab, step: &Step, homework: Option<&Homework>) -> Result<(), CliError> {
+    let shown = active.next_hint(step)?;
     for (index, hint) in step.hints.iter().take(shown).enumerate() {
         say!("\n{}", wrap_to_terminal(&format!("Hint {} of {}: {hint}", index + 1, step.hints.len())));
     }
-    let costs = homework.as_ref().map_or(0, |homework| homework.class.assignment.hint_costs);
+
+    let costs = homework.map_or(0, |homework| homework.class.assignment.hint_costs);
     if shown < step.hints.len() {
         let costs =
             if costs > 0 { format!(" (each hint costs {costs}% of this exercise's points)") } else { String::new() };

@@ -11,6 +11,8 @@ use docker_cli::progress::Display;
 use lab_images::{Cache, Freed, ImageReference, Login, Progress, Puller};
 use lab_runner::error::CliError;
 
+use super::remedy::with_remedy;
+
 /// Arguments of `swarmlab image`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -94,6 +96,7 @@ fn execute(action: Action) -> Result<(), CliError> {
 fn pull(puller: &Puller, image: &ImageReference) -> Result<(), CliError> {
     let stored = docker_cli::native::stored_login(image);
     let header = stored.inspect_err(|why| eprintln!("Pulling without credentials: {why}")).unwrap_or_default();
+
     let (send, mut lines) = tokio::sync::mpsc::channel(64);
     let work = async move { puller.pull(image, Login::from_header(&header).as_ref(), &Progress::to(send)).await };
     let show = async {
@@ -104,6 +107,7 @@ fn pull(puller: &Puller, image: &ImageReference) -> Result<(), CliError> {
             let _ = std::io::Write::flush(&mut stdout());
         }
     };
+
     let (pulled, ()) = lab_images::block_on(async { tokio::join!(work, show) }).map_err(CliError::other)?;
     let digest = pulled.map_err(|failure| CliError::other(failure.error))?.description.manifest.digest;
     println!("Cached {}", ImageReference { digest: Some(digest), ..image.clone() }.familiar());
@@ -115,8 +119,8 @@ fn size(bytes: u64) -> String {
 }
 
 fn list(cache: &Cache, format: Format) -> Result<(), CliError> {
-    let (images, (used, limit)) =
-        cache.list().and_then(|images| Ok((images, cache.usage()?))).map_err(CliError::other)?;
+    let images = cache.list().map_err(CliError::other)?;
+    let (used, limit) = cache.usage().map_err(CliError::other)?;
     if format == Format::Json {
         println!("{:#}", serde_json::json!({ "format_version": 1, "images": images, "size": used, "max_size": limit }));
         return Ok(());
@@ -125,13 +129,16 @@ fn list(cache: &Cache, format: Format) -> Result<(), CliError> {
         println!("No images are cached. Pull one in a lab, or with `swarmlab image pull NAME`.");
         return Ok(());
     }
+
     let mut rows = vec![["IMAGE".to_owned(), "SIZE".to_owned(), "DIGEST".to_owned()]];
     for image in images {
-        let tagged = image.tags.iter().map(|tag| format!("{}:{tag}", image.repository));
-        let names = tagged.chain(image.tags.is_empty().then(|| format!("{}:<none>", image.repository)));
-        rows.extend(names.map(|name| [name, size(image.size), image.digest.clone()]));
+        let tags = if image.tags.is_empty() { vec!["<none>".to_owned()] } else { image.tags };
+        for tag in tags {
+            rows.push([format!("{}:{tag}", image.repository), size(image.size), image.digest.clone()]);
+        }
     }
     rows[1..].sort();
+
     let width = rows.iter().map(|[name, ..]| name.len()).max().unwrap_or_default();
     for [name, size, digest] in rows {
         println!("{name:<width$}  {size:>7}  {digest}");
@@ -148,32 +155,34 @@ fn report(freed: Freed) {
 }
 
 fn load(cache: &Cache, path: &Path) -> Result<(), CliError> {
-    let failed = |why: &dyn std::fmt::Display| CliError::usage(format!("cannot load {}: {why}", path.display()));
-    let archive = match path == Path::new("-") {
-        true if stdin().is_terminal() => return Err(failed(&"standard input is a terminal, not an archive")),
-        true => Stdio::inherit(),
-        false => File::open(path).map_err(|error| failed(&error))?.into(),
+    let context = format!("cannot load {}", path.display());
+    let archive = if path != Path::new("-") {
+        File::open(path).map_err(|error| CliError::caused_by(&context, error))?.into()
+    } else if stdin().is_terminal() {
+        return Err(CliError::usage(format!("{context}: standard input is a terminal, not an archive")));
+    } else {
+        Stdio::inherit()
     };
-    cache.load(archive).map(print_loaded).map_err(|error| failed(&error))
+    cache.load(archive).map(print_loaded).map_err(|error| CliError::caused_by(context, error))
 }
 
 fn load_from(cache: &Cache, program: &str, images: &[PathBuf]) -> Result<(), CliError> {
     for image in images {
-        let failed = |why: &dyn std::fmt::Display| {
-            CliError::usage(format!("cannot load {} from {program}: {why}", image.display()))
-        };
+        let context = format!("cannot load {} from {program}", image.display());
+
         // One at a time, because `podman save` takes further arguments as more tags for the first image.
         let child = Command::new(program).args(["save", "--"]).arg(image).stdout(Stdio::piped()).spawn();
-        let mut child = child.map_err(|error| failed(&format_args!("{error}; is it installed?")))?;
+        let mut child = child.map_err(|error| CliError::caused_by(&context, with_remedy(error, "is it installed?")))?;
         let loaded = cache.load(child.stdout.take().map_or_else(Stdio::null, Stdio::from));
-        let status = child.wait().map_err(|error| failed(&error))?;
+        let status = child.wait().map_err(|error| CliError::caused_by(&context, error))?;
+
         match loaded {
             Ok(names) => print_loaded(names),
             // The program has printed its own error, which is the cause of an empty archive.
             Err(_) if status.code().is_some_and(|code| code != 0) => {
-                return Err(failed(&format_args!("`{program} save` failed")));
+                return Err(CliError::caused_by(context, format!("`{program} save` failed")));
             }
-            Err(error) => return Err(failed(&error)),
+            Err(error) => return Err(CliError::caused_by(context, error)),
         }
     }
     Ok(())
@@ -190,14 +199,19 @@ fn save(cache: &Cache, images: &[ImageReference], output: Option<&Path>) -> Resu
         }
         return cache.save(images, Stdio::inherit()).map_err(CliError::other);
     };
-    let failed = |why: &dyn std::fmt::Display| CliError::usage(format!("cannot write {}: {why}", path.display()));
+
+    let failed = |error: std::io::Error| CliError::caused_by(format!("cannot write {}", path.display()), error);
+
     // An existing file is replaced only by a complete archive.
     let mut builder = tempfile::Builder::new();
     builder.prefix(".swarmlab-").permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
-    let partial = builder.tempfile_in(path.parent().unwrap_or(Path::new("."))).map_err(|error| failed(&error))?;
-    let out = partial.as_file().try_clone().map_err(|error| failed(&error))?;
-    cache.save(images, out.into()).map_err(|error| failed(&error))?;
-    let bytes = partial.persist(path).map_err(|error| failed(&error))?.metadata().map_or(0, |file| file.len());
+    let partial = builder.tempfile_in(path.parent().unwrap_or(Path::new("."))).map_err(failed)?;
+    let out = partial.as_file().try_clone().map_err(failed)?;
+    cache.save(images, out.into()).map_err(std::io::Error::other).map_err(failed)?;
+    let archive = partial.persist(path).map_err(std::io::Error::other).map_err(failed)?;
+
+    let bytes = archive.metadata().map_or(0, |metadata| metadata.len());
+
     println!("Wrote {} ({}). Others can add it with `swarmlab image load`.", path.display(), size(bytes));
     Ok(())
 }

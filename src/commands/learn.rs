@@ -40,6 +40,7 @@ fn execute(args: Args) -> Result<(), CliError> {
             "this shell is already running inside `swarmlab learn`; quit with Ctrl-G q before you start it again",
         ));
     }
+
     let (active, _) = lifecycle::open(&OpenRequest {
         chapter: args.chapter.as_deref(),
         at: None,
@@ -53,13 +54,16 @@ fn execute(args: Args) -> Result<(), CliError> {
     let text = active.content.source(&active.lab.id)?.chapter;
     let step_index = active.current().or(active.lab.steps.last()).map_or(0, |step| step.number - 1);
     let id = active.lab.id.clone();
+
     let supports_tui = std::io::stdin().is_terminal()
         && std::io::stdout().is_terminal()
         && std::env::var_os("TERM").is_some_and(|term| !term.is_empty() && term != "dumb");
-    match supports_tui && !args.plain {
-        true => workbook::run(active, &text, step_index)?,
-        false => plain::run(active, &text, step_index)?,
+    if supports_tui && !args.plain {
+        workbook::run(active, &text, step_index)?;
+    } else {
+        plain::run(active, &text, step_index)?;
     }
+
     say!("{id} is still running. Run `swarmlab learn` to return to it, or `swarmlab stop` to shut it down.");
     Ok(())
 }

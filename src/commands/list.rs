@@ -6,7 +6,7 @@ use crate::commands::args::LabsDir;
 use lab_learner::progress_file::{ProgressFile, StepState};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::outline::outline;
+use lab_runner::outline::{ChapterOutline, outline};
 
 /// Arguments of `swarmlab list`.
 #[derive(Debug, clap::Args)]
@@ -33,38 +33,48 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let labs = outline(&Content::find(args.labs.path())?)?;
     // Progress can't be loaded without a home directory, but the chapters can still be listed.
     let progress_file = ProgressFile::load().ok();
-    let mut rows = Vec::new();
-    for lab in &labs {
-        let state = |id: &str| progress_file.as_ref().map_or(StepState::Open, |s| s.step(&lab.id, id).state);
-        let done = lab.steps.iter().filter(|s| state(&s.id) == StepState::Done);
-        rows.push((lab, done.clone().count(), done.map(|step| step.points).sum::<u32>()));
-    }
+    let rows: Vec<Row<'_>> = labs.iter().map(|lab| Row::of(lab, progress_file.as_ref())).collect();
+
     match args.format {
         Format::Json => {
-            let chapters: Vec<serde_json::Value> = rows
-                .iter()
-                .map(|(lab, done, earned)| {
-                    serde_json::json!({
-                        "id": lab.id, "slug": lab.slug, "title": lab.title, "points": lab.points(), "done": done, "earned": earned,
-                        "managers": lab.managers, "workers": lab.workers, "steps": lab.steps,
-                    })
-                })
-                .collect();
-            let document = serde_json::json!({"format_version": 1, "chapters": chapters});
-            say!("{document:#}");
+            let chapters: Vec<_> = rows.iter().map(Row::json).collect();
+            say!("{:#}", serde_json::json!({ "format_version": 1, "chapters": chapters }));
         }
-        Format::Table => {
-            let width = rows.iter().map(|(lab, ..)| lab.title.chars().count()).max().unwrap_or(0).max(5);
-            say!("{:12}  {:width$}  {:>5}  {:>4}  {:>6}  NAME", "CHAPTER", "TITLE", "STEPS", "DONE", "POINTS");
-            for (lab, done, earned) in rows {
-                let (id, title, steps, points, slug) =
-                    (&lab.id, &lab.title, lab.steps.len(), format!("{earned}/{}", lab.points()), &lab.slug);
-                say!("{id:12}  {title:width$}  {steps:>5}  {done:>4}  {points:>6}  {slug}");
-            }
-            say!(
-                "\nRun `swarmlab start CHAPTER` to work through a chapter, or `swarmlab run CHAPTER` to watch it run."
-            );
-        }
+        Format::Table => print_table(&rows),
     }
     Ok(())
+}
+
+/// A chapter, with the number of steps that the learner has done and the points for them.
+struct Row<'a> {
+    lab: &'a ChapterOutline,
+    done: usize,
+    earned: u32,
+}
+
+impl<'a> Row<'a> {
+    fn of(lab: &'a ChapterOutline, progress_file: Option<&ProgressFile>) -> Self {
+        let is_done = |id: &str| progress_file.is_some_and(|file| file.step(&lab.id, id).state == StepState::Done);
+        let done: Vec<_> = lab.steps.iter().filter(|step| is_done(&step.id)).collect();
+        Self { lab, done: done.len(), earned: done.iter().map(|step| step.points).sum() }
+    }
+
+    fn json(&self) -> serde_json::Value {
+        let Self { lab, done, earned } = self;
+        serde_json::json!({
+            "id": lab.id, "slug": lab.slug, "title": lab.title, "points": lab.points(), "done": done, "earned": earned,
+            "managers": lab.managers, "workers": lab.workers, "steps": lab.steps,
+        })
+    }
+}
+
+fn print_table(rows: &[Row<'_>]) {
+    let width = rows.iter().map(|row| row.lab.title.chars().count()).fold("TITLE".len(), usize::max);
+    say!("{:12}  {:width$}  {:>5}  {:>4}  {:>6}  NAME", "CHAPTER", "TITLE", "STEPS", "DONE", "POINTS");
+    for Row { lab, done, earned } in rows {
+        let ChapterOutline { id, title, slug, steps, .. } = lab;
+        let points = format!("{earned}/{}", lab.points());
+        say!("{id:12}  {title:width$}  {:>5}  {done:>4}  {points:>6}  {slug}", steps.len());
+    }
+    say!("\nRun `swarmlab start CHAPTER` to work through a chapter, or `swarmlab run CHAPTER` to watch it run.");
 }

@@ -40,6 +40,7 @@ pub mod record;
 mod reference;
 #[cfg(test)]
 mod released;
+mod remedy;
 pub mod reset;
 pub mod run;
 pub mod serve;

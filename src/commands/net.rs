@@ -36,6 +36,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         Some(node) => return Err(EngineError::NoSuchNode { node: node.clone(), known }.into()),
         None => known,
     };
+
     let mut worst = 0;
     for (index, node) in nodes.iter().enumerate() {
         if index > 0 && args.what.format == Format::Table {

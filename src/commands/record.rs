@@ -26,6 +26,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         ));
     };
     let (source, lab) = content.lab(&args.chapter)?;
+
     let engine = engine::by_name(&args.engine)?;
     lab_cluster::interrupt::watch();
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
@@ -36,14 +37,17 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     if report.trouble.is_some() {
         return Ok(report::exit_code(report.status));
     }
+
     let path = folder.join(format!("book/src/{}.md", lab.id));
     if recordings::update(folder, &source, &lab, &report)? {
         say!("{}: updated the recordings; review the diff before you commit it", path.display());
     } else {
         say!("{}: all recordings are up to date", path.display());
     }
-    let other_check_failed =
-        report.steps.iter().flat_map(|s| &s.checks).any(|c| c.kind != "recording" && c.status == Status::Fail);
+
+    // Output that differed from its recording is no failure, because it has just been recorded.
+    let mut checks = report.steps.iter().flat_map(|step| &step.checks);
+    let other_check_failed = checks.any(|check| check.kind != "recording" && check.status == Status::Fail);
     let status = match report.status {
         Status::Fail if !other_check_failed => Status::Pass,
         status => status,

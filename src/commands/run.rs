@@ -2,6 +2,7 @@
 
 mod ending;
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -9,7 +10,7 @@ use lab::report::{Report, Reports};
 use lab::{Lab, Source, Status};
 
 use crate::commands::args::{LabsDir, Listen};
-use lab_cluster::engine::{self, EngineError};
+use lab_cluster::engine::{self, Engine, EngineError};
 use lab_learner::progress_file::{Open, ProgressFile, cluster_name};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -79,54 +80,12 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
-    let all = args.chapter == "all";
-    if all && args.step.is_some() {
-        return Err(CliError::usage("--step requires a single chapter, not `all`"));
-    }
-    if all && args.keep {
-        return Err(CliError::usage("--keep requires a single chapter, not `all`"));
-    }
-    let labs = if all { content.all()? } else { vec![content.lab(&args.chapter)?] };
-    if let (Some(step), Some((_, lab))) = (&args.step, labs.first()) {
-        find_step(lab, step)?;
-    }
+    let labs = select_labs(args, &content)?;
     let engine = engine::by_name(&args.engine)?;
     let listen = args.listen.address()?;
+
     lab_cluster::interrupt::watch();
-    let mut chapters = Vec::new();
-    // The chapter that showed that this machine can't boot any cluster.
-    let mut unbootable = None;
-    for (source, lab) in &labs {
-        if let Some(failed) = unbootable {
-            chapters.push(not_run(lab, engine.name(), failed));
-            continue;
-        }
-        let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-        let fixtures = fixtures(&content, source, scratch.path(), args.keep)?;
-        let keep = args.keep.then(|| cluster_name(&lab.id));
-        let show_placement = args.format == Format::Pretty;
-        let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures, show_placement };
-        let mut printer = Printer::new(args, options.steps(lab).len());
-        let report = run_chapter(lab, &*engine, &options, &mut |event| {
-            // If an earlier cluster did boot, the machine works, and the next chapter is worth trying.
-            if chapters.is_empty()
-                && matches!(event, Event::BootFailed(error) if !matches!(error, EngineError::Spec(_) | EngineError::Api { .. }))
-            {
-                unbootable = Some(lab.id.as_str());
-            }
-            printer.event(&event);
-        });
-        printer.summary(&report);
-        if keep.is_some() && report.trouble.is_none() {
-            open_kept_lab(&content, lab, &args.engine)?;
-        }
-        chapters.push(report);
-    }
-    if unbootable.is_some() && labs.len() > 1 {
-        eprintln!(
-            "The other chapters weren't run, because this machine couldn't boot a cluster. Run `swarmlab doctor`."
-        );
-    }
+    let chapters = run_labs(args, &content, &labs, &*engine, listen)?;
     // A kept cluster has its own advice.
     if args.format == Format::Pretty && !args.keep {
         ending::print(args, &chapters, &content.ids()?);
@@ -134,8 +93,79 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 
     let reports = Reports::new(engine.name(), chapters);
     let status = if reports.chapters.is_empty() { Status::Skip } else { reports.status };
+    let all = args.chapter == "all";
     report::document(args.format, reports, all).map_err(CliError::io("cannot write to standard output"))?;
     Ok(report::exit_code(status))
+}
+
+/// Loads the labs to run, and checks that the other arguments fit them.
+fn select_labs(args: &Args, content: &Content) -> Result<Vec<(Source, Lab)>, CliError> {
+    let all = args.chapter == "all";
+    if all && args.step.is_some() {
+        return Err(CliError::usage("--step requires a single chapter, not `all`"));
+    }
+    if all && args.keep {
+        return Err(CliError::usage("--keep requires a single chapter, not `all`"));
+    }
+
+    let labs = if all { content.all()? } else { vec![content.lab(&args.chapter)?] };
+    if let (Some(step), Some((_, lab))) = (&args.step, labs.first()) {
+        find_step(lab, step)?;
+    }
+    Ok(labs)
+}
+
+/// Runs the labs one after another, and prints their progress.
+fn run_labs(
+    args: &Args,
+    content: &Content,
+    labs: &[(Source, Lab)],
+    engine: &dyn Engine,
+    listen: Option<IpAddr>,
+) -> Result<Vec<Report>, CliError> {
+    let mut chapters = Vec::new();
+    // The chapter that showed that this machine can't boot any cluster.
+    let mut unbootable = None;
+    for (source, lab) in labs {
+        if let Some(failed) = unbootable {
+            chapters.push(not_run(lab, engine.name(), failed));
+            continue;
+        }
+
+        let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
+        let fixtures = fixtures(content, source, scratch.path(), args.keep)?;
+        let keep = args.keep.then(|| cluster_name(&lab.id));
+        let show_placement = args.format == Format::Pretty;
+        let options = Options { step: args.step.clone(), keep, listen, fixtures, show_placement };
+
+        let mut printer = Printer::new(args, options.steps(lab).len());
+        let report = run_chapter(lab, engine, &options, &mut |event| {
+            // If an earlier cluster did boot, the machine works, and the next chapter is worth trying.
+            if chapters.is_empty() && matches!(event, Event::BootFailed(error) if prevents_any_boot(error)) {
+                unbootable = Some(lab.id.as_str());
+            }
+            printer.event(&event);
+        });
+        printer.summary(&report);
+
+        if args.keep && report.trouble.is_none() {
+            open_kept_lab(content, lab, &args.engine)?;
+        }
+        chapters.push(report);
+    }
+
+    if unbootable.is_some() && labs.len() > 1 {
+        eprintln!(
+            "The other chapters weren't run, because this machine couldn't boot a cluster. Run `swarmlab doctor`."
+        );
+    }
+    Ok(chapters)
+}
+
+/// Returns whether a boot error means that other chapters would fail too.
+fn prevents_any_boot(error: &EngineError) -> bool {
+    use EngineError::{Api, Host, Remote, RemoteCleanup, Spec};
+    !matches!(error, Spec(_) | Api { .. } | Host { .. } | Remote(_) | RemoteCleanup(_))
 }
 
 /// Returns the directory for the lab's fixture files. This is normally the temporary directory `scratch`. With `keep`,

@@ -36,9 +36,13 @@ pub struct Args {
     labs: LabsDir,
 }
 
-fn host_name(text: &str) -> Result<String, &'static str> {
+#[derive(Debug, thiserror::Error)]
+#[error("expected a name without a scheme, port or path, such as lab.example.org")]
+struct InvalidHostName;
+
+fn host_name(text: &str) -> Result<String, InvalidHostName> {
     let is_name = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
-    is_name.then(|| text.to_owned()).ok_or("expected a name without a scheme, port or path, such as lab.example.org")
+    if is_name { Ok(text.to_owned()) } else { Err(InvalidHostName) }
 }
 
 /// Runs the command.
@@ -53,6 +57,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(CliError::io("cannot start the server"))?;
+
+    // The online book's machine serves only over its serial line.
     if let Some(line) = &args.line {
         let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None, handout }));
         return served.map_err(CliError::io("cannot serve the book over the serial device given with --line"));
@@ -60,6 +66,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     if crate::IN_PAGE {
         return Err(super::not_in_page());
     }
+
     lab_web::check_libraries()
         .map_err(|missing| CliError::usage(format!("{missing}. Until then, `swarmlab learn` has the same labs")))?;
     let page = match &args.chapter {
@@ -67,45 +74,62 @@ fn execute(args: &Args) -> Result<(), CliError> {
         None if handout.is_some() => "?homework".to_owned(),
         None => String::new(),
     };
+
     let named = args.labs.path().filter(|_| handout.is_none()).map(ToOwned::to_owned);
-    let files = {
-        let folder = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-        let built = book::build(&content, Some(folder.path()), named.is_none())?;
-        Files::read(&built).map_err(CliError::io("cannot read the built book"))?
-    };
+    let source = Source { content, named, handout };
+    let files = build_pages(&source)?;
+    runtime.block_on(serve(args, source, files, &page))?;
+
+    print_farewell();
+    Ok(())
+}
+
+fn build_pages(source: &Source) -> Result<Files, CliError> {
+    let folder = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
+    let built = book::build(&source.content, Some(folder.path()), source.named.is_none())?;
+    Files::read(&built).map_err(CliError::io("cannot read the built book"))
+}
+
+/// Prints the address of `page`, and serves the book until Ctrl-C is pressed.
+async fn serve(args: &Args, source: Source, files: Files, page: &str) -> Result<(), CliError> {
     let key = access_key::load_or_create(Access::Shell)?;
-    runtime.block_on(async {
-        let place = args.port.map_or_else(|| args.listen.to_string(), |port| format!("{}, port {port}", args.listen));
-        let bind_error = |error| CliError::usage(format!("cannot listen for connections on {place}: {error}"));
-        let listener = lab_web::listen(args.listen, args.port).map_err(bind_error)?;
-        let port = listener.local_addr().map_err(bind_error)?.port();
-        let shown =
-            SocketAddr::new(if args.listen.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { args.listen }, port);
-        let served = if handout.is_some() { "Your assignment and the book" } else { "The book and its labs" };
-        say!("{served} are available at:\n\n  http://{shown}/{key}/{page}");
-        for name in &args.allow_host {
-            say!("  https://{name}/{key}/{page}  (through your proxy)");
-        }
-        say!("");
-        let is_public = args.listen != Ipv4Addr::LOCALHOST;
-        let hosts = AllowedHosts { port, is_public, names: args.allow_host.clone() };
-        let permission = if named.is_none() { "open a shell on this machine" } else { "use your labs" };
-        say!("Anyone who has this address can {permission}, so keep it private. Press Ctrl-C to stop the server.");
-        let _ = std::io::stdout().flush();
-        let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
-        tokio::select! {
-            () = lab_web::serve(listener, hosts, files, Source { content, named, handout }, key) => {}
-            () = shutdown.recv() => {}
-        }
-        Ok::<_, CliError>(())
-    })?;
-    let open =
-        ProgressFile::load().ok().and_then(|progress_file| progress_file.open().ok().map(|open| open.chapter.clone()));
-    match open {
-        Some(lab) => {
-            eprintln!("\nThe server has stopped, but {lab} is still running. Run `swarmlab stop` to shut it down.")
-        }
-        None => eprintln!("\nThe server has stopped."),
+    let place = args.port.map_or_else(|| args.listen.to_string(), |port| format!("{}, port {port}", args.listen));
+    let bind_error = |error| CliError::caused_by(format!("cannot listen for connections on {place}"), error);
+    let listener = lab_web::listen(args.listen, args.port).map_err(bind_error)?;
+    let port = listener.local_addr().map_err(bind_error)?.port();
+    print_addresses(args, &source, port, &format!("{key}/{page}"));
+
+    let is_public = args.listen != Ipv4Addr::LOCALHOST;
+    let hosts = AllowedHosts { port, is_public, names: args.allow_host.clone() };
+    let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
+    tokio::select! {
+        () = lab_web::serve(listener, hosts, files, source, key) => {}
+        () = shutdown.recv() => {}
     }
     Ok(())
+}
+
+fn print_addresses(args: &Args, source: &Source, port: u16, path: &str) {
+    let host = if args.listen.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { args.listen };
+    let served = if source.handout.is_some() { "Your assignment and the book" } else { "The book and its labs" };
+    say!("{served} are available at:\n\n  http://{}/{path}", SocketAddr::new(host, port));
+    for name in &args.allow_host {
+        say!("  https://{name}/{path}  (through your proxy)");
+    }
+    say!("");
+
+    let permission = if source.named.is_none() { "open a shell on this machine" } else { "use your labs" };
+    say!("Anyone who has this address can {permission}, so keep it private. Press Ctrl-C to stop the server.");
+    let _ = std::io::stdout().flush();
+}
+
+fn print_farewell() {
+    if let Ok(progress_file) = ProgressFile::load()
+        && let Ok(open) = progress_file.open()
+    {
+        let lab = &open.chapter;
+        eprintln!("\nThe server has stopped, but {lab} is still running. Run `swarmlab stop` to shut it down.");
+    } else {
+        eprintln!("\nThe server has stopped.");
+    }
 }

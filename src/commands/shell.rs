@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
 use lab::suggestion;
+use lab_cluster::engine::{Cluster, EngineError};
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
 use lab_learner::active_lab::{ActiveLab, typed};
 use lab_learner::journal;
@@ -39,31 +40,36 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         let known: Vec<&str> = nodes.iter().map(String::as_str).collect();
         return Err(CliError::usage(format!("no node `{}`{}", args.node, suggestion(&args.node, &known))));
     }
+
     let cluster = active.cluster()?;
     let is_homework = matches!(active.content, Content::Assignment(_));
     // This turns on command recording on the node, if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
-    let code = match args.command.is_empty() {
+
+    let code = if !args.command.is_empty() {
+        let argv = if is_homework { journal::recorded(&args.command) } else { args.command.clone() };
+        let code = cluster.run(&args.node, &argv)?;
+        typed::note(&*cluster, &args.node, &args.command);
+        code
+    } else if is_homework && !std::io::stdin().is_terminal() {
         // Bash runs the hooks that record commands only when it is interactive. If its input is a pipe, record the
         // session by running Bash under `swarmlab journal run`.
-        true if is_homework && !std::io::stdin().is_terminal() => {
-            cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
-        }
-        true => match cluster.shell(&args.node) {
-            Ok(KILLED) | Err(_) if std::io::stdin().is_terminal() => {
-                say!("\n{node} was powered off, so you're back on your own machine.", node = args.node);
-                say!("Run `swarmlab shell {}` to reconnect once the node is running again.", args.node);
-                KILLED
-            }
-            result => result?,
-        },
-        false => {
-            let argv = if is_homework { journal::recorded(&args.command) } else { args.command.clone() };
-            let code = cluster.run(&args.node, &argv)?;
-            typed::note(&*cluster, &args.node, &args.command);
-            code
-        }
+        cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
+    } else {
+        open_shell(&*cluster, &args.node)?
     };
+
     record_or_warn(Recorder::collect);
     Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)))
+}
+
+fn open_shell(cluster: &dyn Cluster, node: &str) -> Result<i32, EngineError> {
+    match cluster.shell(node) {
+        Ok(KILLED) | Err(_) if std::io::stdin().is_terminal() => {
+            say!("\n{node} was powered off, so you're back on your own machine.");
+            say!("Run `swarmlab shell {node}` to reconnect once the node is running again.");
+            Ok(KILLED)
+        }
+        result => result,
+    }
 }

@@ -63,6 +63,7 @@ fn print_overview(active: &ActiveLab, at: Option<&Step>) -> Result<(), CliError>
     if let Some(homework) = Homework::of(&active.content)? {
         return print_assignment(active, &homework, at);
     }
+
     say!("\n{}: {}", lab.id, lab.title);
     say!("  nodes           {}", lab.cluster.nodes().join(", "));
     say!("  open a shell    swarmlab shell {}", lab.cluster.nodes().first().map_or("manager1", String::as_str));
@@ -72,6 +73,7 @@ fn print_overview(active: &ActiveLab, at: Option<&Step>) -> Result<(), CliError>
     say!("  see progress    swarmlab status");
     say!("  stop for now    swarmlab stop");
     print_forwards(&*active.cluster()?)?;
+
     match at {
         Some(step) => super::step::print(active, step),
         None => super::step::print_next(active),
@@ -93,6 +95,7 @@ fn print_assignment(active: &ActiveLab, homework: &Homework, at: Option<&Step>) 
         let here = if notes.now.as_deref() == Some(&exercise.id) { ">" } else { " " };
         say!("{here} {:>2}  {}  ({})", number + 1, exercise.title, exercise.id);
     }
+
     let attempts = notes.now.as_deref().map_or(0, |now| notes.attempts(now).len());
     if at.is_some() && attempts > 1 {
         say!(
@@ -100,6 +103,7 @@ fn print_assignment(active: &ActiveLab, homework: &Homework, at: Option<&Step>) 
              `swarmlab submit` can still use it."
         );
     }
+
     say!("\n  nodes           {}", active.lab.cluster.nodes().join(", "));
     say!("  open a shell    swarmlab shell {}", active.lab.cluster.nodes().first().map_or("manager1", String::as_str));
     if assignment.show_checks {
@@ -115,8 +119,9 @@ fn print_assignment(active: &ActiveLab, homework: &Homework, at: Option<&Step>) 
     say!("  next exercise   swarmlab start EXERCISE");
     say!("  hand in work    swarmlab submit (saves your commands in sheet.md)");
     print_forwards(&*active.cluster()?)?;
-    let now = notes.now.as_deref().and_then(|id| homework.named(id).ok());
-    let step = at.or_else(|| active.lab.step(&now?.step));
+
+    let current = notes.now.as_deref().and_then(|id| homework.named(id).ok());
+    let step = at.or_else(|| active.lab.step(&current?.step));
     if let Some(step) = step {
         super::step::print(active, step);
     }

@@ -56,56 +56,73 @@ fn execute(args: &Args) -> Result<(), CliError> {
 }
 
 fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&ClusterState>) {
-    let (lab, paint) = (&active.lab, Paint::stdout());
+    match homework {
+        Some(homework) => say!("{}", Paint::stdout().bold(&homework.class.assignment.title)),
+        None => print_score(active),
+    }
+
+    let name = if homework.is_some() { String::new() } else { format!(" {}", active.lab.id) };
+    match state {
+        Some(state) => print_cluster(active, state),
+        None => say!("  The cluster isn't running. Run `swarmlab start{name}` to resume where you left off."),
+    }
+    if let Some(student) = active.progress_file.student(now()) {
+        let hand = if student.hand() > 0 { "; your hand is up" } else { "" };
+        say!("  in the class `{}`, as {}{hand}", student.title, student.name);
+    }
+
+    match homework {
+        Some(homework) => exercises(active, homework),
+        None => print_steps(active),
+    }
+}
+
+fn print_score(active: &ActiveLab) {
+    let lab = &active.lab;
     let optional = active.optional();
     let required: Vec<&Step> = lab.steps.iter().filter(|step| optional.get(step).is_none()).collect();
     let finished = required.iter().filter(|step| !mark(active, step).is_empty()).count();
     let noun = if required.len() < lab.steps.len() { "required step" } else { "step" };
     let (earned, possible) = active.points();
     let points = if possible > 0 { format!(", {earned} of {possible} points") } else { String::new() };
-    match homework {
-        Some(homework) => say!("{}", paint.bold(&homework.class.assignment.title)),
-        None => say!(
-            "{}: {}\n  {finished} of {} finished{points}",
-            lab.id,
-            paint.bold(&lab.title),
-            count(required.len(), noun)
-        ),
+
+    say!("{}: {}", lab.id, Paint::stdout().bold(&lab.title));
+    say!("  {finished} of {} finished{points}", count(required.len(), noun));
+}
+
+fn print_cluster(active: &ActiveLab, state: &ClusterState) {
+    let on = if active.engine == "embedded" { String::new() } else { format!(", on {}", active.engine) };
+    say!("  {}{on}", active.lab.cluster.nodes().join(", "));
+    for forward in &state.forwards.ports {
+        say!("  {forward}");
     }
-    let name = if homework.is_some() { String::new() } else { format!(" {}", lab.id) };
-    match state {
-        None => say!("  The cluster isn't running. Run `swarmlab start{name}` to resume where you left off."),
-        Some(ClusterState { forwards, broken, problems }) => {
-            let on = if active.engine == "embedded" { String::new() } else { format!(", on {}", active.engine) };
-            say!("  {}{on}", lab.cluster.nodes().join(", "));
-            for forward in &forwards.ports {
-                say!("  {forward}");
-            }
-            for problem in problems {
-                say!("  problem: {problem}");
-            }
-            for fault in &broken.faults {
-                say!("  fault: {fault}");
-            }
-            for down in &broken.nodes {
-                match active.hides_down_node() {
-                    true => say!("  fault: {HIDDEN_NODE}"),
-                    false => say!("  fault: {}", describe_down_node(down)),
-                }
-            }
+
+    for problem in &state.problems {
+        say!("  problem: {problem}");
+    }
+    for fault in &state.broken.faults {
+        say!("  fault: {fault}");
+    }
+    for down in &state.broken.nodes {
+        if active.hides_down_node() {
+            say!("  fault: {HIDDEN_NODE}");
+        } else {
+            say!("  fault: {}", describe_down_node(down));
         }
     }
-    if let Some(student) = active.progress_file.student(now()) {
-        let hand = if student.hand() > 0 { "; your hand is up" } else { "" };
-        say!("  in the class `{}`, as {}{hand}", student.title, student.name);
-    }
-    if let Some(homework) = homework {
-        return exercises(active, homework);
-    }
-    let current = active.current().map(|s| s.number);
-    let width = lab.steps.iter().map(|s| s.title.chars().count()).max().unwrap_or(0);
+}
+
+/// Lists a chapter's steps by section.
+fn print_steps(active: &ActiveLab) {
+    let lab = &active.lab;
+    let paint = Paint::stdout();
+    let optional = active.optional();
+    let current = active.current().map(|step| step.number);
+
+    let width = lab.steps.iter().map(|step| step.title.chars().count()).max().unwrap_or(0);
     let label = |step: &Step| if optional.get(step).is_some() { "optional" } else { mark(active, step) };
     let label_width = lab.steps.iter().map(|step| label(step).len()).fold("skipped".len(), usize::max);
+
     let mut section = None;
     for step in &lab.steps {
         if section != Some(&step.section) {
@@ -114,6 +131,7 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&Cluster
             say!("{line}");
             section = Some(&step.section);
         }
+
         let here = if current == Some(step.number) { ">" } else { " " };
         let line =
             format!("{here} {:label_width$} {:>3}  {:width$}  {}", label(step), step.number, step.title, note(step));
@@ -142,12 +160,13 @@ fn exercises(active: &ActiveLab, homework: &Homework) {
 
         // Progress is shared with the book's chapter, and also has the steps that only ran to set up another exercise.
         let is_done = active.progress_file.step(&exercise.lab.id, &exercise.step).state == StepState::Done;
-        let state = match is_open {
-            true => mark(active, exercise.step()),
-            false if is_done && notes.attempts(&exercise.id).iter().any(|lines| !lines.is_empty()) => {
-                StepState::Done.name()
-            }
-            false => "",
+        let has_work = notes.attempts(&exercise.id).iter().any(|lines| !lines.is_empty());
+        let state = if is_open {
+            mark(active, exercise.step())
+        } else if is_done && has_work {
+            StepState::Done.name()
+        } else {
+            ""
         };
         say!("{here} {state:7} {number:>3}  {:width$}  {}, worth {}", exercise.title, exercise.id, exercise.points);
     }
@@ -171,18 +190,21 @@ fn note(step: &Step) -> String {
 
 fn document(active: &ActiveLab, state: Option<&ClusterState>) -> Value {
     let optional = active.optional();
-    let step = |step: &Step| {
-        json!({
+    let mut steps = Vec::new();
+    for step in &active.lab.steps {
+        steps.push(json!({
             "id": step.id, "number": step.number, "title": step.title, "section": step.section,
             "kind": step.kind.name(), "points": step.points, "state": active.state(&step.id).name(),
             "optional": optional.get(step),
-        })
-    };
+        }));
+    }
+
     let ports: Vec<Value> = state.iter().flat_map(|state| &state.forwards.ports).map(forward_json).collect();
     let class = active.progress_file.student(now());
     let class =
         class.map(|student| json!({ "title": student.title, "name": student.name, "hand": student.hand() > 0 }));
     let broken = state.map(|state| &state.broken);
+
     json!({
         "format_version": 1,
         "chapter": active.lab.id,
@@ -196,6 +218,6 @@ fn document(active: &ActiveLab, state: Option<&ClusterState>) -> Value {
         "faults": broken.map_or_else(Vec::new, |broken| broken.faults.clone()),
         "down": broken.filter(|_| !active.hides_down_node()).map_or_else(Vec::new, |broken| broken.nodes.clone()),
         "problems": state.map_or(&[][..], |state| &state.problems),
-        "steps": active.lab.steps.iter().map(step).collect::<Vec<_>>(),
+        "steps": steps,
     })
 }

@@ -13,10 +13,7 @@ use lab_runner::text::{columns, wrap, wrap_to_terminal};
 /// Selects the named or current step for a command to work on. If this machine can't run it, explains why and returns
 /// `None`. If no step is left, prints the chapter's result before it fails.
 pub fn select(active: &mut ActiveLab, named: Option<&str>) -> Result<Option<Step>, CliError> {
-    // An assignment's exercise stays the default even if this machine can't run it, because no other step was set.
-    let is_homework = matches!(active.content, lab_runner::content::Content::Assignment(_));
-    let prepared = active.progress().prepared_for.and_then(|id| active.lab.step(&id)).filter(|_| is_homework);
-    let unavailable = prepared.filter(|step| active.progress().is_optional(step)).map(|step| active.shown(step).id);
+    let unavailable = unavailable_exercise(active);
     let named = named.or(unavailable.as_deref());
 
     if named.is_none() && active.current().is_none() {
@@ -30,6 +27,18 @@ pub fn select(active: &mut ActiveLab, named: Option<&str>) -> Result<Option<Step
     say!("{}", heading(&active.shown(&step)));
     print_notice(active, notice);
     Ok(None)
+}
+
+/// Returns the id of the open exercise of an assignment, if this machine can't run it. It still is the default, because
+/// no other step was set.
+fn unavailable_exercise(active: &ActiveLab) -> Option<String> {
+    if !matches!(active.content, Content::Assignment(_)) {
+        return None;
+    }
+
+    let progress = active.progress();
+    let step = active.lab.step(progress.prepared_for.as_ref()?)?;
+    progress.is_optional(step).then(|| active.shown(step).id)
 }
 
 /// Prints a demo's commands or an exercise's instructions.

@@ -56,13 +56,17 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.of.labs.path())?;
     let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
     for (_, lab) in &labs {
-        lab_web::check_picture(&content, lab).map_err(|error| CliError::usage(error.to_string()))?;
+        lab_web::check_picture(&content, lab).map_err(CliError::other)?;
     }
+
     let engine = engine::by_name(&args.of.engine)?;
     lab_cluster::interrupt::watch();
-    let only_answers = args.answers || !args.step.is_empty() || args.only.is_some();
-    let (mut total_problems, mut has_answers) = (0, false);
-    let names: Vec<String> = labs.iter().map(|(_, lab)| lab.id.clone()).collect();
+    let is_filtered = !args.step.is_empty() || args.only.is_some();
+    let only_answers = args.answers || is_filtered;
+    let scope = if let [(_, only)] = &labs[..] { only.id.clone() } else { "the book".to_owned() };
+
+    let mut total_problems = 0;
+    let mut has_answers = false;
     for (source, lab) in labs {
         let lab = Arc::new(lab);
         let mut problems = 0;
@@ -71,11 +75,15 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         }
         if !args.checks {
             match grade_answers(args, &content, &source, &lab, &*engine, only_answers)? {
-                Some(unexpected) => (problems, has_answers) = (problems + unexpected, true),
+                Some(unexpected) => {
+                    problems += unexpected;
+                    has_answers = true;
+                }
                 None if only_answers => continue,
                 None => {}
             }
         }
+
         match problems {
             0 if only_answers => say!("every example answer passes or fails as expected\n"),
             0 => say!("every check fails before its step and passes after it\n"),
@@ -83,10 +91,10 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         }
         total_problems += problems;
     }
-    if !has_answers && (args.only.is_some() || !args.step.is_empty()) {
+
+    if is_filtered && !has_answers {
         return Err(CliError::usage(format!(
-            "none of the example answers in {} match the --step and --only filters",
-            if let [only] = &names[..] { only } else { "the book" }
+            "none of the example answers in {scope} match the --step and --only filters"
         )));
     }
     Ok(if total_problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
@@ -117,9 +125,10 @@ fn grade_answers(
     engine: &dyn Engine,
     with_heading: bool,
 ) -> Result<Option<usize>, CliError> {
-    let steps: Vec<&Step> = match args.step.is_empty() {
-        true => lab.steps.iter().collect(),
-        false => args.step.iter().map(|name| find_step(lab, name)).collect::<Result<_, _>>()?,
+    let steps: Vec<&Step> = if args.step.is_empty() {
+        lab.steps.iter().collect()
+    } else {
+        args.step.iter().map(|name| find_step(lab, name)).collect::<Result<_, _>>()?
     };
     let exercises: Vec<Exercise> =
         steps.into_iter().filter(|step| step.kind == StepKind::Exercise).map(|step| exercise(lab, step)).collect();
@@ -131,15 +140,19 @@ fn grade_answers(
     if with_heading {
         say!("{}: {}", lab.id, lab.title);
     }
+
     let mut replayer = Replayer::new(engine, content, &[])?;
     let replays = (0..args.repeat).flat_map(|_| &trials);
     replayer.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
-    let (mut done, total) = (0, trials.len() * usize::from(args.repeat));
+
+    let total = trials.len() * usize::from(args.repeat);
+    let mut done = 0;
     let outcomes = examples::run(&replayer, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
         done += 1;
         let note = if outcome.objection.is_some() { ": WRONG" } else { "" };
         eprintln!("{}: {done} of {total}: {}: {}{note}", lab.id, outcome.exercise, outcome.example.name);
     });
+
     for outcome in &outcomes {
         say!("{}", examples::lines(outcome));
     }

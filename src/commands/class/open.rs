@@ -34,11 +34,13 @@ pub struct Args {
 struct InvalidAddress;
 
 fn socket_address(text: &str) -> Result<SocketAddr, InvalidAddress> {
-    let all = IpAddr::from(Ipv4Addr::UNSPECIFIED);
-    let port = || text.parse().map(|port: u16| SocketAddr::new(all, port));
-    let address = || text.parse().map(|address: IpAddr| SocketAddr::new(address, PORT));
-    let parsed = text.parse::<SocketAddr>().ok().or_else(|| port().ok()).or_else(|| address().ok());
-    parsed.ok_or(InvalidAddress)
+    if let Ok(port) = text.parse::<u16>() {
+        return Ok(SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), port));
+    }
+    if let Ok(address) = text.parse::<IpAddr>() {
+        return Ok(SocketAddr::new(address, PORT));
+    }
+    text.parse().map_err(|_| InvalidAddress)
 }
 
 /// Runs the class server until the teacher presses Ctrl-C.
@@ -58,6 +60,7 @@ fn announce(opened: &Opened, format: Format) {
             say!("  your page       {page}");
             say!("  on a tablet     {remote_page}");
             say!("                  (the browser warns about the self-signed certificate; it's yours, so continue)\n");
+
             if *resumed {
                 say!(
                     "Resumed the previous class, so students don't need to join again. Use `--fresh` to start a new one."
@@ -69,6 +72,7 @@ fn announce(opened: &Opened, format: Format) {
                 let others = others.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", ");
                 say!("If students can't reach {first}, try this machine's other addresses: {others}.");
             }
+
             say!(
                 "Keep the URL of your page private, because anyone who has it can see all students' progress. Press \
                  Ctrl-C to close the class."

@@ -14,58 +14,17 @@ use lab_teach::grader::reports::{self, Written};
 
 /// How many lines of a list the summary shows.
 const MAX_LINES: usize = 10;
+/// How many students the summary names in one line.
+const MAX_IDS: usize = 6;
 
 /// Prints the summary of a whole class.
 pub fn class(results: &Results, written: &Written, out: &Path) {
     let grades = &results.class;
-    let (paint, all) = (Paint::stdout(), &grades.grades);
-    let of = |standing: Standing| all.iter().filter(move |grade| grade.standing == standing);
-    let mut points: Vec<Points> = of(Standing::Graded).filter_map(|grade| grade.points).collect();
-    points.sort_unstable();
-    let handed_in = all.iter().filter(|grade| !grade.submission.is_empty()).count();
-    say!("\n{}: {handed_in} of {} submitted, {} graded", paint.bold(&grades.assignment.title), all.len(), points.len());
-    if let (Some(min), Some(median), Some(max)) = (points.first(), Points::median(&points), points.last()) {
-        say!("  points      {min} to {max} of {}, median {median}", grades.assignment.most);
-    }
-    for (index, about) in grades.assignment.exercises.iter().enumerate() {
-        let of = |wanted: Status| {
-            let results = all.iter().filter_map(|grade| grade.exercises.get(index));
-            results.filter(|exercise| exercise.answered && exercise.status == wanted).count()
-        };
-        let head = if index == 0 { "exercises" } else { "" };
-        say!("  {head:10}  {:>3} solved, {:>3} unsolved   {}", of(Status::Pass), of(Status::Fail), about.title);
-    }
-    let ids = |found: Vec<&Grade>| {
-        let first: Vec<&str> = found.iter().take(6).map(|grade| grade.student.id.as_str()).collect();
-        format!("{}{}", first.join(", "), if found.len() > 6 { ", ..." } else { "" })
-    };
-    let late = all.iter().filter(|grade| grade.late.is_some()).collect::<Vec<_>>();
-    let mismatched = all.iter().filter(|grade| !grade.fits.is_empty()).collect::<Vec<_>>();
-    for (label, found) in [
-        ("not graded", of(Standing::Trouble).collect::<Vec<_>>()),
-        ("unreadable", of(Standing::Unreadable).collect()),
-        ("missing", of(Standing::Missing).collect()),
-        ("late", late),
-        ("mismatched", mismatched),
-    ] {
-        if !found.is_empty() {
-            say!("  {label:10}  {:>3}  {}", found.len(), ids(found));
-        }
-    }
-    if !grades.alike.is_empty() {
-        say!("  similar     {:>3}  see the report for the answers that look alike", count(grades.alike.len(), "pair"));
-    }
-    let mut statuses: BTreeMap<&str, usize> = BTreeMap::new();
-    results.files.iter().for_each(|file| *statuses.entry(file.word()).or_default() += 1);
-    say!(
-        "  files       {}",
-        statuses.iter().map(|(word, count)| format!("{count} {word}")).collect::<Vec<_>>().join(", ")
-    );
-    let notable = results
-        .files
-        .iter()
-        .filter(|file| !file.needs_attention && (file.status != FileStatus::Graded || !file.reason.is_empty()));
-    list(notable.map(|file| format!("{}: {}", file.path, file.describe())), reports::ACCOUNT);
+    print_points(grades);
+    print_exercises(grades);
+    print_students_to_look_at(grades);
+    print_files(results);
+
     if let Some(changes) = &written.changes {
         say!("  changed     {} since the previous run", count(changes.len(), "grade"));
         list(changes.iter().cloned(), reports::CHANGES);
@@ -75,12 +34,75 @@ pub fn class(results: &Results, written: &Written, out: &Path) {
     for (name, advice) in &written.uploads {
         say!("  upload      {}: {advice}", out.join(name).display());
     }
-    if of(Standing::Trouble).any(|grade| !grade.submission.is_empty()) {
+
+    if with_standing(grades, Standing::Trouble).iter().any(|grade| !grade.submission.is_empty()) {
         say!(
             "\nSome answers weren't graded because of problems with this machine. Run the same command again to \
-         grade only those answers."
+             grade only those answers."
         );
     }
+}
+
+fn with_standing(grades: &ClassGrades, standing: Standing) -> Vec<&Grade> {
+    grades.grades.iter().filter(|grade| grade.standing == standing).collect()
+}
+
+fn print_points(grades: &ClassGrades) {
+    let graded = with_standing(grades, Standing::Graded);
+    let mut points: Vec<Points> = graded.iter().filter_map(|grade| grade.points).collect();
+    points.sort_unstable();
+
+    let title = Paint::stdout().bold(&grades.assignment.title);
+    let handed_in = grades.grades.iter().filter(|grade| !grade.submission.is_empty()).count();
+    say!("\n{title}: {handed_in} of {} submitted, {} graded", grades.grades.len(), points.len());
+    if let (Some(min), Some(median), Some(max)) = (points.first(), Points::median(&points), points.last()) {
+        say!("  points      {min} to {max} of {}, median {median}", grades.assignment.most);
+    }
+}
+
+fn print_exercises(grades: &ClassGrades) {
+    for (index, about) in grades.assignment.exercises.iter().enumerate() {
+        let results = grades.grades.iter().filter_map(|grade| grade.exercises.get(index));
+        let answers: Vec<_> = results.filter(|result| result.answered).collect();
+        let solved = answers.iter().filter(|answer| answer.status == Status::Pass).count();
+        let unsolved = answers.iter().filter(|answer| answer.status == Status::Fail).count();
+
+        let head = if index == 0 { "exercises" } else { "" };
+        say!("  {head:10}  {solved:>3} solved, {unsolved:>3} unsolved   {}", about.title);
+    }
+}
+
+fn print_students_to_look_at(grades: &ClassGrades) {
+    let groups = [
+        ("not graded", with_standing(grades, Standing::Trouble)),
+        ("unreadable", with_standing(grades, Standing::Unreadable)),
+        ("missing", with_standing(grades, Standing::Missing)),
+        ("late", grades.grades.iter().filter(|grade| grade.late.is_some()).collect()),
+        ("mismatched", grades.grades.iter().filter(|grade| !grade.fits.is_empty()).collect()),
+    ];
+    for (label, group) in groups.iter().filter(|(_, group)| !group.is_empty()) {
+        let ids: Vec<&str> = group.iter().take(MAX_IDS).map(|grade| grade.student.id.as_str()).collect();
+        let more = if group.len() > MAX_IDS { ", ..." } else { "" };
+        say!("  {label:10}  {:>3}  {}{more}", group.len(), ids.join(", "));
+    }
+
+    if !grades.alike.is_empty() {
+        say!("  similar     {:>3}  see the report for the answers that look alike", count(grades.alike.len(), "pair"));
+    }
+}
+
+fn print_files(results: &Results) {
+    let mut statuses: BTreeMap<&str, usize> = BTreeMap::new();
+    for file in &results.files {
+        *statuses.entry(file.word()).or_default() += 1;
+    }
+    let counts: Vec<_> = statuses.iter().map(|(word, count)| format!("{count} {word}")).collect();
+    say!("  files       {}", counts.join(", "));
+
+    // `problems` lists the files that need attention.
+    let settled = results.files.iter().filter(|file| !file.needs_attention);
+    let notable = settled.filter(|file| file.status != FileStatus::Graded || !file.reason.is_empty());
+    list(notable.map(|file| format!("{}: {}", file.path, file.describe())), reports::ACCOUNT);
 }
 
 /// Prints every student's result for one exercise.
@@ -89,6 +111,7 @@ pub fn exercise(grades: &ClassGrades, id: Option<&str>) {
     for grade in &grades.grades {
         let result = grade.exercises.iter().find(|exercise| id == Some(exercise.id.as_str()) && exercise.answered);
         let Some(result) = result else { continue };
+
         let points = result.points.map_or_else(|| "-".to_owned(), |points| points.to_string());
         let failed = result.checks.iter().find(|check| check.report.status == Status::Fail);
         let why = result.trouble.clone().or(failed.map(|check| format!("failed: {}", check.report.words)));
@@ -115,6 +138,7 @@ fn list(lines: impl Iterator<Item = String>, file: &str) {
 pub fn problems(results: &Results) {
     results.warnings.iter().for_each(|warning| eprintln!("\nWarning: {warning}."));
     questions(results);
+
     let open: Vec<_> = results.files.iter().filter(|file| file.needs_attention).collect();
     let Some(first) = open.first() else { return };
     eprintln!("\nSome work couldn't be matched to its students:");
