@@ -7,7 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// The hidden subcommand that runs in the node.
@@ -88,7 +88,49 @@ fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path) -> io:
     Ok(())
 }
 
-/// The entry point of `swarmlab copy-stream send PATH` and `swarmlab copy-stream receive PATH NAME`.
+/// Adds the contents of a directory that [`send`] wrote to `destination`, and replaces nothing. If a name is taken by
+/// something else, `suffix` is appended until it is free. Returns the paths that got a suffix.
+fn merge(input: impl Read, destination: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
+    let staging = tempfile::tempdir_in(destination)?;
+    receive(input, staging.path(), OsStr::new(""))?;
+    move_contents(staging.path(), destination, suffix)
+}
+
+fn move_contents(from: &Path, to: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
+    let mut renamed = Vec::new();
+    for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
+        let source = entry.path();
+        let mut target = to.join(entry.file_name());
+
+        match target.symlink_metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => fs::rename(&source, &target)?,
+            Err(error) => return Err(error),
+            Ok(existing) if existing.is_dir() && entry.file_type()?.is_dir() => {
+                renamed.extend(move_contents(&source, &target, suffix)?);
+            }
+            Ok(_) if is_same_file(&source, &target)? => {}
+            Ok(_) => {
+                while target.symlink_metadata().is_ok() {
+                    target.as_mut_os_string().push(suffix);
+                }
+                fs::rename(&source, &target)?;
+                renamed.push(target);
+            }
+        }
+    }
+    Ok(renamed)
+}
+
+/// Returns whether both paths are regular files with the same content.
+fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
+    let first = one.symlink_metadata()?;
+    let second = other.symlink_metadata()?;
+    let may_be_equal = first.is_file() && second.is_file() && first.len() == second.len();
+    Ok(may_be_equal && fs::read(one)? == fs::read(other)?)
+}
+
+/// The entry point of `swarmlab copy-stream`. The arguments are `send PATH`, `receive PATH NAME`, or `merge PATH
+/// SUFFIX`, which prints the paths that got the suffix.
 pub fn main(args: &[OsString]) -> ExitCode {
     let (path, result) = match args {
         [verb, path] if verb == "send" => (path, send(path.as_ref(), io::stdout().lock())),
@@ -96,6 +138,10 @@ pub fn main(args: &[OsString]) -> ExitCode {
             let mut input = io::stdin().lock();
             let received = receive(&mut input, path.as_ref(), name);
             (path, received.and_then(|()| io::copy(&mut input, &mut io::sink()).map(drop)))
+        }
+        [verb, path, suffix] if verb == "merge" && !suffix.is_empty() => {
+            let renamed = merge(io::stdin().lock(), path.as_ref(), suffix);
+            (path, renamed.map(|renamed| renamed.iter().for_each(|path| println!("{}", path.display()))))
         }
         _ => {
             eprintln!("swarmlab {MODE} is an internal command; don't run it directly");
@@ -114,6 +160,35 @@ pub fn main(args: &[OsString]) -> ExitCode {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    fn directory_with(files: &[(&str, &str)]) -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        dir
+    }
+
+    #[test]
+    fn a_merge_keeps_both_versions_of_a_file() {
+        let own = [("app/stack", "newer"), ("app/stack.old", "mine"), ("same", "text"), ("data", "a file")];
+        let home = directory_with(&own);
+        let sent = directory_with(&[("app/stack", "older"), ("app/extra", "new"), ("same", "text"), ("data/a", "a")]);
+        let mut stream = Vec::new();
+        send(sent.path(), &mut stream).unwrap();
+
+        let mut renamed = merge(&stream[..], home.path(), ".old".as_ref()).unwrap();
+        renamed.sort();
+        assert_eq!(renamed, ["app/stack.old.old", "data.old"].map(|name| home.path().join(name)));
+
+        let added = [("app/stack.old.old", "older"), ("app/extra", "new"), ("data.old/a", "a")];
+        for (name, text) in own.into_iter().chain(added) {
+            assert_eq!(fs::read_to_string(home.path().join(name)).unwrap(), text, "{name}");
+        }
+        assert_eq!(fs::read_dir(home.path()).unwrap().count(), 4, "nothing temporary is left");
+    }
 
     #[test]
     fn a_stream_cannot_write_outside_its_destination() {

@@ -12,7 +12,7 @@ use crate::class::join::{Join, PendingJoin};
 use crate::consent::Consent;
 use crate::progress_file::student::now;
 use crate::progress_file::{Open, ProgressFile, StepState, cluster_name};
-use crate::work;
+use crate::work::{self, Existing};
 use lab_cluster::engine::{self, Cluster, EngineError};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -45,17 +45,23 @@ pub struct OpenRequest<'a> {
 /// Opens the lab, with its cluster in the state where the learner left off or at the start of the requested step. Also
 /// returns the requested step, if any.
 pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
-    // Even if a replayed step failed, the lab is running, and the learner needs their files.
-    let opened = prepare(request).inspect_err(|_| drop(work::return_files()))?;
+    let Prepared { active, at, plan } = prepare(request)?;
 
     // The first call to `collect` turns on command recording on the nodes, so call it before the student can type
     // anything.
     record_or_warn(Recorder::collect);
-    work::return_files()?;
-    Ok(opened)
+    work::return_files(if plan == Plan::Rebuild { Existing::Replace } else { Existing::Keep })?;
+    Ok((active, at))
 }
 
-fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
+/// A lab whose cluster is running.
+struct Prepared {
+    active: ActiveLab,
+    at: Option<Step>,
+    plan: Plan,
+}
+
+fn prepare(request: &OpenRequest<'_>) -> Result<Prepared, CliError> {
     let class = request.join.find()?;
     let target = resolve_target(request, class.as_ref())?;
     let lab = &target.lab;
@@ -105,7 +111,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         }
         Plan::Rebuild => rebuild(&mut active, request.listen, at.as_ref())?,
     }
-    Ok((active, at))
+    Ok(Prepared { active, at, plan })
 }
 
 /// Where the cluster of a lab comes from.
@@ -237,7 +243,11 @@ fn rebuild(active: &mut ActiveLab, listen: Option<IpAddr>, at: Option<&Step>) ->
     };
     let steps: Vec<Step> = steps.into_iter().cloned().collect();
 
-    restore::build(active, listen, &steps, at)?;
+    if let Err(error) = restore::build(active, listen, &steps, at) {
+        // Even if a replayed step failed, the lab is running, and the learner needs their files.
+        let _ = work::return_files(Existing::Replace);
+        return Err(error);
+    }
     active.report(ProgressEvent::Prepared(at))
 }
 

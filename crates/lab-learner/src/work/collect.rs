@@ -9,7 +9,7 @@ use std::{fs, io};
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use walkdir::WalkDir;
 
-use super::{Chapter, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, Work, is_valid_path};
+use super::{Chapter, Existing, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, SET_ASIDE, Work, is_valid_path};
 use crate::progress_file::{ProgressFile, cluster_name};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -56,12 +56,19 @@ impl Work {
             let (steps, last_step) = progress_file.chapter(id);
             chapters.insert(id.to_owned(), Chapter { steps, last_step });
             for (node, directory) in entries(&disks.dir_of(&cluster_name(id)).join("nodes")) {
-                collector.walk(&directory.join("home"), &format!("{HOMES}/{id}/{node}"));
+                collector.walk(&directory.join("home"), &format!("{HOMES}/{id}/{node}"), Existing::Keep);
             }
         }
-        collector.walk(&ProgressFile::imported_dir()?, HOMES);
+
+        // Imported files that are still waiting get the names that they would get on their nodes.
+        for (id, directory) in entries(&ProgressFile::imported_dir()?) {
+            let is_being_built = progress_file.open().is_ok_and(|open| open.chapter == id && open.unfinished);
+            let existing = if is_being_built { Existing::Replace } else { Existing::Keep };
+            collector.walk(&directory, &format!("{HOMES}/{id}"), existing);
+        }
+
         for (name, directory) in handouts(&progress_file)? {
-            collector.walk(&directory, &format!("{HANDOUTS}/{name}"));
+            collector.walk(&directory, &format!("{HANDOUTS}/{name}"), Existing::Keep);
         }
 
         let last = progress_file.last().filter(|last| !last.labs.as_deref().is_some_and(Content::is_handout));
@@ -76,8 +83,8 @@ impl Work {
 }
 
 impl Collector {
-    /// Finds the files below `root`, which needn't exist.
-    fn walk(&mut self, root: &Path, prefix: &str) {
+    /// Finds the files below `root`, which needn't exist. `existing` applies to the files that were found before.
+    fn walk(&mut self, root: &Path, prefix: &str, existing: Existing) {
         let name_of = |path: &Path| format!("{prefix}/{}", path.strip_prefix(root).unwrap_or(path).display());
         let walk = WalkDir::new(root).follow_root_links(false).min_depth(1).into_iter();
 
@@ -85,7 +92,11 @@ impl Collector {
             match entry.and_then(|entry| Ok((entry.metadata()?, entry.into_path()))) {
                 Ok((metadata, _)) if metadata.is_dir() => {}
                 Ok((metadata, path)) if metadata.is_file() => {
-                    self.found.insert(name_of(&path), (metadata.len(), path));
+                    let mut name = name_of(&path);
+                    while existing == Existing::Keep && self.found.contains_key(&name) {
+                        name += SET_ASIDE;
+                    }
+                    self.found.insert(name, (metadata.len(), path));
                 }
                 Ok((_, path)) => self.omit(&name_of(&path), &Omission::Special),
                 Err(error) => self.omit(&name_of(error.path().unwrap_or(root)), &Omission::Io(error.into())),
@@ -164,4 +175,26 @@ fn handouts(progress_file: &ProgressFile) -> Result<BTreeMap<String, PathBuf>, C
 pub(super) fn entries(directory: &Path) -> BTreeMap<String, PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_waiting_file_does_not_displace_the_newer_one_on_its_node() {
+        let home = tempfile::tempdir().unwrap();
+        let waiting = tempfile::tempdir().unwrap();
+        fs::write(home.path().join("note"), "newer").unwrap();
+        fs::write(waiting.path().join("note"), "older").unwrap();
+
+        let mut collector = Collector::default();
+        collector.walk(home.path(), "homes/a/b", Existing::Keep);
+        collector.walk(waiting.path(), "homes/a/b", Existing::Keep);
+
+        let files = collector.read_files();
+        assert_eq!(files["homes/a/b/note"].content, b"newer");
+        assert_eq!(files["homes/a/b/note.imported"].content, b"older");
+    }
 }

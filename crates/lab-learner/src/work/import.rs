@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::collect::entries;
-use super::{File, HANDOUTS, HOMES, Work, WorkError};
+use super::{Existing, File, HANDOUTS, HOMES, SET_ASIDE, Work, WorkError};
 use crate::active_lab::restore;
 use crate::consent::Consent;
 use crate::progress_file::{ProgressFile, cluster_name};
@@ -153,19 +153,29 @@ pub fn discard_files(chapter: &str) -> Result<(), CliError> {
 }
 
 /// Moves imported files to the nodes of the open lab. Those of a node that is off or no longer exists keep waiting.
-pub fn return_files() -> Result<(), CliError> {
+pub fn return_files(existing: Existing) -> Result<(), CliError> {
     let progress_file = ProgressFile::load()?;
     let Some(open) = progress_file.open().ok().filter(|open| !open.unfinished) else { return Ok(()) };
+
+    let argv = match existing {
+        Existing::Replace => ["swarmlab", copy::MODE, "receive", "/", "root"],
+        Existing::Keep => ["swarmlab", copy::MODE, "merge", "/root", SET_ASIDE],
+    };
+    let command = Command::Argv(argv.map(str::to_owned).into());
 
     for (node, directory) in entries(&ProgressFile::imported_dir()?.join(&open.chapter)) {
         let mut archive = Vec::new();
         copy::send(&directory, &mut archive).map_err(WorkError::at(&directory))?;
 
         let cluster = engine::attach(&cluster_name(&open.chapter))?;
-        let command = Command::Argv(["swarmlab", copy::MODE, "receive", "/", "root"].map(str::to_owned).into());
         let result = cluster.exec(&node, &command, &ExecOptions { stdin: Some(archive), ..ExecOptions::default() });
 
-        if result.is_ok_and(|result| result.exit_code == 0) {
+        if let Ok(result) = result
+            && result.exit_code == 0
+        {
+            for path in String::from_utf8_lossy(&result.stdout).lines() {
+                eprintln!("{node} already has another version of an imported file. The imported one is in {path:?}.");
+            }
             remove_directory(&directory)?;
         } else {
             eprintln!("Your imported files couldn't be copied to {node}. They are in {}.", directory.display());

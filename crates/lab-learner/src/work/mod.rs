@@ -30,6 +30,9 @@ const HOMES: &str = "homes";
 /// The directory of `HANDOUT/PATH` in [`Work::files`].
 const HANDOUTS: &str = "handouts";
 
+/// Appended to the name of an imported file if a node's own file has that name.
+const SET_ASIDE: &str = ".imported";
+
 /// The content of a work file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Work {
@@ -54,6 +57,15 @@ pub struct Chapter {
     /// The step that the learner last worked on.
     #[serde(default)]
     pub last_step: Option<String>,
+}
+
+/// What happens to a node's file if an imported file with the same name is waiting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Existing {
+    /// The imported file replaces it. This is for new nodes, on which only replayed steps have written files.
+    Replace,
+    /// It may be the learner's newer work, so it stays, and the imported file gets another name.
+    Keep,
 }
 
 /// Why work can't be moved.
