@@ -67,11 +67,6 @@ fn spec() -> ClusterSpec {
 
 /// Starts a web server on the worker, and returns whether its memory limit is enforced.
 fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
-    let failed = |what: &str, why: String| EngineError::Api { node: "manager1".into(), what: what.into(), why };
-    let call = |node: &str, method: &str, path: &str, body: Option<&Value>| {
-        api::call(&cluster.socket(node)?, method, path, body, TIMEOUT).map_err(|error| failed(path, error.to_string()))
-    };
-
     let service = json!({
         "Name": "trial",
         "TaskTemplate": {
@@ -82,15 +77,15 @@ fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
         },
         "EndpointSpec": { "Ports": [{ "PublishedPort": PORT, "TargetPort": 80 }] },
     });
-    call("manager1", "POST", "/services/create", Some(&service))?;
+    call(cluster, "manager1", "POST", "/services/create", Some(&service))?;
 
     let deadline = Instant::now() + TIMEOUT * speed::stretch();
     loop {
-        let tasks = call("manager1", "GET", "/tasks", None)?;
+        let tasks = call(cluster, "manager1", "GET", "/tasks", None)?;
         let status = &tasks[0]["Status"];
         match (status["State"].as_str().unwrap_or("new"), status["Err"].as_str()) {
             // A node that claims to enforce limits fails a task whose limit it can't set.
-            ("running", _) => return Ok(call("worker1", "GET", "/info", None)?["MemoryLimit"] == true),
+            ("running", _) => return Ok(call(cluster, "worker1", "GET", "/info", None)?["MemoryLimit"] == true),
             (state @ ("failed" | "rejected"), why) => return Err(failed(state, why.unwrap_or_default().into())),
             (state, why) if Instant::now() > deadline => {
                 return Err(failed(&format!("still {state}"), why.unwrap_or("timed out").into()));
@@ -98,6 +93,20 @@ fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
             _ => std::thread::sleep(POLL_INTERVAL),
         }
     }
+}
+
+fn call(
+    cluster: &dyn Cluster,
+    node: &str,
+    method: &str,
+    path: &str,
+    body: Option<&Value>,
+) -> Result<Value, EngineError> {
+    api::call(&cluster.socket(node)?, method, path, body, TIMEOUT).map_err(|error| failed(path, error.to_string()))
+}
+
+fn failed(what: &str, why: String) -> EngineError {
+    EngineError::Api { node: "manager1".into(), what: what.into(), why }
 }
 
 fn limits(is_limited: bool) -> Finding {

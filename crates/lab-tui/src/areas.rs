@@ -6,6 +6,8 @@ use crate::model::{Focus, Model};
 
 /// The minimum window size (columns, rows).
 pub const MIN_SIZE: (u16, u16) = (56, 14);
+/// The minimum height of the step's area. Pass it to [`divide`] if that area's size doesn't matter.
+pub const MIN_STEP_ROWS: u16 = 2;
 /// The minimum width for showing the text and the shell side by side.
 const MIN_SIDE_BY_SIDE_WIDTH: u16 = 126;
 /// The minimum height for showing the text above the shell.
@@ -58,7 +60,7 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     }
 
     // The step's summary stays visible above the shell. Two rows fit most messages, so the shell is rarely resized.
-    let (summary, lower) = split_rows(body, step.clamp(2, body.height / 3));
+    let (summary, lower) = split_rows(body, step.clamp(MIN_STEP_ROWS, body.height / 3));
     let (tabs, shell) = split_rows(lower, 1);
     Areas { step: summary, tabs, shell, footer, ..Areas::default() }
 }
@@ -66,7 +68,7 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
 /// Stacks the title, the text and the step's panel, which gets at most half of the rows below the title.
 fn book_pane(pane: Rect, step_rows: u16) -> Areas {
     let (title, rest) = split_rows(pane, 1);
-    let step_rows = step_rows.min(rest.height / 2).max(2);
+    let step_rows = step_rows.min(rest.height / 2).max(MIN_STEP_ROWS);
     let (text, step) = split_rows(rest, rest.height - step_rows);
     Areas { title, text, step, ..Areas::default() }
 }

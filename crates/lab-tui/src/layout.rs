@@ -11,7 +11,8 @@ use crate::{details, panel};
 /// Divides the window, and returns its areas and the lines for the step's area. If the learner has asked for a hint and
 /// the panel is too small for it, opens the details.
 pub fn fit(window: Rect, model: &mut Model, symbols: &Symbols) -> (Areas, Vec<Line<'static>>) {
-    let draft = areas::divide(window, model, 2);
+    // The step's height depends on how its text wraps, so find its width first.
+    let draft = areas::divide(window, model, areas::MIN_STEP_ROWS);
     let width = usize::from(draft.step.width.saturating_sub(2));
     let has_panel = !draft.text.is_empty();
     let lines = if has_panel { panel::lines(model, width, symbols) } else { panel::summary(model, width, symbols) };

@@ -549,6 +549,7 @@ impl Model {
             }
             WatchEvent::Optional(optional) => self.optional = optional,
             WatchEvent::Ending(ending) => self.ending = ending,
+
             WatchEvent::Checks(step, checks, busy) if step == self.at => {
                 self.checks = checks;
                 self.busy = busy.map(|what| format!("in progress: {what}"));
@@ -568,6 +569,7 @@ impl Model {
                 self.busy = Some(why);
                 self.checks = Vec::new();
             }
+
             // These events are for a step that is no longer the current one.
             WatchEvent::Checks(..) | WatchEvent::Done(_) | WatchEvent::NotSetUp(..) => {}
         }

@@ -37,7 +37,7 @@ pub struct Item {
     /// The list marker before the first line, such as `-` or `1.`.
     pub marker: Option<String>,
     /// Whether the block follows the previous one without a blank line.
-    pub close: bool,
+    pub is_tight: bool,
     /// Whether the block is in a block quote.
     pub quoted: bool,
     /// Whether the block is collapsed until the reader asks for it.
@@ -98,7 +98,7 @@ struct Reader {
     /// The list marker for the next block.
     marker: Option<String>,
     /// Whether the next block follows the one before it without an empty line.
-    close: bool,
+    is_tight: bool,
     folded: bool,
     html: String,
     /// The text of the current code block.
@@ -164,7 +164,7 @@ impl Reader {
 
             TagEnd::Paragraph => {
                 self.end_text();
-                self.close = false;
+                self.is_tight = false;
             }
             TagEnd::Item => {
                 // Items of a tight list aren't wrapped in paragraphs.
@@ -173,7 +173,7 @@ impl Reader {
             }
             TagEnd::List(_) => {
                 self.lists.pop();
-                self.close = !self.lists.is_empty();
+                self.is_tight = !self.lists.is_empty();
             }
 
             TagEnd::Heading(level) => {
@@ -230,7 +230,7 @@ impl Reader {
         if !self.runs.is_empty() {
             let runs = std::mem::take(&mut self.runs);
             self.put(Block::Text(runs));
-            self.close = !self.lists.is_empty();
+            self.is_tight = !self.lists.is_empty();
         }
     }
 
@@ -238,7 +238,7 @@ impl Reader {
         self.items.push(Item {
             depth: self.lists.len(),
             marker: self.marker.take(),
-            close: std::mem::take(&mut self.close),
+            is_tight: std::mem::take(&mut self.is_tight),
             quoted: self.quotes > 0,
             folded: self.folded,
             block,
@@ -336,12 +336,12 @@ mod tests {
         let actual: Vec<_> = items
             .iter()
             .map(|item| match &item.block {
-                Block::Text(runs) => (item.depth, item.marker.as_deref().unwrap_or(""), item.close, text(runs)),
+                Block::Text(runs) => (item.depth, item.marker.as_deref().unwrap_or(""), item.is_tight, text(runs)),
                 other => panic!("{other:?}"),
             })
             .collect();
 
-        let line = |depth, marker, close, text: &str| (depth, marker, close, text.to_owned());
+        let line = |depth, marker, is_tight, text: &str| (depth, marker, is_tight, text.to_owned());
         assert_eq!(
             actual,
             [

@@ -64,7 +64,7 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
     let mut introduction_start = 0;
 
     for item in items.iter().filter(|item| options.fold.is_none() || !item.folded) {
-        if !item.close && !sheet.lines.is_empty() {
+        if !item.is_tight && !sheet.lines.is_empty() {
             sheet.lines.push(Line::default());
         }
 
@@ -97,7 +97,7 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
 pub fn piece(text: &str, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for item in page::piece(text) {
-        if !item.close && !lines.is_empty() {
+        if !item.is_tight && !lines.is_empty() {
             lines.push(Line::default());
         }
         lines.extend(block(&item, width, symbols));

@@ -123,7 +123,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
 
     let signals = Signals::catch().map_err(CliError::io("cannot install signal handlers"))?;
     let mut window = Window::open().map_err(CliError::io("cannot set up the terminal"))?;
-    if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
+    if areas::divide(window.area().unwrap_or_default(), &workbook.model, areas::MIN_STEP_ROWS).text.is_empty() {
         // If only one pane fits, start with the book.
         workbook.model.focus = Focus::Book;
     }
@@ -282,7 +282,7 @@ impl Workbook {
     /// Starts the shell for a tab.
     fn open(&mut self, tab: usize, window: Rect) {
         let Some(kind) = self.model.tabs.get(tab).map(|tab| tab.kind.clone()) else { return };
-        let shell = areas::divide(window, &self.model, 2).shell;
+        let shell = areas::divide(window, &self.model, areas::MIN_STEP_ROWS).shell;
         let size = if shell.is_empty() { (window.height, window.width) } else { (shell.height, shell.width) };
 
         let active = self.active.clone();

@@ -148,6 +148,7 @@ impl ClusterSpec {
     /// Checks the name and the node counts before anything is started.
     pub fn validate(&self) -> Result<(), EngineError> {
         let total = self.managers + self.workers + self.plain;
+        // This fails if the environment sets an invalid limit.
         container_limit::per_node(total)?;
 
         let name_ok = !self.name.is_empty()

@@ -70,6 +70,7 @@ impl Entry {
             return Ok(());
         }
         match fs::rename(&partial, &self.0) {
+            // Another lab has saved the same entry first.
             Err(_) if self.0.exists() => state::remove(&partial)?,
             renamed => renamed.map_err(io)?,
         }

@@ -110,6 +110,7 @@ pub fn build(
         return finish(active, steps);
     }
 
+    // There is no usable snapshot, so run the steps.
     let began = Instant::now();
     boot_cluster(active, &spec)?;
     if !steps.is_empty() {

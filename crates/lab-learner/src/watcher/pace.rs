@@ -60,6 +60,7 @@ impl Pace {
             self.quiet_since = began;
         }
 
+        // Sleep for the shortest interval, and then in slices, looking for events after each.
         let total = interval(poll_duration, self.quiet_since.elapsed(), max_interval);
         let mut slice = interval(poll_duration, Duration::ZERO, max_interval);
         while !slice.is_zero() {

@@ -245,6 +245,7 @@ impl Notes {
             return false;
         }
 
+        // Once a journal is over its limit, the cursor stops advancing.
         let mut end = offset;
         for line in lines.filter(|_| offset < MAX_JOURNAL) {
             end += line.len() as u64;
