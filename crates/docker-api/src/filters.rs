@@ -23,32 +23,13 @@ impl Filters {
         let Ok(Value::Object(map)) = serde_json::from_str::<Value>(text) else {
             return Err(FilterError::Malformed);
         };
+
         let mut filters = Self::default();
         let mut count = 0;
         for (key, values) in map {
-            let entry = filters.0.entry(key).or_default();
-            match values {
-                Value::Array(values) => {
-                    for value in values {
-                        let Value::String(value) = value else {
-                            return Err(FilterError::Malformed);
-                        };
-                        entry.insert(value);
-                    }
-                }
-                // Before API 1.22, a filter was a JSON object that mapped each filter value to a boolean. The Docker
-                // CLI still sends this format. The booleans are ignored.
-                Value::Object(values) => {
-                    for (value, set) in values {
-                        if !set.is_boolean() {
-                            return Err(FilterError::Malformed);
-                        }
-                        entry.insert(value);
-                    }
-                }
-                _ => return Err(FilterError::Malformed),
-            }
-            count += entry.len();
+            let values = filter_values(values).ok_or(FilterError::Malformed)?;
+            count += values.len();
+            filters.0.insert(key, values);
             if count > MAX_FILTER_VALUES {
                 return Err(FilterError::TooLarge);
             }
@@ -58,14 +39,11 @@ impl Filters {
 
     /// Serializes the filters in the same format as the Docker CLI. Every engine since API 1.22 accepts this format.
     pub fn to_json(&self) -> String {
-        let map: serde_json::Map<String, Value> = self
-            .0
-            .iter()
-            .map(|(key, values)| {
-                let values = values.iter().map(|v| (v.clone(), Value::Bool(true))).collect();
-                (key.clone(), Value::Object(values))
-            })
-            .collect();
+        let mut map = serde_json::Map::new();
+        for (key, values) in &self.0 {
+            let values = values.iter().map(|v| (v.clone(), Value::Bool(true))).collect();
+            map.insert(key.clone(), Value::Object(values));
+        }
         Value::Object(map).to_string()
     }
 
@@ -143,6 +121,19 @@ impl Filters {
                 Err(FilterError::Value { key: key.to_owned(), values: values.join(" ") })
             }
         }
+    }
+}
+
+/// Reads the values of one filter key, or returns `None` if they are malformed.
+fn filter_values(values: Value) -> Option<BTreeSet<String>> {
+    match values {
+        Value::Array(values) => values.iter().map(|value| value.as_str().map(str::to_owned)).collect(),
+        // Before API 1.22, a filter was a JSON object that mapped each filter value to a boolean. The Docker
+        // CLI still sends this format. The booleans are ignored.
+        Value::Object(values) if values.values().all(Value::is_boolean) => {
+            Some(values.into_iter().map(|(value, _)| value).collect())
+        }
+        _ => None,
     }
 }
 

@@ -42,7 +42,9 @@ pub fn encode(stream: Stream, payload: &[u8], out: &mut Vec<u8>) {
 #[derive(Debug, Default)]
 pub struct Decoder {
     header: [u8; HEADER_LEN],
+    /// How much of `header` has arrived. It is reset once the frame's first piece has been emitted.
     filled: usize,
+    /// The stream of the frame that is being read, and the number of its bytes that are still to come.
     current: Option<(Stream, usize)>,
 }
 
@@ -57,46 +59,48 @@ impl Decoder {
     /// [`Piece::starts`] marks the first piece of a frame. Code that parses logs uses it to find the prefix at the
     /// start of each log message.
     pub fn decode(&mut self, mut input: &[u8], mut emit: impl FnMut(Piece<'_>)) -> Result<(), FrameError> {
-        loop {
-            match self.current {
-                Some((stream, remaining)) => {
-                    let take = remaining.min(input.len());
-                    if take == 0 {
-                        return Ok(());
-                    }
-                    let starts = self.filled == HEADER_LEN;
-                    self.filled = 0;
-                    let (data, rest) = input.split_at(take);
-                    input = rest;
-                    let ends = take == remaining;
-                    emit(Piece { stream, starts, ends, data });
-                    self.current = (!ends).then_some((stream, remaining - take));
-                }
-                None => {
-                    let take = (HEADER_LEN - self.filled).min(input.len());
-                    self.header[self.filled..self.filled + take].copy_from_slice(&input[..take]);
-                    self.filled += take;
-                    input = &input[take..];
-                    if self.filled < HEADER_LEN {
-                        return Ok(());
-                    }
-                    let (stream, len) = parse_header(self.header)?;
-                    if len == 0 {
-                        self.filled = 0;
-                    } else {
-                        self.current = Some((stream, len));
-                    }
-                }
+        while !input.is_empty() {
+            let Some((stream, remaining)) = self.current else {
+                input = self.read_header(input)?;
+                continue;
+            };
+
+            let take = remaining.min(input.len());
+            let (data, rest) = input.split_at(take);
+            let starts = self.filled == HEADER_LEN;
+            let ends = take == remaining;
+            emit(Piece { stream, starts, ends, data });
+
+            self.filled = 0;
+            self.current = (!ends).then_some((stream, remaining - take));
+            input = rest;
+        }
+        Ok(())
+    }
+
+    /// Consumes as much of a frame's header as `input` has, and returns the rest of `input`.
+    fn read_header<'a>(&mut self, input: &'a [u8]) -> Result<&'a [u8], FrameError> {
+        let take = (HEADER_LEN - self.filled).min(input.len());
+        self.header[self.filled..self.filled + take].copy_from_slice(&input[..take]);
+        self.filled += take;
+
+        if self.filled == HEADER_LEN {
+            let (stream, len) = parse_header(self.header)?;
+            if len == 0 {
+                self.filled = 0;
+            } else {
+                self.current = Some((stream, len));
             }
         }
+        Ok(&input[take..])
     }
 
     /// Checks that the stream didn't end in the middle of a frame. Call this at EOF.
     pub fn finish(&self) -> Result<(), FrameError> {
-        match self.current.is_none() && self.filled == 0 {
-            true => Ok(()),
-            false => Err(FrameError::Truncated),
+        if self.current.is_some() || self.filled > 0 {
+            return Err(FrameError::Truncated);
         }
+        Ok(())
     }
 }
 
@@ -182,6 +186,7 @@ mod tests {
                     expected.push((stream, payload.clone()));
                 }
             }
+
             let mut seen: Vec<(Stream, Vec<u8>)> = Vec::new();
             let mut decoder = Decoder::new();
             for chunk in wire.chunks(step) {
@@ -192,6 +197,7 @@ mod tests {
                     seen.last_mut().unwrap().1.extend_from_slice(piece.data);
                 }).unwrap();
             }
+
             decoder.finish().unwrap();
             prop_assert_eq!(seen, expected);
         }

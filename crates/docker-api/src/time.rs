@@ -87,6 +87,7 @@ pub fn parse_param(text: &str) -> Result<Option<UnixTime>, TimeError> {
     if text.is_empty() {
         return Ok(None);
     }
+
     let invalid = || TimeError::Invalid(text.chars().take(64).collect());
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let seconds: i64 = seconds.parse().map_err(|_| invalid())?;
@@ -108,6 +109,8 @@ pub fn parse_since(text: &str, now: UnixTime) -> Result<UnixTime, TimeError> {
     if let Ok(time) = UnixTime::parse_rfc3339(text) {
         return Ok(time);
     }
+
+    // Complete a date, or a time that ends with its hour, minute or second.
     if text.contains('-') && text.len() <= 40 {
         let padded = match text.len() {
             10 => format!("{text}T00:00:00Z"),
@@ -119,23 +122,23 @@ pub fn parse_since(text: &str, now: UnixTime) -> Result<UnixTime, TimeError> {
             return Ok(time);
         }
     }
+
     parse_param(text)?.ok_or_else(|| TimeError::Invalid(String::new()))
 }
 
 /// Parses a Go duration such as `1h30m`, `250ms` or `-1.5s` into nanoseconds. Only `0` may omit the unit.
 pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
     let invalid = || TimeError::Duration(text.chars().take(64).collect());
-    let (negative, mut rest) = match text.as_bytes().first() {
-        Some(b'-') => (true, &text[1..]),
-        Some(b'+') => (false, &text[1..]),
-        _ => (false, text),
-    };
+    let negative = text.starts_with('-');
+    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
     if rest == "0" {
         return Ok(0);
     }
     if rest.is_empty() || rest.len() > 64 {
         return Err(invalid());
     }
+
+    // Add up the parts, each of which is a number and a unit.
     let mut total: i128 = 0;
     while !rest.is_empty() {
         let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
@@ -144,36 +147,41 @@ pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
         if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
             return Err(invalid());
         }
+
         if tail.is_empty() {
             return Err(TimeError::MissingUnit(text.chars().take(64).collect()));
         }
         let end = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(end);
-        let scale: i128 = match unit {
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" => 1_000_000,
-            "s" => 1_000_000_000,
-            "m" => 60_000_000_000,
-            "h" => 3_600_000_000_000,
-            _ => {
-                return Err(TimeError::UnknownUnit {
-                    unit: unit.chars().take(16).collect(),
-                    text: text.chars().take(64).collect(),
-                });
-            }
-        };
-        let whole: i128 = if whole.is_empty() { 0 } else { whole.parse::<i64>().map_err(|_| invalid())?.into() };
-        total += whole * scale;
-        if !fraction.is_empty() {
-            let digits = &fraction[..fraction.len().min(18)];
-            let value: i128 = digits.parse::<i64>().map_err(|_| invalid())?.into();
-            total += value * scale / 10i128.pow(digits.len() as u32);
-        }
+        let scale = unit_nanos(unit).ok_or_else(|| TimeError::UnknownUnit {
+            unit: unit.chars().take(16).collect(),
+            text: text.chars().take(64).collect(),
+        })?;
+        total += scaled(whole, fraction, scale).ok_or_else(invalid)?;
         rest = tail;
     }
+
     let total = if negative { -total } else { total };
     i64::try_from(total).map_err(|_| invalid())
+}
+
+fn unit_nanos(unit: &str) -> Option<i128> {
+    Some(match unit {
+        "ns" => 1,
+        "us" | "µs" | "μs" => 1_000,
+        "ms" => 1_000_000,
+        "s" => 1_000_000_000,
+        "m" => 60_000_000_000,
+        "h" => 3_600_000_000_000,
+        _ => return None,
+    })
+}
+
+/// Multiplies the decimal number `whole.fraction` by `scale`. Either part may be empty.
+fn scaled(whole: &str, fraction: &str, scale: i128) -> Option<i128> {
+    let parse = |digits: &str| if digits.is_empty() { Some(0) } else { digits.parse::<i64>().ok().map(i128::from) };
+    let fraction = &fraction[..fraction.len().min(18)];
+    Some(parse(whole)? * scale + parse(fraction)? * scale / 10i128.pow(fraction.len() as u32))
 }
 
 /// Formats nanoseconds as a Go duration: `1h0m0s`, `1.5s`, `250ms`, `0s`.
@@ -181,22 +189,18 @@ pub fn format_duration(nanos: i64) -> String {
     if nanos == 0 {
         return "0s".into();
     }
+
     let sign = if nanos < 0 { "-" } else { "" };
     let n = nanos.unsigned_abs();
-    let decimal = |value: u64, unit: u64| {
-        let fraction = value % unit;
-        let width = unit.ilog10() as usize;
-        let text = format!("{}.{:0width$}", value / unit, fraction);
-        text.trim_end_matches('0').trim_end_matches('.').to_owned()
-    };
     let text = match n {
         0..1_000 => format!("{n}ns"),
         1_000..1_000_000 => format!("{}µs", decimal(n, 1_000)),
         1_000_000..1_000_000_000 => format!("{}ms", decimal(n, 1_000_000)),
         _ => {
-            let (hours, rest) = (n / 3_600_000_000_000, n % 3_600_000_000_000);
-            let (minutes, rest) = (rest / 60_000_000_000, rest % 60_000_000_000);
-            let seconds = decimal(rest, 1_000_000_000);
+            const MINUTE: u64 = 60_000_000_000;
+            let hours = n / MINUTE / 60;
+            let minutes = n / MINUTE % 60;
+            let seconds = decimal(n % MINUTE, 1_000_000_000);
             match (hours, minutes) {
                 (0, 0) => format!("{seconds}s"),
                 (0, _) => format!("{minutes}m{seconds}s"),
@@ -205,6 +209,14 @@ pub fn format_duration(nanos: i64) -> String {
         }
     };
     format!("{sign}{text}")
+}
+
+/// Formats `value / unit` without trailing zeros. `unit` is a power of ten.
+fn decimal(value: u64, unit: u64) -> String {
+    let fraction = value % unit;
+    let width = unit.ilog10() as usize;
+    let text = format!("{}.{:0width$}", value / unit, fraction);
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 /// An invalid time or duration.

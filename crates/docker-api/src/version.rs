@@ -68,14 +68,13 @@ impl FromStr for ApiVersion {
     fn from_str(text: &str) -> Result<Self, VersionError> {
         let invalid = || VersionError::Invalid(text.chars().take(32).collect());
         let (major, minor) = text.split_once('.').ok_or_else(invalid)?;
-        let number = |part: &str| {
-            if part.is_empty() || !part.bytes().all(|b| b.is_ascii_digit()) {
-                return Err(invalid());
-            }
-            part.parse::<u16>().map_err(|_| invalid())
-        };
-        Ok(Self { major: number(major)?, minor: number(minor)? })
+        Ok(Self { major: number(major).ok_or_else(invalid)?, minor: number(minor).ok_or_else(invalid)? })
     }
+}
+
+/// Parses a number that consists only of digits.
+fn number(text: &str) -> Option<u16> {
+    if text.bytes().all(|b| b.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
 /// An invalid or unsupported API version. The messages match Docker Engine's.

@@ -86,19 +86,22 @@ impl FromStr for ImageReference {
     type Err = ReferenceError;
 
     fn from_str(text: &str) -> Result<Self, ReferenceError> {
-        if text.len() == 64 && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
+        if text.len() == 64 && is_lowercase_hex(text) {
             return Err(ReferenceError::IsId(text.into()));
         }
+
         let (rest, digest) = match text.split_once('@') {
             Some((rest, digest)) => (rest, Some(parse_digest(digest)?)),
             None => (text, None),
         };
+
         // A colon before the last slash belongs to the registry's port.
         let name_start = rest.rfind('/').map_or(0, |at| at + 1);
         let (name, tag) = match rest[name_start..].split_once(':') {
             Some((last, tag)) => (&rest[..name_start + last.len()], Some(parse_tag(tag)?)),
             None => (rest, None),
         };
+
         let (domain, path) = split_domain(name);
         check_path(&path)?;
         check_domain(&domain)?;
@@ -119,9 +122,10 @@ fn split_domain(name: &str) -> (String, String) {
         }
         _ => (DEFAULT_DOMAIN, name),
     };
-    let path = match domain == DEFAULT_DOMAIN && !path.contains('/') {
-        true => format!("{OFFICIAL_PREFIX}{path}"),
-        false => path.to_owned(),
+    let path = if domain == DEFAULT_DOMAIN && !path.contains('/') {
+        format!("{OFFICIAL_PREFIX}{path}")
+    } else {
+        path.to_owned()
     };
     (domain.to_owned(), path)
 }
@@ -134,14 +138,16 @@ fn check_domain(domain: &str) -> Result<(), ReferenceError> {
     let port_ok = port.is_none_or(|p| !p.is_empty() && p.bytes().all(|b| b.is_ascii_digit()));
     let host_ok = match host.strip_prefix('[').and_then(|h| h.strip_suffix(']')) {
         Some(v6) => !v6.is_empty() && v6.bytes().all(|b| b.is_ascii_hexdigit() || b == b':'),
-        None => host.split('.').all(|part| {
-            !part.is_empty()
-                && !part.starts_with('-')
-                && !part.ends_with('-')
-                && part.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
-        }),
+        None => host.split('.').all(is_host_label),
     };
     if port_ok && host_ok { Ok(()) } else { Err(ReferenceError::Format) }
+}
+
+fn is_host_label(part: &str) -> bool {
+    !part.is_empty()
+        && !part.starts_with('-')
+        && !part.ends_with('-')
+        && part.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
 }
 
 fn check_path(path: &str) -> Result<(), ReferenceError> {
@@ -185,10 +191,14 @@ fn parse_digest(digest: &str) -> Result<String, ReferenceError> {
         "sha512" => 128,
         _ => return Err(ReferenceError::Digest),
     };
-    if hex.len() != expected || !hex.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
+    if hex.len() != expected || !is_lowercase_hex(hex) {
         return Err(ReferenceError::Format);
     }
     Ok(digest.to_owned())
+}
+
+fn is_lowercase_hex(text: &str) -> bool {
+    text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 /// An invalid image reference. The messages match Docker's.
