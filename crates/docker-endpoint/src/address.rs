@@ -29,16 +29,39 @@ pub struct Login {
     pub socket: Option<String>,
 }
 
+/// An invalid `ssh://` URL.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoginError {
+    #[error("{what} not allowed: {more:?}")]
+    Suffix { what: &'static str, more: String },
+    #[error("plain-text password is not supported")]
+    Password,
+    #[error("invalid port in {authority:?}")]
+    Port { authority: String },
+    #[error("hostname is empty")]
+    EmptyHost,
+}
+
+/// An invalid engine address.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AddressError {
+    #[error("unable to resolve docker endpoint: invalid bind address format: {text}")]
+    Format { text: String },
+    #[error("ssh host connection is not valid: invalid SSH URL: {reason}")]
+    Ssh {
+        #[source]
+        reason: LoginError,
+    },
+}
+
 impl Address {
-    /// Parses an address.
-    ///
-    /// # Errors
-    /// Returns Docker's error message if the address is invalid.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let invalid = || format!("unable to resolve docker endpoint: invalid bind address format: {text}");
+    /// Parses an address. Without a scheme it is a TCP address, and if it is empty, the default one.
+    pub(crate) fn from_text(text: &str) -> Result<Self, AddressError> {
+        let invalid = || AddressError::Format { text: text.to_owned() };
         let text = text.trim();
+
         match text.split_once("://") {
-            Some(("unix", "")) => Self::parse(DEFAULT_HOST),
+            Some(("unix", "")) => Self::from_text(DEFAULT_HOST),
             Some(("unix", path)) => Ok(Self::Unix(path.into())),
             Some(("tcp", address)) => {
                 let address = address.trim_end_matches('/');
@@ -49,13 +72,11 @@ impl Address {
                 let host = if host.is_empty() { "localhost" } else { host };
                 Ok(Self::Tcp(format!("{host}:{}", port.unwrap_or(2375))))
             }
-            Some(("ssh", rest)) => login(rest)
-                .map(Self::Ssh)
-                .map_err(|reason| format!("ssh host connection is not valid: invalid SSH URL: {reason}")),
+            Some(("ssh", rest)) => login(rest).map(Self::Ssh).map_err(|reason| AddressError::Ssh { reason }),
             Some(_) => Err(invalid()),
-            None if text.is_empty() => Self::parse(DEFAULT_HOST),
+            None if text.is_empty() => Self::from_text(DEFAULT_HOST),
             None if text.starts_with('/') => Err(invalid()),
-            None => Self::parse(&format!("tcp://{text}")),
+            None => Self::from_text(&format!("tcp://{text}")),
         }
     }
 }
@@ -69,22 +90,24 @@ fn split(address: &str) -> Option<(&str, Option<u16>)> {
     }
 }
 
-fn login(text: &str) -> Result<Login, String> {
+fn login(text: &str) -> Result<Login, LoginError> {
     for (sign, what) in [('?', "query parameters are"), ('#', "fragments are")] {
         if let Some((_, more)) = text.split_once(sign) {
-            return Err(format!("{what} not allowed: {more:?}"));
+            return Err(LoginError::Suffix { what, more: more.to_owned() });
         }
     }
+
     let (authority, path) = text.find('/').map_or((text, ""), |at| text.split_at(at));
     let (user, authority) = match authority.rsplit_once('@') {
-        Some((user, _)) if user.contains(':') => return Err("plain-text password is not supported".into()),
+        Some((user, _)) if user.contains(':') => return Err(LoginError::Password),
         Some((user, authority)) => (Some(user.to_owned()), authority),
         None => (None, authority),
     };
-    let (host, port) = split(authority).ok_or_else(|| format!("invalid port in {authority:?}"))?;
+
+    let (host, port) = split(authority).ok_or_else(|| LoginError::Port { authority: authority.to_owned() })?;
     let host = host.trim_matches(['[', ']']).to_owned();
     if host.is_empty() {
-        return Err("hostname is empty".into());
+        return Err(LoginError::EmptyHost);
     }
     Ok(Login { user, host, port, socket: Some(path.to_owned()).filter(|path| !path.is_empty()) })
 }

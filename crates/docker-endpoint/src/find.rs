@@ -3,13 +3,14 @@
 //! [contexts]: https://docs.docker.com/engine/manage-resources/contexts/
 
 use std::fs::File;
-use std::io::{ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::tls::{self, Files};
+use crate::address::AddressError;
+use crate::tls::{self, ConfigError, Files};
 use crate::{Address, Endpoint};
 
 /// The maximum number of bytes read from a client configuration file.
@@ -38,103 +39,159 @@ pub struct ConnectOptions<'a> {
     pub key: &'a str,
 }
 
+/// The reason why no engine can be selected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FindError {
+    #[error("unable to resolve docker endpoint: Specify only one -H")]
+    SeveralHosts,
+    #[error("unable to resolve docker endpoint: context {name:?}: {reason}")]
+    Context {
+        name: String,
+        #[source]
+        reason: Box<FindError>,
+    },
+    #[error("unable to resolve docker endpoint: {0}")]
+    TlsFile(#[source] ReadError),
+    #[error("context not found: {0}")]
+    NoSuchContext(#[source] ReadError),
+    #[error(transparent)]
+    ContextFile(#[from] ReadError),
+    #[error(transparent)]
+    Address(#[from] AddressError),
+    #[error("failed to retrieve context tls info: {0}")]
+    Tls(#[from] ConfigError),
+}
+
 /// Resolves the engine endpoint. `variable` looks up an environment variable.
-///
-/// # Errors
-/// Returns Docker's error message if the address is invalid, or if a context or certificate is missing.
-pub fn find(options: &ConnectOptions<'_>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Endpoint, String> {
-    let set = |name: &str| variable(name).filter(|value| !value.is_empty());
-    let folder = Some(options.settings.to_owned()).filter(|folder| !folder.is_empty()).or_else(|| set("DOCKER_CONFIG"));
-    let folder = folder.map(PathBuf::from);
-    let folder = folder.unwrap_or_else(|| PathBuf::from(set("HOME").unwrap_or_default()).join(".docker"));
-    let host = match options.hosts {
-        [] => set("DOCKER_HOST"),
-        [host] => Some(host.clone()),
-        _ => return Err("unable to resolve docker endpoint: Specify only one -H".into()),
+pub(crate) fn find_endpoint(
+    options: &ConnectOptions<'_>,
+    variable: &dyn Fn(&str) -> Option<String>,
+) -> Result<Endpoint, FindError> {
+    let non_empty = |name: &str| variable(name).filter(|value| !value.is_empty());
+    let folder = if !options.settings.is_empty() {
+        PathBuf::from(options.settings)
+    } else if let Some(folder) = non_empty("DOCKER_CONFIG") {
+        PathBuf::from(folder)
+    } else {
+        PathBuf::from(non_empty("HOME").unwrap_or_default()).join(".docker")
     };
-    let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
-    let context = named(options.context).or_else(|| match host {
-        Some(_) => None,
-        None => {
-            set("DOCKER_CONTEXT").or_else(|| named(json(&folder.join("config.json")).ok()?["currentContext"].as_str()?))
-        }
-    });
+    let host = match options.hosts {
+        [] => non_empty("DOCKER_HOST"),
+        [host] => Some(host.clone()),
+        _ => return Err(FindError::SeveralHosts),
+    };
+
+    // `--context` wins over a host, and a host wins over the other ways to select a context.
+    let context = if !options.context.is_empty() {
+        Some(options.context.to_owned())
+    } else if host.is_some() {
+        None
+    } else {
+        non_empty("DOCKER_CONTEXT").or_else(|| current_context(&folder))
+    };
     match context {
-        Some(name) if name != "default" => from_context(&folder, &name)
-            .map_err(|reason| format!("unable to resolve docker endpoint: context {name:?}: {reason}")),
-        _ => from_host(options, host, &folder, &set),
+        Some(name) if name != "default" => {
+            from_context(&folder, &name).map_err(|reason| FindError::Context { name, reason: Box::new(reason) })
+        }
+        _ => from_host(options, host, &folder, &non_empty),
     }
+}
+
+/// Returns the context that `docker context use` selected.
+fn current_context(folder: &Path) -> Option<String> {
+    let settings = json(&folder.join("config.json")).ok()?;
+    settings["currentContext"].as_str().filter(|name| !name.is_empty()).map(str::to_owned)
 }
 
 fn from_host(
     options: &ConnectOptions<'_>,
     host: Option<String>,
     folder: &Path,
-    set: &dyn Fn(&str) -> Option<String>,
-) -> Result<Endpoint, String> {
-    let verify = options.verify || set("DOCKER_TLS_VERIFY").is_some();
-    if !(verify || options.tls || set("DOCKER_TLS").is_some()) {
-        return Ok(Endpoint::open(Address::parse(&host.unwrap_or_default())?));
+    non_empty: &dyn Fn(&str) -> Option<String>,
+) -> Result<Endpoint, FindError> {
+    let verify = options.verify || non_empty("DOCKER_TLS_VERIFY").is_some();
+    if !(verify || options.tls || non_empty("DOCKER_TLS").is_some()) {
+        return Ok(Endpoint::open(Address::from_text(&host.unwrap_or_default())?));
     }
-    let folder = set("DOCKER_CERT_PATH").map_or_else(|| folder.to_owned(), PathBuf::from);
-    let file = |named: &str, default_name: &str| match named {
-        "" => read(&folder.join(default_name)),
-        named => read(Path::new(named)),
-    };
-    let optional = |named: &str, default_name: &str| match file(named, default_name) {
-        Err((ErrorKind::NotFound, _)) if named.is_empty() => Ok(None),
-        read => read.map(Some),
-    };
-    let files = || {
-        let authority = Some(file(options.authority, "ca.pem")?);
-        let (certificate, key) = (optional(options.certificate, "cert.pem")?, optional(options.key, "key.pem")?);
-        Ok(Files { authority, certificate, key })
-    };
-    let files = files().map_err(|(_, reason): ReadError| format!("unable to resolve docker endpoint: {reason}"))?;
-    let address = Address::parse(&host.unwrap_or_else(|| DEFAULT_TLS_HOST.into()))?;
+
+    let folder = non_empty("DOCKER_CERT_PATH").map_or_else(|| folder.to_owned(), PathBuf::from);
+    let files = tls_files(options, &folder).map_err(FindError::TlsFile)?;
+    let address = Address::from_text(&host.unwrap_or_else(|| DEFAULT_TLS_HOST.into()))?;
     Ok(Endpoint { address, tls: Some(tls::config(&files, verify)?) })
+}
+
+/// Reads the files that the flags name, or else those in `folder`, where only `ca.pem` has to exist.
+fn tls_files(options: &ConnectOptions<'_>, folder: &Path) -> Result<Files, ReadError> {
+    let authority = if options.authority.is_empty() { folder.join("ca.pem") } else { options.authority.into() };
+    Ok(Files {
+        authority: Some(read(&authority)?),
+        certificate: read_named_or(options.certificate, &folder.join("cert.pem"))?,
+        key: read_named_or(options.key, &folder.join("key.pem"))?,
+    })
+}
+
+fn read_named_or(named: &str, default: &Path) -> Result<Option<Vec<u8>>, ReadError> {
+    if named.is_empty() { read_if_present(default) } else { read(Path::new(named)).map(Some) }
 }
 
 /// Loads a Docker context. The context's files are in directories whose name is the SHA-256 digest of the context's
 /// name.
-fn from_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
+fn from_context(folder: &Path, name: &str) -> Result<Endpoint, FindError> {
     let digest = format!("{:x}", Sha256::digest(name));
     let folder = folder.join("contexts");
-    let metadata = json(&folder.join("meta").join(&digest).join("meta.json"));
-    let metadata = metadata.map_err(|(kind, reason)| match kind {
-        ErrorKind::NotFound => format!("context not found: {reason}"),
-        _ => reason,
-    })?;
-    let engine = &metadata["Endpoints"]["docker"];
-    let address = Address::parse(engine["Host"].as_str().unwrap_or_default())?;
-    let files = folder.join("tls").join(digest).join("docker");
-    let file = |name: &str| match read(&files.join(name)) {
-        Err((ErrorKind::NotFound, _)) => Ok(None),
-        read => read.map(Some).map_err(|(_, reason)| reason),
+    let metadata = match json(&folder.join("meta").join(&digest).join("meta.json")) {
+        Err(error) if error.is_not_found() => return Err(FindError::NoSuchContext(error)),
+        result => result?,
     };
+    let engine = &metadata["Endpoints"]["docker"];
+    let address = Address::from_text(engine["Host"].as_str().unwrap_or_default())?;
+
+    let files = folder.join("tls").join(digest).join("docker");
+    let file = |name: &str| read_if_present(&files.join(name));
     let files = Files { authority: file("ca.pem")?, certificate: file("cert.pem")?, key: file("key.pem")? };
     let verify = engine["SkipTLSVerify"] != true;
-    let tls = !verify || files != Files::default();
-    Ok(Endpoint { address, tls: tls.then(|| tls::config(&files, verify)).transpose()? })
+    let uses_tls = !verify || files != Files::default();
+    let tls = if uses_tls { Some(tls::config(&files, verify)?) } else { None };
+    Ok(Endpoint { address, tls })
 }
 
-/// The kind and message of an error from reading a file.
-type ReadError = (ErrorKind, String);
+/// A configuration file that can't be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("parsing {path}: {source}")]
+    Json { path: PathBuf, source: serde_json::Error },
+    #[error("open {path}: {}", go_message(.source))]
+    Open { path: PathBuf, source: io::Error },
+}
+
+impl ReadError {
+    fn is_not_found(&self) -> bool {
+        matches!(self, Self::Open { source, .. } if source.kind() == ErrorKind::NotFound)
+    }
+}
+
+/// Formats an OS error as Go does: in lowercase and without the error number.
+fn go_message(error: &io::Error) -> String {
+    let reason = error.to_string().to_lowercase();
+    reason.split(" (os error").next().unwrap_or_default().to_owned()
+}
+
+fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, ReadError> {
+    match read(path) {
+        Err(error) if error.is_not_found() => Ok(None),
+        result => result.map(Some),
+    }
+}
 
 fn json(path: &Path) -> Result<Value, ReadError> {
     let text = read(path)?;
-    serde_json::from_slice(&text)
-        .map_err(|error| (ErrorKind::InvalidData, format!("parsing {}: {error}", path.display())))
+    serde_json::from_slice(&text).map_err(|source| ReadError::Json { path: path.to_owned(), source })
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     let mut text = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FILE_SIZE).read_to_end(&mut text));
-    read.map_err(|error| {
-        let reason = error.to_string().to_lowercase();
-        let reason = reason.split(" (os error").next().unwrap_or_default();
-        (error.kind(), format!("open {}: {reason}", path.display()))
-    })?;
+    read.map_err(|source| ReadError::Open { path: path.to_owned(), source })?;
     Ok(text)
 }
 
@@ -142,11 +199,20 @@ fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::DEFAULT_HOST;
+    use crate::{DEFAULT_HOST, find};
 
     /// The metadata directory of the Docker context named `mine`. The directory's name is the SHA-256 digest of the
     /// context's name.
     const CONTEXT_DIR: &str = "contexts/meta/3fd30542fe3f61b14bd4a4b2dc0b6fb30fa6f63ebce52dd1778aaa8c4dc02cff";
+
+    /// Returns the address that is selected with these `--host` and `--context` values, and the variables in `set`.
+    fn selected(home: &Path, hosts: &[&str], context: &str, set: &[(&str, &str)]) -> Result<String, String> {
+        let hosts: Vec<String> = hosts.iter().map(|&host| host.to_owned()).collect();
+        let options = ConnectOptions { hosts: &hosts, context, ..ConnectOptions::default() };
+        let all = [set, &[("HOME", home.to_str().unwrap())]].concat();
+        let variable = |name: &str| all.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+        Ok(find(&options, &variable)?.to_string())
+    }
 
     #[test]
     fn endpoint_precedence_matches_docker() {
@@ -155,18 +221,15 @@ mod tests {
         std::fs::create_dir_all(docker.join(CONTEXT_DIR)).unwrap();
         let metadata = r#"{"Endpoints":{"docker":{"Host":"unix:///mine.sock"}}}"#;
         std::fs::write(docker.join(CONTEXT_DIR).join("meta.json"), metadata).unwrap();
-        let with = |hosts: &[&str], context: &str, set: &[(&str, &str)]| {
-            let hosts: Vec<String> = hosts.iter().map(|&host| host.to_owned()).collect();
-            let all = [set, &[("HOME", home.path().to_str().unwrap())]].concat();
-            let variable =
-                |name: &str| all.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-            find(&ConnectOptions { hosts: &hosts, context, ..ConnectOptions::default() }, &variable)
-                .map(|found| found.to_string())
-        };
-        let (host, mine) = (("DOCKER_HOST", "tcp://a:1"), ("DOCKER_CONTEXT", "mine"));
+
+        let with = |hosts: &[&str], context: &str, set: &[(&str, &str)]| selected(home.path(), hosts, context, set);
+        let host = ("DOCKER_HOST", "tcp://a:1");
+        let mine = ("DOCKER_CONTEXT", "mine");
         let is = |text: &str| Ok(text.to_owned());
+
         assert_eq!(with(&[], "", &[]), is(DEFAULT_HOST));
         assert_eq!(with(&[], "", &[mine]), is("unix:///mine.sock"));
+
         std::fs::write(docker.join("config.json"), r#"{"currentContext":"mine"}"#).unwrap();
         assert_eq!(with(&[], "", &[]), is("unix:///mine.sock"));
         assert_eq!(with(&[], "default", &[]), is(DEFAULT_HOST));
@@ -174,6 +237,7 @@ mod tests {
         assert_eq!(with(&[], "default", &[host]), is("tcp://a:1"));
         assert_eq!(with(&[], "mine", &[host]), is("unix:///mine.sock"));
         assert_eq!(with(&["unix:///x"], "", &[host, mine]), is("unix:///x"));
+
         let reason = with(&[], "other", &[]).unwrap_err();
         assert!(reason.contains("context \"other\": context not found: open "), "{reason}");
         assert!(reason.ends_with("/meta.json: no such file or directory"), "{reason}");

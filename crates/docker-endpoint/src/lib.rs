@@ -2,6 +2,7 @@
 //! TLS) or SSH. The HTTP protocol on the connection is up to the caller.
 
 mod address;
+mod compat;
 mod find;
 mod plugin;
 mod ssh;
@@ -16,20 +17,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 pub use address::{Address, Login};
-pub use find::{ConnectOptions, find};
+#[allow(deprecated)]
+pub use compat::{Trouble, USUAL, Wanted, find};
+pub use find::ConnectOptions;
 pub use plugin::{NODE_PLUGINS, find_plugin};
 pub use tls::reason;
 
-/// Deprecated alias of [`ConnectOptions`].
-#[deprecated(since = "0.2.0", note = "renamed to `ConnectOptions`")]
-pub type Wanted<'a> = ConnectOptions<'a>;
-
 /// The default engine address.
 pub const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
-
-/// Deprecated alias of [`DEFAULT_HOST`].
-#[deprecated(since = "0.2.0", note = "renamed to `DEFAULT_HOST`")]
-pub const USUAL: &str = DEFAULT_HOST;
 
 /// An engine's address and TLS configuration.
 #[derive(Debug, Clone)]
@@ -53,9 +48,6 @@ pub enum ConnectError {
     Refused(String),
 }
 
-/// The former name of [`ConnectError`].
-pub use ConnectError as Trouble;
-
 impl Endpoint {
     /// Creates an endpoint without TLS.
     pub fn open(address: Address) -> Self {
@@ -69,18 +61,20 @@ impl Endpoint {
     pub async fn connect(&self) -> Result<Box<dyn Stream>, ConnectError> {
         match (&self.address, &self.tls) {
             (Address::Unix(path), _) => Ok(Box::new(UnixStream::connect(path).await.map_err(ConnectError::Unreached)?)),
-            (Address::Ssh(login), _) => Ok(Box::new(ssh::Session::spawn(login).map_err(ConnectError::Refused)?)),
+            (Address::Ssh(login), _) => Ok(Box::new(ssh::Session::spawn(login).map_err(refused)?)),
             (Address::Tcp(address), tls) => {
                 let socket = TcpStream::connect(address).await.map_err(ConnectError::Unreached)?;
                 match tls {
                     None => Ok(Box::new(socket)),
-                    Some(tls) => {
-                        Ok(Box::new(tls::handshake(socket, address, tls).await.map_err(ConnectError::Refused)?))
-                    }
+                    Some(tls) => Ok(Box::new(tls::handshake(socket, address, tls).await.map_err(refused)?)),
                 }
             }
         }
     }
+}
+
+fn refused(error: impl std::error::Error) -> ConnectError {
+    ConnectError::Refused(error.to_string())
 }
 
 impl fmt::Display for Endpoint {

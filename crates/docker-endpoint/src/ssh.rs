@@ -8,7 +8,8 @@ use std::process::Stdio;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Join, ReadBuf};
-use tokio::process::{ChildStdin, ChildStdout, Command};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::task::JoinHandle;
 
 use crate::Login;
 
@@ -22,6 +23,18 @@ pub(crate) struct Session {
     end: Pin<Box<dyn Future<Output = String> + Send>>,
     /// Whether a read has returned a result yet: either data from ssh, or the error that explains why ssh exited.
     received: bool,
+}
+
+/// The reason why ssh can't be started.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SpawnError {
+    #[error("cannot start ssh (is it installed?): {error}")]
+    Spawn {
+        #[source]
+        error: io::Error,
+    },
+    #[error("cannot start ssh: its standard streams are not available")]
+    NoStreams,
 }
 
 /// Returns the command-line arguments for ssh.
@@ -38,36 +51,41 @@ fn arguments(login: &Login) -> Vec<String> {
 }
 
 impl Session {
-    pub fn spawn(login: &Login) -> Result<Self, String> {
+    pub fn spawn(login: &Login) -> Result<Self, SpawnError> {
         let arguments = arguments(login);
         let mut command = Command::new("ssh");
         command.args(&arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let failed = |error: io::Error| format!("cannot start ssh (is it installed?): {error}");
-        let mut child = command.spawn().map_err(failed)?;
-        let (Some(stdin), Some(stdout), Some(mut stderr)) =
-            (child.stdin.take(), child.stdout.take(), child.stderr.take())
+        let mut child = command.spawn().map_err(|error| SpawnError::Spawn { error })?;
+        let (Some(stdin), Some(stdout), Some(stderr)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())
         else {
-            return Err("cannot start ssh: its standard streams are not available".into());
+            return Err(SpawnError::NoStreams);
         };
-        // Keep draining stderr, because ssh would block on a full pipe.
-        let stderr_task = tokio::spawn(async move {
-            let (mut stderr_output, mut piece) = (Vec::new(), [0; 1024]);
-            while let Ok(count @ 1..) = stderr.read(&mut piece).await {
-                stderr_output.extend(piece.iter().take(count.min(MAX_STDERR - stderr_output.len())));
-            }
-            String::from_utf8_lossy(&stderr_output).trim().to_owned()
-        });
-        let end = async move {
-            let status = child.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string());
-            let stderr_output = stderr_task.await.unwrap_or_default();
-            format!(
-                "command [ssh {}] has ended with {status}: make sure that the address is right and that docker is installed \
-                 there: stderr={stderr_output}",
-                arguments.join(" ")
-            )
-        };
+
+        let stderr_task = tokio::spawn(drain(stderr));
+        let end = describe_exit(child, stderr_task, arguments);
         Ok(Self { stream: tokio::io::join(stdout, stdin), end: Box::pin(end), received: false })
     }
+}
+
+/// Reads stderr to its end, because ssh would block on a full pipe, and returns the first part.
+async fn drain(mut stderr: ChildStderr) -> String {
+    let mut stderr_output = Vec::new();
+    let mut piece = [0; 1024];
+    while let Ok(count @ 1..) = stderr.read(&mut piece).await {
+        stderr_output.extend(piece.iter().take(count.min(MAX_STDERR - stderr_output.len())));
+    }
+    String::from_utf8_lossy(&stderr_output).trim().to_owned()
+}
+
+/// Waits for ssh to exit, and explains the failed connection.
+async fn describe_exit(mut child: Child, stderr_task: JoinHandle<String>, arguments: Vec<String>) -> String {
+    let status = child.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string());
+    let stderr_output = stderr_task.await.unwrap_or_default();
+    format!(
+        "command [ssh {}] has ended with {status}: make sure that the address is right and that docker is installed \
+            there: stderr={stderr_output}",
+        arguments.join(" ")
+    )
 }
 
 impl AsyncRead for Session {

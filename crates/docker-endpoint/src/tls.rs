@@ -5,9 +5,9 @@ use std::error::Error;
 use std::io;
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier};
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, InvalidDnsNameError, PrivateKeyDer, ServerName};
 use rustls::{CertificateError, ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -21,43 +21,83 @@ pub(crate) struct Files {
     pub key: Option<Vec<u8>>,
 }
 
+/// TLS files that can't be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ConfigError {
+    #[error("ca.pem seems invalid")]
+    InvalidAuthority,
+    #[error("ca.pem is missing, so the engine's certificate cannot be verified")]
+    MissingAuthority,
+    #[error("cert.pem: {error}")]
+    CertificatePem {
+        #[source]
+        error: pem::Error,
+    },
+    #[error("key.pem: {error}")]
+    KeyPem {
+        #[source]
+        error: pem::Error,
+    },
+    #[error("tls: private key does not match public key")]
+    KeyMismatch,
+    #[error("cert.pem: {error}")]
+    Certificate {
+        #[source]
+        error: rustls::Error,
+    },
+    #[error(transparent)]
+    Protocol(#[from] rustls::Error),
+    #[error(transparent)]
+    Verifier(#[from] VerifierBuilderError),
+}
+
 /// Builds the client TLS configuration. With `verify`, the server's certificate must be signed by the given CA.
-pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, String> {
-    let failed = |reason: String| format!("failed to retrieve context tls info: {reason}");
+pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, ConfigError> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(
         CertificateDer::pem_slice_iter(files.authority.as_deref().unwrap_or_default()).flatten(),
     );
     if roots.is_empty() && files.authority.is_some() {
-        return Err(failed("ca.pem seems invalid".into()));
+        return Err(ConfigError::InvalidAuthority);
     }
     if roots.is_empty() && verify {
-        return Err(failed("ca.pem is missing, so the engine's certificate cannot be verified".into()));
+        return Err(ConfigError::MissingAuthority);
     }
+
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| failed(error.to_string()))?;
-    let builder = match verify {
-        true => {
-            let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
-            builder.with_webpki_verifier(verifier.map_err(|error| failed(error.to_string()))?)
-        }
+    let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
+    let builder = if verify {
+        let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
+        builder.with_webpki_verifier(verifier?)
+    } else {
         // The user turned off verification, so accept any server certificate.
-        false => builder.dangerous().with_custom_certificate_verifier(known_server::anyone(provider)),
+        builder.dangerous().with_custom_certificate_verifier(known_server::anyone(provider))
     };
-    let config = match (&files.certificate, &files.key) {
-        (Some(certificate), Some(key)) => {
-            let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
-            let chain = chain.map_err(|error| failed(format!("cert.pem: {error}")))?;
-            let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| failed(format!("key.pem: {error}")))?;
-            builder.with_client_auth_cert(chain, key).map_err(|error| match error {
-                rustls::Error::InconsistentKeys(_) => failed("tls: private key does not match public key".into()),
-                error => failed(format!("cert.pem: {error}")),
-            })?
-        }
-        _ => builder.with_no_client_auth(),
+
+    let (Some(certificate), Some(key)) = (&files.certificate, &files.key) else {
+        return Ok(Arc::new(builder.with_no_client_auth()));
     };
+    let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
+    let chain = chain.map_err(|error| ConfigError::CertificatePem { error })?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| ConfigError::KeyPem { error })?;
+    let config = builder.with_client_auth_cert(chain, key).map_err(|error| match error {
+        rustls::Error::InconsistentKeys(_) => ConfigError::KeyMismatch,
+        error => ConfigError::Certificate { error },
+    })?;
     Ok(Arc::new(config))
+}
+
+/// A TLS connection that couldn't be established.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HandshakeError {
+    #[error("tls: {host}: {error}")]
+    ServerName {
+        host: String,
+        #[source]
+        error: InvalidDnsNameError,
+    },
+    #[error("{}", reason(.0))]
+    Io(#[source] io::Error),
 }
 
 /// Performs the TLS handshake with the server at `address` (`HOST:PORT`).
@@ -65,10 +105,11 @@ pub(crate) async fn handshake(
     socket: TcpStream,
     address: &str,
     config: &Arc<ClientConfig>,
-) -> Result<TlsStream<TcpStream>, String> {
+) -> Result<TlsStream<TcpStream>, HandshakeError> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-    let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("tls: {host}: {error}"))?;
-    TlsConnector::from(config.clone()).connect(name, socket).await.map_err(|error| reason(&error))
+    let name = ServerName::try_from(host.to_owned())
+        .map_err(|error| HandshakeError::ServerName { host: host.to_owned(), error })?;
+    TlsConnector::from(config.clone()).connect(name, socket).await.map_err(HandshakeError::Io)
 }
 
 /// Describes a connection error, using Docker's wording for TLS errors.

@@ -1,6 +1,7 @@
 //! Runs a parsed template.
 
 use super::Language;
+use super::error::{Error, ExecError, FunctionError};
 use super::functions;
 use super::parse::{Arg, ArgKind, Command, Node, Pipe, Position};
 use super::print::{Maybe, go_type, listed, print};
@@ -53,90 +54,93 @@ pub fn execute(
     absent: Absent,
     header: bool,
     language: &Language<'_>,
-) -> Result<String, String> {
+) -> Result<String, Error> {
     let variables = vec![("$".to_owned(), Some(root.clone()))];
     let mut state = State { out: String::new(), root, variables, steps: 0, absent, header, language };
     state.walk(nodes, &Some(root.clone()))?;
     Ok(state.out)
 }
 
-fn fail<T>(position: &Position, reason: impl std::fmt::Display) -> Result<T, String> {
+fn fail<T>(position: &Position, reason: ExecError) -> Result<T, Error> {
     let short: String = if position.text.chars().count() > 20 {
         position.text.chars().take(20).chain("...".chars()).collect()
     } else {
         position.text.clone()
     };
-    Err(format!("template: :{}:{}: executing \"\" at <{short}>: {reason}", position.line, position.column))
+    Err(Error::Exec { line: position.line, column: position.column, text: short, reason })
+}
+
+fn wrong_count(name: &str, want: usize, got: usize) -> ExecError {
+    FunctionError::ArgumentCount { name: name.to_owned(), want, got }.into()
 }
 
 impl State<'_> {
-    fn walk(&mut self, nodes: &[Node], dot: &Maybe) -> Result<Flow, String> {
+    /// Runs nodes in order, up to a `break` or `continue`.
+    fn walk(&mut self, nodes: &[Node], dot: &Maybe) -> Result<Flow, Error> {
         for node in nodes {
             self.steps += 1;
             if self.steps > MAX_STEPS || self.out.len() > MAX_OUTPUT {
-                return Err(format!("template: :1: executing \"\": more than {MAX_STEPS} steps or {MAX_OUTPUT} bytes"));
+                return Err(Error::Exhausted { steps: MAX_STEPS, bytes: MAX_OUTPUT });
             }
-            match node {
-                Node::Text(text) => self.out.push_str(text),
-                Node::Action(pipe) => {
-                    let value = self.pipe(pipe, dot)?;
-                    if pipe.variables.is_empty() {
-                        match value {
-                            Some(value) => self.out.push_str(&print(&value)),
-                            None => self.out.push_str("<no value>"),
-                        }
-                    }
-                }
-                Node::If { pipe, then, otherwise } => {
-                    let scope = self.variables.len();
-                    let value = self.pipe(pipe, dot)?;
-                    let flow = self.walk(if functions::is_true(&value) { then } else { otherwise }, dot)?;
-                    self.variables.truncate(scope);
-                    if !matches!(flow, Flow::Next) {
-                        return Ok(flow);
-                    }
-                }
-                Node::With { pipe, body, otherwise } => {
-                    let scope = self.variables.len();
-                    let value = self.pipe(pipe, dot)?;
-                    let flow = match functions::is_true(&value) {
-                        true => self.walk(body, &value)?,
-                        false => self.walk(otherwise, dot)?,
-                    };
-                    self.variables.truncate(scope);
-                    if !matches!(flow, Flow::Next) {
-                        return Ok(flow);
-                    }
-                }
-                Node::Range { pipe, body, otherwise } => self.range(pipe, body, otherwise, dot)?,
-                Node::Break => return Ok(Flow::Break),
-                Node::Continue => return Ok(Flow::Continue),
+
+            let flow = self.node(node, dot)?;
+            if !matches!(flow, Flow::Next) {
+                return Ok(flow);
             }
         }
         Ok(Flow::Next)
     }
 
-    fn range(&mut self, pipe: &Pipe, body: &[Node], otherwise: &[Node], dot: &Maybe) -> Result<(), String> {
+    fn node(&mut self, node: &Node, dot: &Maybe) -> Result<Flow, Error> {
+        match node {
+            Node::Text(text) => self.out.push_str(text),
+            Node::Action(pipe) => self.action(pipe, dot)?,
+
+            // Variables that a block declares end with the block.
+            Node::If { pipe, then, otherwise } => {
+                let scope = self.variables.len();
+                let value = self.pipe(pipe, dot)?;
+                let flow = self.walk(if functions::is_true(&value) { then } else { otherwise }, dot)?;
+                self.variables.truncate(scope);
+                return Ok(flow);
+            }
+            Node::With { pipe, body, otherwise } => {
+                let scope = self.variables.len();
+                let value = self.pipe(pipe, dot)?;
+                let flow =
+                    if functions::is_true(&value) { self.walk(body, &value)? } else { self.walk(otherwise, dot)? };
+                self.variables.truncate(scope);
+                return Ok(flow);
+            }
+            Node::Range { pipe, body, otherwise } => self.range(pipe, body, otherwise, dot)?,
+
+            Node::Break => return Ok(Flow::Break),
+            Node::Continue => return Ok(Flow::Continue),
+        }
+        Ok(Flow::Next)
+    }
+
+    /// Prints the value of a pipeline, unless it is stored in a variable.
+    fn action(&mut self, pipe: &Pipe, dot: &Maybe) -> Result<(), Error> {
+        let value = self.pipe(pipe, dot)?;
+        if pipe.variables.is_empty() {
+            match value {
+                Some(value) => self.out.push_str(&print(&value)),
+                None => self.out.push_str("<no value>"),
+            }
+        }
+        Ok(())
+    }
+
+    fn range(&mut self, pipe: &Pipe, body: &[Node], otherwise: &[Node], dot: &Maybe) -> Result<(), Error> {
         let scope = self.variables.len();
+        // The variables get each item below, instead of the pipeline's value.
         let undeclared = Pipe { variables: Vec::new(), ..pipe.clone() };
-        let items: Vec<(Value, Value)> = match self.pipe(&undeclared, dot)?.map(listed) {
-            None | Some(Value::Null) => Vec::new(),
-            Some(Value::Array(items)) => items.into_iter().enumerate().map(|(i, v)| (Value::from(i), v)).collect(),
-            Some(Value::Object(map)) => {
-                let mut pairs: Vec<(String, Value)> = map.into_iter().collect();
-                pairs.sort_by(|a, b| a.0.cmp(&b.0));
-                pairs.into_iter().map(|(k, v)| (Value::from(k), v)).collect()
-            }
-            Some(Value::Number(n)) if n.as_u64().is_some_and(|n| n <= 100_000) => {
-                (0..n.as_u64().unwrap_or(0)).map(|i| (Value::from(i), Value::from(i))).collect()
-            }
-            Some(other) => {
-                return fail(&pipe.commands[0].position, format!("range can't iterate over {}", print(&other)));
-            }
-        };
+        let items = range_items(self.pipe(&undeclared, dot)?, &pipe.commands[0].position)?;
         if items.is_empty() {
             self.walk(otherwise, dot)?;
         }
+
         for (key, value) in items {
             match pipe.variables.as_slice() {
                 [only] => self.declare(only, Some(value.clone()), pipe.assigns),
@@ -146,6 +150,7 @@ impl State<'_> {
                 }
                 _ => {}
             }
+
             let flow = self.walk(body, &Some(value))?;
             self.variables.truncate(scope);
             if matches!(flow, Flow::Break) {
@@ -163,7 +168,7 @@ impl State<'_> {
         self.variables.push((name.to_owned(), value));
     }
 
-    fn pipe(&mut self, pipe: &Pipe, dot: &Maybe) -> Result<Maybe, String> {
+    fn pipe(&mut self, pipe: &Pipe, dot: &Maybe) -> Result<Maybe, Error> {
         let mut last: Option<Maybe> = None;
         for command in &pipe.commands {
             last = Some(self.command(command, dot, last.take())?);
@@ -175,29 +180,17 @@ impl State<'_> {
         Ok(value)
     }
 
-    fn command(&mut self, command: &Command, dot: &Maybe, piped: Option<Maybe>) -> Result<Maybe, String> {
+    /// Runs one stage of a pipeline. `piped` is the previous stage's value, which becomes the last argument.
+    fn command(&mut self, command: &Command, dot: &Maybe, piped: Option<Maybe>) -> Result<Maybe, Error> {
         self.steps += 1;
         let first = &command.args[0];
         let ArgKind::Function(name) = &first.kind else {
-            if command.args.len() > 1 || piped.is_some() {
-                if let Some(value) = self.method(command, dot, &piped)? {
-                    return Ok(Some(value));
-                }
-                return fail(&first.position, format!("can't give argument to non-function {}", first.position.text));
-            }
-            return self.arg(first, dot);
+            return self.non_function(command, dot, piped);
         };
-        // `and` and `or` stop evaluating their arguments as soon as the result is known.
         if name == "and" || name == "or" {
-            let mut value = None;
-            for arg in &command.args[1..] {
-                value = self.arg(arg, dot)?;
-                if functions::is_true(&value) == (name == "or") {
-                    return Ok(value);
-                }
-            }
-            return Ok(piped.unwrap_or(value));
+            return self.short_circuit(&command.args[1..], name == "or", dot, piped);
         }
+
         let mut args = Vec::with_capacity(command.args.len());
         for arg in &command.args[1..] {
             args.push(self.arg(arg, dot)?);
@@ -205,15 +198,43 @@ impl State<'_> {
         if let Some(arity) = self.language.arity(name) {
             return self.call_custom(name, arity, command, &args, piped);
         }
+
         args.extend(piped);
-        let result = match functions::call(name, &args, self.header) {
-            Ok(value) => value,
-            Err(functions::Error::Arguments(reason)) => return fail(&command.position, reason),
-            Err(functions::Error::Call(reason)) => {
-                return fail(&command.position, format!("error calling {name}: {reason}"));
+        match functions::call(name, &args, self.header) {
+            Ok(value) => self.fields(Some(value), first),
+            Err(reason) if reason.is_about_arguments() => fail(&command.position, reason.into()),
+            Err(reason) => fail(&command.position, ExecError::Call { name: name.to_owned(), reason: Box::new(reason) }),
+        }
+    }
+
+    /// Runs a command that starts with a value. Only a method may have arguments.
+    fn non_function(&mut self, command: &Command, dot: &Maybe, piped: Option<Maybe>) -> Result<Maybe, Error> {
+        let first = &command.args[0];
+        if command.args.len() == 1 && piped.is_none() {
+            return self.arg(first, dot);
+        }
+        if let Some(value) = self.method(command, dot, &piped)? {
+            return Ok(Some(value));
+        }
+        fail(&first.position, ExecError::NotAFunction { text: first.position.text.clone() })
+    }
+
+    /// Runs `and` or `or`: returns the first argument whose truth is `stop_at`, or else the last one.
+    fn short_circuit(
+        &mut self,
+        args: &[Arg],
+        stop_at: bool,
+        dot: &Maybe,
+        piped: Option<Maybe>,
+    ) -> Result<Maybe, Error> {
+        let mut value = None;
+        for arg in args {
+            value = self.arg(arg, dot)?;
+            if functions::is_true(&value) == stop_at {
+                return Ok(value);
             }
-        };
-        self.fields(result, first)
+        }
+        Ok(piped.unwrap_or(value))
     }
 
     /// Calls one of the custom functions in [`Language::functions`].
@@ -224,32 +245,36 @@ impl State<'_> {
         command: &Command,
         args: &[Maybe],
         piped: Option<Maybe>,
-    ) -> Result<Maybe, String> {
+    ) -> Result<Maybe, Error> {
         let first = &command.args[0];
         let given = args.len() + usize::from(piped.is_some());
-        if arity.is_some_and(|arity| arity != given) {
-            let want = arity.unwrap_or_default();
-            return fail(&first.position, format!("wrong number of args for {name}: want {want} got {given}"));
+        if let Some(want) = arity
+            && want != given
+        {
+            return fail(&first.position, wrong_count(name, want, given));
         }
+
         let positions = command.args[1..].iter().map(|arg| &arg.position).chain([&first.position]);
         let mut texts = Vec::with_capacity(given);
         for (value, position) in args.iter().chain(&piped).zip(positions) {
             match value {
                 Some(Value::String(text)) => texts.push(text.as_str()),
-                _ => return fail(position, format!("expected string; found {}", position.text)),
+                _ => return fail(position, ExecError::NotAString { text: position.text.clone() }),
             }
         }
+
         match (self.language.call)(name, &texts) {
             Ok(text) => Ok(Some(text.into())),
-            Err(reason) => fail(&command.position, format!("error calling {name}: {reason}")),
+            Err(reason) => fail(&command.position, ExecError::CustomCall { name: name.to_owned(), reason }),
         }
     }
 
     /// Calls a method such as `.Label "key"` if the data has that method. In a table header, `.Label` returns a column
     /// title instead, made from the part of the key after the last dot.
-    fn method(&mut self, command: &Command, dot: &Maybe, piped: &Option<Maybe>) -> Result<Option<Value>, String> {
+    fn method(&mut self, command: &Command, dot: &Maybe, piped: &Option<Maybe>) -> Result<Option<Value>, Error> {
+        // A method is a single field of the dot, for which the data holds a map.
         let first = &command.args[0];
-        let Some((name, [])) = first.fields.split_first().filter(|_| matches!(first.kind, ArgKind::Dot)) else {
+        let (ArgKind::Dot, [name]) = (&first.kind, first.fields.as_slice()) else {
             return Ok(None);
         };
         let map = dot.as_ref().and_then(|data| data.get(format!("{}{name}", super::METHOD)));
@@ -257,22 +282,26 @@ impl State<'_> {
         if map.is_none() && !is_header {
             return Ok(None);
         }
+
+        // Its only argument, which may be piped in, is the key to look up.
         let given = command.args.len() - 1 + usize::from(piped.is_some());
         if given != 1 {
-            return fail(&first.position, format!("wrong number of args for {name}: want 1 got {given}"));
+            return fail(&first.position, wrong_count(name, 1, given));
         }
         let key = match command.args.get(1) {
             Some(arg) => self.arg(arg, dot)?,
             None => piped.clone().flatten(),
         };
         let key = key.as_ref().and_then(Value::as_str).unwrap_or("");
+
         if is_header {
-            return Ok(Some(Value::from(key.rsplit('.').next().unwrap_or("").replace(['-', '_'], " "))));
+            let last_part = key.rsplit('.').next().unwrap_or("");
+            return Ok(Some(last_part.replace(['-', '_'], " ").into()));
         }
         Ok(Some(map.and_then(|map| map.get(key)).cloned().unwrap_or(Value::from(""))))
     }
 
-    fn arg(&mut self, arg: &Arg, dot: &Maybe) -> Result<Maybe, String> {
+    fn arg(&mut self, arg: &Arg, dot: &Maybe) -> Result<Maybe, Error> {
         let base = match &arg.kind {
             ArgKind::Dot => dot.clone(),
             ArgKind::Nil => Some(Value::Null),
@@ -286,29 +315,23 @@ impl State<'_> {
             },
             ArgKind::Pipe(pipe) => self.pipe(pipe, dot)?,
             ArgKind::Function(name) if self.language.arity(name).is_some() => {
-                return fail(
-                    &arg.position,
-                    format!("can't use function {name} as an argument: wrap the call in parentheses"),
-                );
+                return fail(&arg.position, ExecError::FunctionAsArgument { name: name.to_owned() });
             }
             ArgKind::Function(name) => match functions::call(name, &[], self.header) {
-                Ok(value) => value,
-                Err(functions::Error::Arguments(reason) | functions::Error::Call(reason)) => {
-                    return fail(&arg.position, reason);
-                }
+                Ok(value) => Some(value),
+                Err(reason) => return fail(&arg.position, reason.into()),
             },
         };
-        match matches!(arg.kind, ArgKind::Function(_)) {
-            true => Ok(base),
-            false => self.fields(base, arg),
-        }
+
+        if matches!(arg.kind, ArgKind::Function(_)) { Ok(base) } else { self.fields(base, arg) }
     }
 
-    fn fields(&self, base: Maybe, arg: &Arg) -> Result<Maybe, String> {
+    /// Follows the chain of fields in `arg`, such as `.A.B`, starting at `base`.
+    fn fields(&self, base: Maybe, arg: &Arg) -> Result<Maybe, Error> {
         let mut value = base;
         for (depth, name) in arg.fields.iter().enumerate() {
             let Some(current) = value else {
-                return fail(&arg.position, format!("nil data; no entry for key {name:?}"));
+                return fail(&arg.position, ExecError::NilData { name: name.to_owned() });
             };
             value = match current {
                 Value::Object(mut map) => match map.shift_remove(name) {
@@ -317,44 +340,64 @@ impl State<'_> {
                 },
                 Value::Null => {
                     let parent = depth.checked_sub(1).map_or("", |at| arg.fields[at].as_str());
-                    return fail(&arg.position, format!("nil pointer evaluating {}.{name}", pointer_type(parent)));
+                    return fail(
+                        &arg.position,
+                        ExecError::NilPointer { type_name: pointer_type(parent), name: name.to_owned() },
+                    );
                 }
                 other => {
-                    let kind = go_type(&other);
-                    return fail(&arg.position, format!("can't evaluate field {name} in type {kind}"));
+                    let type_name = go_type(&other);
+                    return fail(&arg.position, ExecError::NoSuchField { name: name.to_owned(), type_name });
                 }
             };
         }
         Ok(value)
     }
 
-    fn absent(&self, arg: &Arg, depth: usize, name: &str) -> Result<Maybe, String> {
+    /// Handles the missing field `name`, which is number `depth` in the chain of `arg`.
+    fn absent(&self, arg: &Arg, depth: usize, name: &str) -> Result<Maybe, Error> {
+        let parent = depth.checked_sub(1).map(|at| arg.fields[at].as_str());
         match self.absent {
             Absent::NoValue => Ok(None),
-            Absent::Fails(words) => {
-                let parent = depth.checked_sub(1).map(|at| arg.fields[at].as_str());
-                fail(&arg.position, words(parent, name))
-            }
+            Absent::Fails(describe) => fail(&arg.position, ExecError::Absent { message: describe(parent, name) }),
             Absent::Error(_) if depth == 0 && self.root.get(format!("{}{name}", super::METHOD)).is_some() => {
-                fail(&arg.position, format!("wrong number of args for {name}: want 1 got 0"))
+                fail(&arg.position, wrong_count(name, 1, 0))
             }
-            Absent::Error(type_name) => fail(&arg.position, format!("can't evaluate field {name} in type {type_name}")),
+            Absent::Error(type_name) => {
+                fail(&arg.position, ExecError::NoSuchField { name: name.to_owned(), type_name })
+            }
             Absent::Zero { zero, type_name } => {
                 // A missing key is not an error in a map with user-defined keys, such as `Labels`.
-                let parent = depth.checked_sub(1).map(|at| arg.fields[at].as_str());
                 if parent.is_some_and(is_user_map) {
                     return Ok(None);
                 }
                 match (zero(name), type_name.filter(|_| depth == 0)) {
                     (Some(value), _) => Ok(Some(value)),
                     (None, Some(type_name)) => {
-                        fail(&arg.position, format!("can't evaluate field {name} in type {type_name}"))
+                        fail(&arg.position, ExecError::NoSuchField { name: name.to_owned(), type_name })
                     }
-                    (None, None) => fail(&arg.position, format!("map has no entry for key {name:?}")),
+                    (None, None) => fail(&arg.position, ExecError::NoSuchKey { name: name.to_owned() }),
                 }
             }
         }
     }
+}
+
+/// Returns the keys and values that `range` visits.
+fn range_items(value: Maybe, position: &Position) -> Result<Vec<(Value, Value)>, Error> {
+    Ok(match value.map(listed) {
+        None | Some(Value::Null) => Vec::new(),
+        Some(Value::Array(items)) => items.into_iter().enumerate().map(|(i, v)| (Value::from(i), v)).collect(),
+        Some(Value::Object(map)) => {
+            let mut pairs: Vec<(String, Value)> = map.into_iter().collect();
+            pairs.sort_by(|a, b| a.0.cmp(&b.0));
+            pairs.into_iter().map(|(k, v)| (Value::from(k), v)).collect()
+        }
+        Some(Value::Number(n)) if n.as_u64().is_some_and(|n| n <= 100_000) => {
+            (0..n.as_u64().unwrap_or(0)).map(|i| (Value::from(i), Value::from(i))).collect()
+        }
+        Some(other) => return fail(position, ExecError::NotIterable { value: print(&other) }),
+    })
 }
 
 /// Returns `true` for fields that hold a map with user-defined keys.

@@ -2,6 +2,7 @@
 //! `pad`, `truncate`).
 
 use super::Language;
+use super::error::FunctionError;
 use super::print::{Maybe, go_json, go_type, listed, print, sprintf};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -22,211 +23,195 @@ pub fn exists(name: &str, language: &Language<'_>) -> bool {
     GO.contains(&name) || language.docker && DOCKER.contains(&name) || language.arity(name).is_some()
 }
 
-pub enum Error {
-    /// The number or types of the arguments are wrong.
-    Arguments(String),
-    /// The function itself failed.
-    Call(String),
-}
-
 /// Returns whether Go treats a value as true. Zero, empty and missing values are false.
 pub fn is_true(value: &Maybe) -> bool {
     value.as_ref().is_some_and(|value| !crate::is_empty(value))
 }
 
-pub fn call(name: &str, args: &[Maybe], header: bool) -> Result<Maybe, Error> {
-    let count = |n: usize| match args.len() == n {
-        true => Ok(()),
-        false => Err(Error::Arguments(format!("wrong number of args for {name}: want {n} got {}", args.len()))),
-    };
-    let at_least = |n: usize| match args.len() >= n {
-        true => Ok(()),
-        false => {
-            Err(Error::Arguments(format!("wrong number of args for {name}: want at least {n} got {}", args.len())))
-        }
-    };
-    let value = |at: usize| args.get(at).cloned().flatten().unwrap_or(Value::Null);
-    let text = |at: usize| match value(at) {
-        Value::String(text) => Ok(text),
-        other => Err(Error::Arguments(format!("wrong type for value; expected string; got {}", go_type(&other)))),
-    };
-    let int = |at: usize| match value(at).as_i64() {
-        Some(n) => Ok(n),
-        None => Err(Error::Arguments(format!("wrong type for value; expected int; got {}", go_type(&value(at))))),
-    };
+/// Calls a built-in function. In a table `header`, functions that transform strings return them unchanged.
+pub fn call(name: &str, values: &[Maybe], header: bool) -> Result<Value, FunctionError> {
+    let args = Args(values);
     if header && matches!(name, "json" | "title" | "lower" | "upper" | "truncate") {
-        return Ok(Some(value(0)));
+        return Ok(args.value(0));
     }
-    let result = match name {
-        "not" => {
-            count(1)?;
-            Value::from(!is_true(&args[0]))
-        }
-        "eq" => {
-            at_least(2)?;
-            let mut any = false;
-            for other in &args[1..] {
-                any |= equal(&value(0), &other.clone().unwrap_or(Value::Null))?;
-            }
-            Value::from(any)
-        }
-        "ne" => {
-            count(2)?;
-            Value::from(!equal(&value(0), &value(1))?)
-        }
-        "lt" | "le" | "gt" | "ge" => {
-            count(2)?;
-            let order = compare(&value(0), &value(1))?;
-            Value::from(match name {
-                "lt" => order == Ordering::Less,
-                "le" => order != Ordering::Greater,
-                "gt" => order == Ordering::Greater,
-                _ => order != Ordering::Less,
-            })
-        }
-        "len" => {
-            count(1)?;
-            match listed(value(0)) {
-                Value::String(s) => Value::from(s.len()),
-                Value::Array(a) => Value::from(a.len()),
-                Value::Object(o) => Value::from(o.len()),
-                Value::Null => return Err(Error::Call("len of nil pointer".into())),
-                other => return Err(Error::Call(format!("len of type {}", go_type(&other)))),
-            }
-        }
-        "index" => {
-            at_least(1)?;
-            return index(listed(value(0)), &args[1..]);
-        }
-        "slice" => {
-            at_least(1)?;
-            slice(listed(value(0)), &args[1..])?
-        }
-        "print" => Value::from(print_all(args, false)),
-        "println" => Value::from(print_all(args, true)),
-        "printf" => {
-            at_least(1)?;
-            Value::from(sprintf(&text(0)?, &args[1..]))
-        }
-        "html" => Value::from(escape_html(&print_all(args, false))),
-        "js" => Value::from(print_all(args, false).replace('\\', "\\\\").replace('\'', "\\'").replace('"', "\\\"")),
-        "urlquery" => Value::from(escape_query(&print_all(args, false))),
-        "json" => {
-            count(1)?;
-            Value::from(go_json(&value(0)))
-        }
-        "split" => {
-            count(2)?;
-            let (subject, separator) = (text(0)?, text(1)?);
-            match separator.is_empty() {
-                true => subject.chars().map(String::from).collect::<Value>(),
-                false => subject.split(separator.as_str()).collect::<Value>(),
-            }
-        }
-        "join" => {
-            count(2)?;
-            match value(0) {
-                Value::Array(items) => Value::from(items.iter().map(print).collect::<Vec<_>>().join(&text(1)?)),
-                Value::Null => Value::from(""),
-                other if header => other,
-                other => {
-                    return Err(Error::Arguments(format!(
-                        "wrong type for value; expected []string; got {}",
-                        go_type(&other)
-                    )));
-                }
-            }
-        }
-        "title" => {
-            count(1)?;
-            let mut start = true;
-            let change = |c: char| {
-                let changed = if start { c.to_uppercase().collect::<String>() } else { c.to_string() };
-                start = !c.is_alphanumeric() && c != '_' && c != '\'';
-                changed
-            };
-            Value::from(text(0)?.chars().map(change).collect::<String>())
-        }
-        "lower" => {
-            count(1)?;
-            Value::from(text(0)?.to_lowercase())
-        }
-        "upper" => {
-            count(1)?;
-            Value::from(text(0)?.to_uppercase())
-        }
-        "pad" => {
-            count(3)?;
-            let (subject, before, after) = (text(0)?, int(1)?, int(2)?);
-            if subject.is_empty() {
-                return Ok(Some(Value::from("")));
-            }
-            let spaces = |n: i64| " ".repeat(n.clamp(0, MAX_PAD) as usize);
-            Value::from(format!("{}{subject}{}", spaces(before), spaces(after)))
-        }
-        "truncate" => {
-            count(2)?;
-            let (subject, length) = (text(0)?, int(1)?);
-            Value::from(subject.chars().take(length.max(0) as usize).collect::<String>())
-        }
-        _ => return Err(Error::Arguments(format!("function {name:?} not defined"))),
-    };
-    Ok(Some(result))
+    check_count(name, values.len())?;
+
+    Ok(match name {
+        "not" => (!is_true(&values[0])).into(),
+        "eq" => equals_any(&args)?.into(),
+        "ne" => (!equal(&args.value(0), &args.value(1))?).into(),
+        "lt" => compare(&args.value(0), &args.value(1))?.is_lt().into(),
+        "le" => compare(&args.value(0), &args.value(1))?.is_le().into(),
+        "gt" => compare(&args.value(0), &args.value(1))?.is_gt().into(),
+        "ge" => compare(&args.value(0), &args.value(1))?.is_ge().into(),
+
+        "len" => length(listed(args.value(0)))?.into(),
+        "index" => index(listed(args.value(0)), &values[1..])?,
+        "slice" => slice(listed(args.value(0)), &values[1..])?,
+
+        "print" => print_all(values, false).into(),
+        "println" => print_all(values, true).into(),
+        "printf" => sprintf(&args.text(0)?, &values[1..]).into(),
+        "html" => escape_html(&print_all(values, false)).into(),
+        "js" => print_all(values, false).replace('\\', "\\\\").replace('\'', "\\'").replace('"', "\\\"").into(),
+        "urlquery" => escape_query(&print_all(values, false)).into(),
+
+        "json" => go_json(&args.value(0)).into(),
+        "split" => split(&args.text(0)?, &args.text(1)?),
+        "join" => join(&args, header)?,
+        "title" => title(&args.text(0)?).into(),
+        "lower" => args.text(0)?.to_lowercase().into(),
+        "upper" => args.text(0)?.to_uppercase().into(),
+        "pad" => pad(&args.text(0)?, args.int(1)?, args.int(2)?).into(),
+        "truncate" => truncate(&args.text(0)?, args.int(1)?).into(),
+        _ => return Err(FunctionError::Undefined { name: name.to_owned() }),
+    })
 }
 
-fn index(mut value: Value, keys: &[Maybe]) -> Result<Maybe, Error> {
+fn check_count(name: &str, got: usize) -> Result<(), FunctionError> {
+    enum Count {
+        Exactly(usize),
+        AtLeast(usize),
+    }
+
+    let count = match name {
+        "not" | "len" | "json" | "title" | "lower" | "upper" => Count::Exactly(1),
+        "ne" | "lt" | "le" | "gt" | "ge" | "split" | "join" | "truncate" => Count::Exactly(2),
+        "pad" => Count::Exactly(3),
+        "index" | "slice" | "printf" => Count::AtLeast(1),
+        "eq" => Count::AtLeast(2),
+        _ => Count::AtLeast(0),
+    };
+
+    match count {
+        Count::Exactly(want) if got != want => Err(FunctionError::ArgumentCount { name: name.to_owned(), want, got }),
+        Count::AtLeast(want) if got < want => Err(FunctionError::TooFewArguments { name: name.to_owned(), want, got }),
+        _ => Ok(()),
+    }
+}
+
+/// The arguments of a call. One without a value reads as null.
+struct Args<'a>(&'a [Maybe]);
+
+impl Args<'_> {
+    fn value(&self, at: usize) -> Value {
+        self.0.get(at).cloned().flatten().unwrap_or(Value::Null)
+    }
+
+    fn text(&self, at: usize) -> Result<String, FunctionError> {
+        match self.value(at) {
+            Value::String(text) => Ok(text),
+            other => Err(FunctionError::ArgumentType { want: "string", got: go_type(&other) }),
+        }
+    }
+
+    fn int(&self, at: usize) -> Result<i64, FunctionError> {
+        let value = self.value(at);
+        value.as_i64().ok_or_else(|| FunctionError::ArgumentType { want: "int", got: go_type(&value) })
+    }
+}
+
+/// Compares the first argument with each of the others, all of which must be comparable with it.
+fn equals_any(args: &Args<'_>) -> Result<bool, FunctionError> {
+    let first = args.value(0);
+    let mut any = false;
+    for at in 1..args.0.len() {
+        any |= equal(&first, &args.value(at))?;
+    }
+    Ok(any)
+}
+
+fn length(value: Value) -> Result<usize, FunctionError> {
+    match value {
+        Value::String(text) => Ok(text.len()),
+        Value::Array(items) => Ok(items.len()),
+        Value::Object(map) => Ok(map.len()),
+        Value::Null => Err(FunctionError::LengthOfNil),
+        other => Err(FunctionError::NoLength { type_name: go_type(&other) }),
+    }
+}
+
+fn split(text: &str, separator: &str) -> Value {
+    if separator.is_empty() { text.chars().map(String::from).collect() } else { text.split(separator).collect() }
+}
+
+fn join(args: &Args<'_>, header: bool) -> Result<Value, FunctionError> {
+    match args.value(0) {
+        Value::Array(items) => Ok(items.iter().map(print).collect::<Vec<_>>().join(&args.text(1)?).into()),
+        Value::Null => Ok("".into()),
+        other if header => Ok(other),
+        other => Err(FunctionError::ArgumentType { want: "[]string", got: go_type(&other) }),
+    }
+}
+
+fn title(text: &str) -> String {
+    let mut out = String::new();
+    let mut starts_word = true;
+    for c in text.chars() {
+        if starts_word {
+            out.extend(c.to_uppercase());
+        } else {
+            out.push(c);
+        }
+        starts_word = !c.is_alphanumeric() && c != '_' && c != '\'';
+    }
+    out
+}
+
+fn pad(text: &str, before: i64, after: i64) -> String {
+    if text.is_empty() {
+        return String::new();
+    }
+    let spaces = |n: i64| " ".repeat(n.clamp(0, MAX_PAD) as usize);
+    format!("{}{text}{}", spaces(before), spaces(after))
+}
+
+fn truncate(text: &str, length: i64) -> String {
+    text.chars().take(length.max(0) as usize).collect()
+}
+
+/// Looks up each key in turn. A key that a map lacks gives an empty string.
+fn index(mut value: Value, keys: &[Maybe]) -> Result<Value, FunctionError> {
     for key in keys {
         let key = key.clone().unwrap_or(Value::Null);
         value = match (value, &key) {
             (Value::Object(mut map), Value::String(key)) => match map.shift_remove(key) {
                 Some(value) => value,
-                None => return Ok(Some(Value::from(""))),
+                None => return Ok(Value::from("")),
             },
             (Value::Array(mut items), Value::Number(n)) => match n.as_u64() {
                 Some(at) if (at as usize) < items.len() => items.swap_remove(at as usize),
-                _ => return Err(Error::Call(format!("index out of range: {n}"))),
+                _ => return Err(FunctionError::OutOfRange { index: n.to_string() }),
             },
             (Value::String(text), Value::Number(n)) => {
                 match n.as_u64().and_then(|at| text.as_bytes().get(at as usize)) {
                     Some(byte) => Value::from(*byte),
-                    None => return Err(Error::Call(format!("index out of range: {n}"))),
+                    None => return Err(FunctionError::OutOfRange { index: n.to_string() }),
                 }
             }
-            (Value::Null, _) => return Err(Error::Call("index of untyped nil".into())),
-            (value @ (Value::Object(_) | Value::Array(_)), key) => {
-                let (has, wants) = (go_type(key), if value.is_object() { "string" } else { "int" });
-                return Err(Error::Call(match wants {
-                    "int" => format!("cannot index slice/array with type {has}"),
-                    _ => format!("value has type {has}; should be string"),
-                }));
-            }
-            (other, _) => {
-                return Err(Error::Call(format!("can't index item of type {}", go_type(&other))));
-            }
+
+            (Value::Null, _) => return Err(FunctionError::IndexOfNil),
+            (Value::Array(_), key) => return Err(FunctionError::ListKey { type_name: go_type(key) }),
+            (Value::Object(_), key) => return Err(FunctionError::MapKey { type_name: go_type(key) }),
+            (other, _) => return Err(FunctionError::NotIndexable { type_name: go_type(&other) }),
         };
     }
-    Ok(Some(value))
+    Ok(value)
 }
 
-fn slice(value: Value, bounds: &[Maybe]) -> Result<Value, Error> {
+fn slice(value: Value, bounds: &[Maybe]) -> Result<Value, FunctionError> {
     let length = match &value {
         Value::String(text) => text.len(),
         Value::Array(items) => items.len(),
-        other => {
-            return Err(Error::Call(format!("can't slice item of type {}", go_type(other))));
-        }
+        other => return Err(FunctionError::NotSliceable { type_name: go_type(other) }),
     };
-    let bound = |at: usize, default: usize| match bounds.get(at) {
-        None => Ok(default),
-        Some(bound) => match bound.as_ref().and_then(Value::as_u64) {
-            Some(n) if n as usize <= length => Ok(n as usize),
-            _ => Err(Error::Call(format!("index out of range: {}", print(&bound.clone().unwrap_or(Value::Null))))),
-        },
-    };
-    let (from, to) = (bound(0, 0)?, bound(1, length)?);
+
+    let from = slice_bound(bounds.first(), length)?.unwrap_or(0);
+    let to = slice_bound(bounds.get(1), length)?.unwrap_or(length);
     if from > to {
-        return Err(Error::Call(format!("invalid slice index: {from} > {to}")));
+        return Err(FunctionError::ReversedSlice { from, to });
     }
+
     Ok(match value {
         Value::Array(items) => Value::from(items[from..to].to_vec()),
         Value::String(text) => Value::from(String::from_utf8_lossy(&text.as_bytes()[from..to]).into_owned()),
@@ -234,29 +219,37 @@ fn slice(value: Value, bounds: &[Maybe]) -> Result<Value, Error> {
     })
 }
 
-fn equal(a: &Value, b: &Value) -> Result<bool, Error> {
-    match (a, b) {
-        (Value::Number(a), Value::Number(b)) => Ok(a.as_f64() == b.as_f64()),
-        (Value::Array(_) | Value::Object(_), _) | (_, Value::Array(_) | Value::Object(_)) => {
-            Err(Error::Call("non-comparable type".into()))
-        }
-        (Value::Null, _) | (_, Value::Null) => Ok(a == b),
-        _ if std::mem::discriminant(a) == std::mem::discriminant(b) => Ok(a == b),
-        _ => Err(Error::Call("incompatible types for comparison".into())),
+fn slice_bound(bound: Option<&Maybe>, length: usize) -> Result<Option<usize>, FunctionError> {
+    let Some(bound) = bound else { return Ok(None) };
+    let bound = bound.as_ref().unwrap_or(&Value::Null);
+    match bound.as_u64() {
+        Some(n) if n as usize <= length => Ok(Some(n as usize)),
+        _ => Err(FunctionError::OutOfRange { index: print(bound) }),
     }
 }
 
-fn compare(a: &Value, b: &Value) -> Result<Ordering, Error> {
+fn equal(a: &Value, b: &Value) -> Result<bool, FunctionError> {
+    match (a, b) {
+        (Value::Number(a), Value::Number(b)) => Ok(a.as_f64() == b.as_f64()),
+        (Value::Array(_) | Value::Object(_), _) | (_, Value::Array(_) | Value::Object(_)) => {
+            Err(FunctionError::NotComparable)
+        }
+        (Value::Null, _) | (_, Value::Null) => Ok(a == b),
+        _ if std::mem::discriminant(a) == std::mem::discriminant(b) => Ok(a == b),
+        _ => Err(FunctionError::Incompatible),
+    }
+}
+
+fn compare(a: &Value, b: &Value) -> Result<Ordering, FunctionError> {
     match (a, b) {
         (Value::Number(x), Value::Number(y)) => {
-            let (x, y) = (x.as_f64().unwrap_or(0.0), y.as_f64().unwrap_or(0.0));
+            let x = x.as_f64().unwrap_or(0.0);
+            let y = y.as_f64().unwrap_or(0.0);
             Ok(x.partial_cmp(&y).unwrap_or(Ordering::Equal))
         }
         (Value::String(x), Value::String(y)) => Ok(x.cmp(y)),
-        _ if std::mem::discriminant(a) == std::mem::discriminant(b) => {
-            Err(Error::Call("invalid type for comparison".into()))
-        }
-        _ => Err(Error::Call("incompatible types for comparison".into())),
+        _ if std::mem::discriminant(a) == std::mem::discriminant(b) => Err(FunctionError::NotOrdered),
+        _ => Err(FunctionError::Incompatible),
     }
 }
 

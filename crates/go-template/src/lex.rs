@@ -1,6 +1,10 @@
 //! The template lexer. Everything outside `{{ }}` is plain text. Text inside the braces is split into words, operators
 //! and literals.
 
+use super::error::{Error, SyntaxError};
+
+const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];
+
 /// A token and its byte offset.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Token {
@@ -39,39 +43,50 @@ pub fn line_of(text: &str, pos: usize) -> usize {
     text.as_bytes()[..pos.min(text.len())].iter().filter(|b| **b == b'\n').count() + 1
 }
 
-pub fn lex(text: &str) -> Result<Vec<Token>, String> {
+/// The closing delimiter of an action or comment.
+struct Closing {
+    /// The offset just after the delimiter.
+    end: usize,
+    /// Whether it is `-}}`, which trims whitespace from the text that follows.
+    trims: bool,
+}
+
+pub fn lex(text: &str) -> Result<Vec<Token>, Error> {
     let mut tokens = Vec::new();
     let mut at = 0;
     let mut trim = false;
     while at < text.len() {
+        // Plain text reaches up to the next action.
         let open = text[at..].find("{{").map(|i| at + i);
         let mut chunk = &text[at..open.unwrap_or(text.len())];
         if trim {
-            chunk = chunk.trim_start_matches([' ', '\t', '\r', '\n']);
+            chunk = chunk.trim_start_matches(WHITESPACE);
         }
         let Some(open) = open else {
             push_text(&mut tokens, chunk, at);
             break;
         };
+
+        // `{{- ` trims whitespace from the text before it.
         let mut inside = open + 2;
         let rest = &text[inside..];
-        if rest.starts_with('-') && rest[1..].starts_with([' ', '\t', '\r', '\n']) {
-            chunk = chunk.trim_end_matches([' ', '\t', '\r', '\n']);
+        if rest.starts_with('-') && rest[1..].starts_with(WHITESPACE) {
+            chunk = chunk.trim_end_matches(WHITESPACE);
             inside += 2;
         }
         push_text(&mut tokens, chunk, at);
-        let (end, trim_next) = if text[inside..].trim_start_matches(' ').starts_with("/*") {
+
+        let closing = if text[inside..].trim_start_matches(' ').starts_with("/*") {
             comment(text, inside)?
         } else {
             tokens.push(Token { kind: Kind::Open, pos: open });
-            let end = action(text, inside, &mut tokens)?;
-            // The closing delimiter is either `}}` or `-}}`. The second form trims whitespace from the text that
-            // follows.
-            tokens.push(Token { kind: Kind::Close, pos: end.0 - if end.1 { 3 } else { 2 } });
-            end
+            let closing = action(text, inside, &mut tokens)?;
+            let delimiter = if closing.trims { "-}}" } else { "}}" };
+            tokens.push(Token { kind: Kind::Close, pos: closing.end - delimiter.len() });
+            closing
         };
-        at = end;
-        trim = trim_next;
+        at = closing.end;
+        trim = closing.trims;
     }
     Ok(tokens)
 }
@@ -82,144 +97,140 @@ fn push_text(tokens: &mut Vec<Token>, text: &str, pos: usize) {
     }
 }
 
-fn fail<T>(text: &str, pos: usize, message: impl std::fmt::Display) -> Result<T, String> {
-    Err(format!("template: :{}: {message}", line_of(text, pos)))
+fn fail<T>(text: &str, pos: usize, reason: SyntaxError) -> Result<T, Error> {
+    Err(Error::Syntax { line: line_of(text, pos), reason })
 }
 
-fn comment(text: &str, at: usize) -> Result<(usize, bool), String> {
+fn comment(text: &str, at: usize) -> Result<Closing, Error> {
     let Some(end) = text[at..].find("*/").map(|i| at + i + 2) else {
-        return fail(text, at, "unclosed comment");
+        return fail(text, at, SyntaxError::UnclosedComment);
     };
     let rest = &text[end..];
     if rest.starts_with("}}") {
-        return Ok((end + 2, false));
+        return Ok(Closing { end: end + 2, trims: false });
     }
-    match rest.trim_start_matches([' ', '\t', '\r', '\n']).strip_prefix("-}}") {
-        Some(tail) if rest.starts_with([' ', '\t', '\r', '\n']) => Ok((text.len() - tail.len(), true)),
-        _ => fail(text, at, "comment ends before closing delimiter"),
+    match rest.trim_start_matches(WHITESPACE).strip_prefix("-}}") {
+        Some(tail) if rest.starts_with(WHITESPACE) => Ok(Closing { end: text.len() - tail.len(), trims: true }),
+        _ => fail(text, at, SyntaxError::TextAfterComment),
     }
 }
 
-/// Lexes the inside of `{{ }}`, up to the closing delimiter. Returns the offset just after that delimiter, and whether
-/// to trim whitespace from the text that follows.
-fn action(text: &str, mut at: usize, tokens: &mut Vec<Token>) -> Result<(usize, bool), String> {
+/// Lexes the inside of `{{ }}`, up to the closing delimiter.
+fn action(text: &str, mut at: usize, tokens: &mut Vec<Token>) -> Result<Closing, Error> {
     let mut depth = 0usize;
     loop {
         let rest = &text[at..];
-        let Some(c) = rest.chars().next() else {
-            return fail(text, at, "unclosed action");
-        };
-        if rest.starts_with("}}") && depth == 0 {
-            return Ok((at + 2, false));
+        if depth == 0 && rest.starts_with("}}") {
+            return Ok(Closing { end: at + 2, trims: false });
         }
-        let mut push = |kind: Kind, len: usize| {
-            tokens.push(Token { kind, pos: at });
-            len
-        };
-        at += match c {
-            ' ' | '\t' | '\r' | '\n' => {
-                let len = rest.len() - rest.trim_start_matches([' ', '\t', '\r', '\n']).len();
-                if rest[len..].starts_with("-}}") && depth == 0 {
-                    return Ok((at + len + 3, true));
-                }
-                push(Kind::Space, len)
+
+        let (kind, len) = token(rest).or_else(|reason| fail(text, at, reason))?;
+        match kind {
+            Kind::Space if depth == 0 && rest[len..].starts_with("-}}") => {
+                return Ok(Closing { end: at + len + 3, trims: true });
             }
-            '|' => push(Kind::Pipe, 1),
-            ',' => push(Kind::Comma, 1),
-            '(' => {
-                depth += 1;
-                push(Kind::LeftParen, 1)
-            }
-            ')' => {
-                let Some(less) = depth.checked_sub(1) else {
-                    return fail(text, at, "unexpected right paren");
-                };
-                depth = less;
-                push(Kind::RightParen, 1)
-            }
-            '=' => push(Kind::Assign, 1),
-            ':' if rest.starts_with(":=") => push(Kind::Declare, 2),
-            ':' => return fail(text, at, "expected :="),
-            '"' => {
-                let (value, len) = quoted(text, at)?;
-                push(Kind::Str(value), len)
-            }
-            '`' => match rest[1..].find('`') {
-                Some(end) => push(Kind::Str(rest[1..=end].to_owned()), end + 2),
-                None => return fail(text, at, "unterminated raw quoted string"),
-            },
-            '\'' => match rest[1..].char_indices().find(|(i, c)| *c == '\'' && *i > 0) {
-                Some((end, _)) => {
-                    let mut inner = rest[1..=end].chars();
-                    let value = match (inner.next(), inner.next(), inner.next()) {
-                        (Some(c), None, None) => c,
-                        (Some('\\'), Some(c), None) => escape(c),
-                        _ => {
-                            return fail(text, at, format!("malformed character constant: {}", &rest[..end + 2]));
-                        }
-                    };
-                    push(Kind::Char(value), end + 2)
-                }
-                None => return fail(text, at, "unterminated character constant"),
-            },
-            '.' if !rest[1..].starts_with(|c: char| c.is_ascii_digit()) => {
-                let name = word(&rest[1..]);
-                match name.is_empty() {
-                    true => push(Kind::Dot, 1),
-                    false => push(Kind::Field(name.to_owned()), 1 + name.len()),
-                }
-            }
-            '$' => {
-                let name = word(&rest[1..]);
-                push(Kind::Variable(format!("${name}")), 1 + name.len())
-            }
-            '0'..='9' | '+' | '-' | '.' => {
-                let (kind, len) = number(text, at)?;
-                push(kind, len)
-            }
-            c if c == '_' || c.is_alphabetic() => {
-                let name = word(rest);
-                push(Kind::Word(name.to_owned()), name.len())
-            }
-            '{' | '}' => return fail(text, at, format!("unexpected \"{c}\" in operand")),
-            other => return fail(text, at, format!("unexpected {other:?} in command")),
-        };
+            Kind::LeftParen => depth += 1,
+            Kind::RightParen if depth == 0 => return fail(text, at, SyntaxError::UnmatchedParen),
+            Kind::RightParen => depth -= 1,
+            _ => {}
+        }
+
+        tokens.push(Token { kind, pos: at });
+        at += len;
     }
+}
+
+/// Returns the token at the start of `rest`, and its length in bytes.
+fn token(rest: &str) -> Result<(Kind, usize), SyntaxError> {
+    match rest.chars().next().ok_or(SyntaxError::UnclosedAction)? {
+        // Punctuation.
+        c if WHITESPACE.contains(&c) => Ok((Kind::Space, rest.len() - rest.trim_start_matches(WHITESPACE).len())),
+        '|' => Ok((Kind::Pipe, 1)),
+        ',' => Ok((Kind::Comma, 1)),
+        '(' => Ok((Kind::LeftParen, 1)),
+        ')' => Ok((Kind::RightParen, 1)),
+        '=' => Ok((Kind::Assign, 1)),
+        ':' if rest.starts_with(":=") => Ok((Kind::Declare, 2)),
+        ':' => Err(SyntaxError::LoneColon),
+
+        // Names.
+        '.' if !rest[1..].starts_with(|c: char| c.is_ascii_digit()) => match word(&rest[1..]) {
+            "" => Ok((Kind::Dot, 1)),
+            name => Ok((Kind::Field(name.to_owned()), 1 + name.len())),
+        },
+        '$' => {
+            let name = word(&rest[1..]);
+            Ok((Kind::Variable(format!("${name}")), 1 + name.len()))
+        }
+        c if c == '_' || c.is_alphabetic() => {
+            let name = word(rest);
+            Ok((Kind::Word(name.to_owned()), name.len()))
+        }
+
+        // Literals.
+        '"' => quoted(rest),
+        '`' => raw_quoted(rest),
+        '\'' => character(rest),
+        '0'..='9' | '+' | '-' | '.' => number(rest),
+
+        c @ ('{' | '}') => Err(SyntaxError::UnexpectedBrace { c }),
+        other => Err(SyntaxError::UnexpectedCharacter { other }),
+    }
+}
+
+fn raw_quoted(rest: &str) -> Result<(Kind, usize), SyntaxError> {
+    let (value, _) = rest[1..].split_once('`').ok_or(SyntaxError::UnclosedRawString)?;
+    Ok((Kind::Str(value.to_owned()), value.len() + 2))
+}
+
+fn character(rest: &str) -> Result<(Kind, usize), SyntaxError> {
+    let Some((end, _)) = rest[1..].char_indices().find(|(i, c)| *c == '\'' && *i > 0) else {
+        return Err(SyntaxError::UnclosedCharacter);
+    };
+
+    let mut inner = rest[1..=end].chars();
+    let value = match (inner.next(), inner.next(), inner.next()) {
+        (Some(c), None, None) => c,
+        (Some('\\'), Some(c), None) => escape(c),
+        _ => return Err(SyntaxError::MalformedCharacter { text: rest[..end + 2].to_owned() }),
+    };
+    Ok((Kind::Char(value), end + 2))
 }
 
 fn word(text: &str) -> &str {
     &text[..text.find(|c: char| c != '_' && !c.is_alphanumeric()).unwrap_or(text.len())]
 }
 
-fn number(text: &str, at: usize) -> Result<(Kind, usize), String> {
-    let rest = &text[at..];
-    let sign = usize::from(rest.starts_with(['+', '-']));
-    let len = sign
-        + rest[sign..].find(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != '_').unwrap_or(rest.len() - sign);
+fn number(rest: &str) -> Result<(Kind, usize), SyntaxError> {
+    let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
+    let after = unsigned.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_');
+    let len = rest.len() - after.len();
     let literal = rest[..len].replace('_', "");
     let digits = literal.trim_start_matches(['+', '-']);
+
     let int = match digits.get(..2) {
         Some("0x" | "0X") => i64::from_str_radix(&digits[2..], 16).ok(),
         Some("0b" | "0B") => i64::from_str_radix(&digits[2..], 2).ok(),
         Some("0o" | "0O") => i64::from_str_radix(&digits[2..], 8).ok(),
         _ => digits.parse().ok(),
     };
+
     let negative = literal.starts_with('-');
     match (int, literal.parse::<f64>()) {
         (Some(int), _) => Ok((Kind::Int(if negative { -int } else { int }), len)),
         (None, Ok(float)) if float.is_finite() && digits.starts_with(|c: char| c.is_ascii_digit() || c == '.') => {
             Ok((Kind::Float(float), len))
         }
-        _ => fail(text, at, format!("bad number syntax: {:?}", &rest[..len])),
+        _ => Err(SyntaxError::MalformedNumber { text: rest[..len].to_owned() }),
     }
 }
 
-fn quoted(text: &str, at: usize) -> Result<(String, usize), String> {
+fn quoted(rest: &str) -> Result<(Kind, usize), SyntaxError> {
     let mut value = String::new();
-    let mut chars = text[at + 1..].char_indices();
+    let mut chars = rest[1..].char_indices();
     while let Some((i, c)) = chars.next() {
         match c {
-            '"' => return Ok((value, i + 2)),
+            '"' => return Ok((Kind::Str(value), i + 2)),
             '\n' => break,
             '\\' => match chars.next() {
                 Some((_, 'u')) => {
@@ -232,7 +243,7 @@ fn quoted(text: &str, at: usize) -> Result<(String, usize), String> {
             other => value.push(other),
         }
     }
-    fail(text, at, "unterminated quoted string")
+    Err(SyntaxError::UnclosedString)
 }
 
 fn escape(c: char) -> char {

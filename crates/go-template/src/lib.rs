@@ -7,6 +7,7 @@
 //! Go uses static types to decide whether a missing field is an error, a zero value or `<no value>`. JSON lacks that
 //! information, so the caller chooses with [`Absent`].
 
+mod error;
 mod exec;
 mod functions;
 mod lex;
@@ -15,6 +16,7 @@ pub mod print;
 
 pub use exec::Absent;
 
+use error::{Error, SyntaxError};
 use serde_json::Value;
 
 /// A prefix for JSON keys. A map stored under a key with this prefix acts as a template method that looks up its
@@ -51,23 +53,12 @@ impl Language<'_> {
     fn arity(&self, name: &str) -> Option<Option<usize>> {
         self.functions.iter().find(|(known, _)| *known == name).map(|(_, arity)| *arity)
     }
-
-    /// Inserts the template's name into an error message.
-    fn with_name(&self, error: String) -> String {
-        match error.strip_prefix("template: :") {
-            Some(rest) if !self.name.is_empty() => {
-                let executing = format!("executing {:?}", self.name);
-                format!("template: {}:{}", self.name, rest.replacen("executing \"\"", &executing, 1))
-            }
-            _ => error,
-        }
-    }
 }
 
 /// Parses and executes a template. Error messages match Go's.
 pub fn expand(text: &str, data: &Value, absent: Absent, language: &Language<'_>) -> Result<String, String> {
-    let template = Template::read(text, language).map_err(|error| language.with_name(error))?;
-    exec::execute(&template.nodes, data, absent, false, language).map_err(|error| language.with_name(error))
+    let template = Template::read(text, language).map_err(|error| error.message(language.name))?;
+    exec::execute(&template.nodes, data, absent, false, language).map_err(|error| error.message(language.name))
 }
 
 /// A parsed `--format` template.
@@ -79,24 +70,25 @@ pub struct Template {
 impl Template {
     /// Parses a template. Error messages match Go's and start with `template: :LINE:`.
     pub fn parse(text: &str) -> Result<Self, String> {
-        Self::read(text, &FORMAT)
+        Self::read(text, &FORMAT).map_err(|error| error.message(FORMAT.name))
     }
 
-    fn read(text: &str, language: &Language<'_>) -> Result<Self, String> {
+    fn read(text: &str, language: &Language<'_>) -> Result<Self, Error> {
         if text.len() > MAX_TEMPLATE {
-            return Err(format!("template: :1: longer than {MAX_TEMPLATE} bytes"));
+            return Err(Error::Syntax { line: 1, reason: SyntaxError::TooLong { limit: MAX_TEMPLATE } });
         }
         Ok(Self { nodes: parse::parse(text, language)? })
     }
 
     /// Runs the template on `data`.
     pub fn execute(&self, data: &Value, absent: Absent) -> Result<String, String> {
-        exec::execute(&self.nodes, data, absent, false, &FORMAT)
+        exec::execute(&self.nodes, data, absent, false, &FORMAT).map_err(|error| error.message(FORMAT.name))
     }
 
     /// Runs the template on column headers. Functions that transform strings leave headers unchanged.
     pub fn execute_header(&self, headers: &Value) -> Result<String, String> {
         exec::execute(&self.nodes, headers, Absent::Error("map[string]string"), true, &FORMAT)
+            .map_err(|error| error.message(FORMAT.name))
     }
 }
 
@@ -204,6 +196,7 @@ mod tests {
         ] {
             assert_eq!(run(template, data()).unwrap_err(), expected, "{template}");
         }
+
         let strict = Template::parse("{{.Foo}}").unwrap().execute(&data(), Absent::Error("*x.T")).unwrap_err();
         assert_eq!(strict, "template: :1:2: executing \"\" at <.Foo>: can't evaluate field Foo in type *x.T");
     }

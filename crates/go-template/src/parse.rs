@@ -1,6 +1,7 @@
 //! Parses template tokens into a syntax tree.
 
 use super::Language;
+use super::error::{Error, SyntaxError};
 use super::functions;
 use super::lex::{Kind, Token, lex, line_of};
 
@@ -62,14 +63,14 @@ pub enum ArgKind {
     Pipe(Box<Pipe>),
 }
 
-pub fn parse(text: &str, language: &Language<'_>) -> Result<Vec<Node>, String> {
+pub fn parse(text: &str, language: &Language<'_>) -> Result<Vec<Node>, Error> {
     let mut parser =
         Parser { text, language, tokens: lex(text)?, at: 0, variables: vec!["$".into()], depth: 0, ranges: 0 };
     let (nodes, end) = parser.list()?;
     match end {
         End::Eof => Ok(nodes),
-        End::Closed => Err(parser.error("unexpected {{end}}")),
-        End::Else => Err(parser.error("unexpected {{else}}")),
+        End::Closed => Err(parser.error(SyntaxError::UnexpectedEnd)),
+        End::Else => Err(parser.error(SyntaxError::UnexpectedElse)),
     }
 }
 
@@ -95,9 +96,9 @@ impl Parser<'_> {
         self.tokens.get(self.at).map_or(self.text.len(), |token| token.pos)
     }
 
-    fn error(&self, message: impl std::fmt::Display) -> String {
+    fn error(&self, reason: SyntaxError) -> Error {
         let pos = self.tokens.get(self.at.saturating_sub(1)).map_or(0, |token| token.pos);
-        format!("template: :{}: {message}", line_of(self.text, pos))
+        Error::Syntax { line: line_of(self.text, pos), reason }
     }
 
     fn peek(&self) -> Option<&Kind> {
@@ -116,78 +117,82 @@ impl Parser<'_> {
         }
     }
 
-    fn enter_nesting(&mut self) -> Result<(), String> {
+    fn enter_nesting(&mut self) -> Result<(), Error> {
         self.depth += 1;
-        match self.depth > MAX_DEPTH {
-            true => Err(self.error(format!("nesting deeper than {MAX_DEPTH}"))),
-            false => Ok(()),
+        if self.depth > MAX_DEPTH {
+            return Err(self.error(SyntaxError::TooDeep { limit: MAX_DEPTH }));
         }
+        Ok(())
     }
 
-    fn list(&mut self) -> Result<(Vec<Node>, End), String> {
+    /// Parses text and actions up to `end`, `else` or the end of the template.
+    fn list(&mut self) -> Result<(Vec<Node>, End), Error> {
         let mut nodes = Vec::new();
         while let Some(kind) = self.next() {
-            match kind {
-                Kind::Text(text) => nodes.push(Node::Text(text)),
-                _ => {
-                    self.skip_space();
-                    let word = match self.peek() {
-                        Some(Kind::Word(word)) => word.clone(),
-                        _ => String::new(),
-                    };
-                    match word.as_str() {
-                        "end" => {
-                            self.at += 1;
-                            self.close("end")?;
-                            return Ok((nodes, End::Closed));
-                        }
-                        "else" => {
-                            self.at += 1;
-                            return Ok((nodes, End::Else));
-                        }
-                        "if" | "with" | "range" => {
-                            self.at += 1;
-                            nodes.push(self.control(&word)?);
-                        }
-                        "break" | "continue" => {
-                            self.at += 1;
-                            if self.ranges == 0 {
-                                return Err(self.error(format!("{{{{{word}}}}} outside {{{{range}}}}")));
-                            }
-                            self.close(&word)?;
-                            nodes.push(if word == "break" { Node::Break } else { Node::Continue });
-                        }
-                        "define" | "template" | "block" => {
-                            return Err(self.error(format!("{{{{{word}}}}} is not supported by this program")));
-                        }
-                        _ => nodes.push(Node::Action(self.pipe(&Kind::Close, "command")?)),
-                    }
+            if let Kind::Text(text) = kind {
+                nodes.push(Node::Text(text));
+                continue;
+            }
+
+            // Any other token opens an action, which may start with a keyword.
+            self.skip_space();
+            let word = match self.peek() {
+                Some(Kind::Word(word)) => word.clone(),
+                _ => String::new(),
+            };
+            match word.as_str() {
+                "end" => {
+                    self.at += 1;
+                    self.close("end")?;
+                    return Ok((nodes, End::Closed));
                 }
+                "else" => {
+                    self.at += 1;
+                    return Ok((nodes, End::Else));
+                }
+                "if" | "with" | "range" => {
+                    self.at += 1;
+                    nodes.push(self.control(&word)?);
+                }
+                "break" | "continue" => {
+                    self.at += 1;
+                    if self.ranges == 0 {
+                        return Err(self.error(SyntaxError::OutsideRange(word)));
+                    }
+                    self.close(&word)?;
+                    nodes.push(if word == "break" { Node::Break } else { Node::Continue });
+                }
+                "define" | "template" | "block" => return Err(self.error(SyntaxError::Unsupported(word))),
+                _ => nodes.push(Node::Action(self.pipe(&Kind::Close, "command")?)),
             }
         }
         Ok((nodes, End::Eof))
     }
 
-    fn close(&mut self, what: &str) -> Result<(), String> {
+    fn close(&mut self, context: &str) -> Result<(), Error> {
         self.skip_space();
         match self.next() {
             Some(Kind::Close) => Ok(()),
-            _ => Err(self.error(format!("unexpected token in {what}"))),
+            _ => Err(self.error(SyntaxError::UnexpectedToken { context: context.to_owned() })),
         }
     }
 
-    fn control(&mut self, word: &str) -> Result<Node, String> {
+    /// Parses the rest of an `if`, `with` or `range` block, including its `end`.
+    fn control(&mut self, word: &str) -> Result<Node, Error> {
         self.enter_nesting()?;
         let scope = self.variables.len();
         let pipe = self.pipe(&Kind::Close, word)?;
+
+        // `break` and `continue` are allowed only in the body of a `range`.
         self.ranges += usize::from(word == "range");
         let (body, end) = self.list()?;
         self.ranges -= usize::from(word == "range");
         let otherwise = match end {
-            End::Eof => return Err(self.error("unexpected EOF")),
+            End::Eof => return Err(self.error(SyntaxError::UnexpectedEof)),
             End::Closed => Vec::new(),
             End::Else => self.else_branch(word)?,
         };
+
         self.variables.truncate(scope);
         self.depth -= 1;
         Ok(match word {
@@ -198,7 +203,7 @@ impl Parser<'_> {
     }
 
     /// Parses the branch after `else`: `if ...`, `with ...`, or a list of nodes up to `end`.
-    fn else_branch(&mut self, word: &str) -> Result<Vec<Node>, String> {
+    fn else_branch(&mut self, word: &str) -> Result<Vec<Node>, Error> {
         self.skip_space();
         if let Some(Kind::Word(next)) = self.peek()
             && next == word
@@ -210,15 +215,16 @@ impl Parser<'_> {
         self.close("else")?;
         match self.list()? {
             (nodes, End::Closed) => Ok(nodes),
-            (_, End::Else) => Err(self.error("expected end; found {{else}}")),
-            (_, End::Eof) => Err(self.error("unexpected EOF")),
+            (_, End::Else) => Err(self.error(SyntaxError::SecondElse)),
+            (_, End::Eof) => Err(self.error(SyntaxError::UnexpectedEof)),
         }
     }
 
     /// Parses a pipeline, including its closing token.
-    fn pipe(&mut self, close: &Kind, context: &str) -> Result<Pipe, String> {
+    fn pipe(&mut self, close: &Kind, context: &str) -> Result<Pipe, Error> {
         self.enter_nesting()?;
         let (variables, assigns) = self.declaration(context)?;
+
         let mut commands = Vec::new();
         loop {
             self.skip_space();
@@ -231,21 +237,27 @@ impl Parser<'_> {
             match self.next() {
                 Some(Kind::Pipe) => {}
                 Some(kind) if kind == *close => break,
-                _ => return Err(self.error(format!("unexpected token in {context}"))),
+                _ => return Err(self.error(SyntaxError::UnexpectedToken { context: context.to_owned() })),
             }
         }
+
         if commands.is_empty() {
-            return Err(self.error(format!("missing value for {context}")));
+            return Err(self.error(SyntaxError::MissingValue { context: context.to_owned() }));
         }
         if commands[1..].iter().any(|c| !matches!(c.args[0].kind, ArgKind::Function(_))) {
-            return Err(self.error("non executable command in pipeline stage 2"));
+            return Err(self.error(SyntaxError::NotExecutable));
         }
-        self.variables.extend(variables.iter().filter(|_| !assigns).cloned());
+
+        if !assigns {
+            self.variables.extend(variables.iter().cloned());
+        }
         self.depth -= 1;
         Ok(Pipe { variables, assigns, commands })
     }
 
-    fn declaration(&mut self, context: &str) -> Result<(Vec<String>, bool), String> {
+    /// Parses `$a, $b :=` or `$a =` if the pipeline starts with it. Returns the variables, and whether they are
+    /// assigned rather than declared.
+    fn declaration(&mut self, context: &str) -> Result<(Vec<String>, bool), Error> {
         let start = self.at;
         let mut variables = Vec::new();
         loop {
@@ -256,11 +268,12 @@ impl Parser<'_> {
             self.at += 1;
             self.skip_space();
             variables.push(name);
+
             match self.next() {
                 Some(Kind::Declare) => return Ok((variables, false)),
                 Some(Kind::Assign) => {
                     if let Some(unknown) = variables.iter().find(|v| !self.variables.contains(v)) {
-                        return Err(self.error(format!("undefined variable {unknown:?}")));
+                        return Err(self.error(SyntaxError::UndefinedVariable { name: unknown.clone() }));
                     }
                     return Ok((variables, true));
                 }
@@ -268,11 +281,13 @@ impl Parser<'_> {
                 _ => break,
             }
         }
+
+        // This isn't a declaration, so backtrack.
         self.at = start;
         Ok((Vec::new(), false))
     }
 
-    fn command(&mut self, context: &str) -> Result<Command, String> {
+    fn command(&mut self, context: &str) -> Result<Command, Error> {
         let start = self.pos();
         let mut args = Vec::new();
         loop {
@@ -283,7 +298,7 @@ impl Parser<'_> {
             }
         }
         if args.is_empty() {
-            return Err(self.error(format!("missing value for {context}")));
+            return Err(self.error(SyntaxError::MissingValue { context: context.to_owned() }));
         }
         let position = self.position(start, start);
         Ok(Command { args, position })
@@ -295,9 +310,32 @@ impl Parser<'_> {
         Position { line: line_of(self.text, column_of), column: column_of - line_start, text }
     }
 
-    fn arg(&mut self) -> Result<Arg, String> {
+    /// Parses a term and the chain of fields after it.
+    fn arg(&mut self) -> Result<Arg, Error> {
         let start = self.pos();
         let mut fields = Vec::new();
+        let kind = self.term(&mut fields)?;
+
+        let mut last_field = start;
+        while let Some(Kind::Field(name)) = self.peek().cloned() {
+            last_field = self.pos();
+            self.at += 1;
+            fields.push(name);
+        }
+        if !fields.is_empty()
+            && matches!(kind, ArgKind::Int(_) | ArgKind::Float(_) | ArgKind::Str(_) | ArgKind::Bool(_))
+        {
+            return Err(self.error(SyntaxError::FieldOfLiteral { term: self.text[start..last_field].to_owned() }));
+        }
+
+        // For a chain of fields such as `.A.B`, Go's error messages report the position of the second field.
+        let is_chain = matches!(kind, ArgKind::Dot) && fields.len() > 1;
+        let column = if is_chain { start + 1 + fields[0].len() } else { start };
+        Ok(Arg { kind, fields, position: self.position(start, column) })
+    }
+
+    /// Parses one term. `.Name` is the dot with a first field, which is added to `fields`.
+    fn term(&mut self, fields: &mut Vec<String>) -> Result<ArgKind, Error> {
         let kind = match self.next() {
             Some(Kind::Dot) => ArgKind::Dot,
             Some(Kind::Field(name)) => {
@@ -306,7 +344,7 @@ impl Parser<'_> {
             }
             Some(Kind::Variable(name)) => {
                 if !self.variables.contains(&name) {
-                    return Err(self.error(format!("undefined variable {name:?}")));
+                    return Err(self.error(SyntaxError::UndefinedVariable { name }));
                 }
                 ArgKind::Variable(name)
             }
@@ -319,28 +357,11 @@ impl Parser<'_> {
                 "false" => ArgKind::Bool(false),
                 "nil" => ArgKind::Nil,
                 _ if functions::exists(&word, self.language) => ArgKind::Function(word),
-                _ => return Err(self.error(format!("function {word:?} not defined"))),
+                _ => return Err(self.error(SyntaxError::UndefinedFunction { word })),
             },
             Some(Kind::LeftParen) => ArgKind::Pipe(Box::new(self.pipe(&Kind::RightParen, "parenthesized pipeline")?)),
-            _ => return Err(self.error("unexpected token in operand")),
+            _ => return Err(self.error(SyntaxError::UnexpectedOperand)),
         };
-        let mut last_field = start;
-        while let Some(Kind::Field(name)) = self.peek().cloned() {
-            last_field = self.pos();
-            self.at += 1;
-            fields.push(name);
-        }
-        if !fields.is_empty()
-            && matches!(kind, ArgKind::Int(_) | ArgKind::Float(_) | ArgKind::Str(_) | ArgKind::Bool(_))
-        {
-            return Err(self.error(format!("unexpected . after term {:?}", &self.text[start..last_field])));
-        }
-        // For a chain of fields such as `.A.B`, Go's error messages report the position of the second field.
-        let chained = usize::from(matches!(kind, ArgKind::Dot) && fields.len() > 1);
-        let column = match chained {
-            1 => start + 1 + fields[0].len(),
-            _ => start,
-        };
-        Ok(Arg { kind, fields, position: self.position(start, column) })
+        Ok(kind)
     }
 }

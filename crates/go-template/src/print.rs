@@ -3,6 +3,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use std::iter::Peekable;
+use std::str::Chars;
 
 /// A template value, or `None` for `<no value>`.
 pub type Maybe = Option<Value>;
@@ -36,6 +38,7 @@ pub fn print(value: &Value) -> String {
     if let Some(content) = as_bytes(value) {
         return print(&content.into());
     }
+
     match value {
         Value::Null => "<nil>".into(),
         Value::Bool(b) => b.to_string(),
@@ -71,6 +74,7 @@ fn float(f: f64) -> String {
 /// Serializes a value like Docker's `json` function: on one line and without HTML escapes. Entries that represent
 /// template methods, such as `.Label`, are omitted.
 pub fn go_json(value: &Value) -> String {
+    /// Unwraps byte strings and drops methods, at any depth.
     fn plain(value: &mut Value) {
         if let Some(text) = value.get_mut(BYTES) {
             *value = text.take();
@@ -85,6 +89,7 @@ pub fn go_json(value: &Value) -> String {
             _ => {}
         }
     }
+
     let mut value = value.clone();
     plain(&mut value);
     value.to_string()
@@ -119,26 +124,8 @@ pub fn sprintf(format: &str, args: &[Maybe]) -> String {
             out.push(c);
             continue;
         }
-        let mut spec = Spec::default();
-        while let Some(flag) = chars.next_if(|c| "-+# 0".contains(*c)) {
-            match flag {
-                '-' => spec.left = true,
-                '+' => spec.plus = true,
-                '0' => spec.zero = true,
-                '#' => spec.alternate = true,
-                _ => {}
-            }
-        }
-        while let Some(digit) = chars.next_if(char::is_ascii_digit) {
-            spec.width = (spec.width * 10 + digit.to_digit(10).unwrap_or(0) as usize).min(MAX_WIDTH);
-        }
-        if chars.next_if_eq(&'.').is_some() {
-            let mut precision = 0;
-            while let Some(digit) = chars.next_if(char::is_ascii_digit) {
-                precision = (precision * 10 + digit.to_digit(10).unwrap_or(0) as usize).min(MAX_WIDTH);
-            }
-            spec.precision = Some(precision);
-        }
+
+        let spec = Spec::parse(&mut chars);
         match chars.next() {
             Some('%') => out.push('%'),
             None => out.push_str("%!(NOVERB)"),
@@ -148,18 +135,26 @@ pub fn sprintf(format: &str, args: &[Maybe]) -> String {
             },
         }
     }
-    let extra: Vec<String> = args
-        .map(|value| {
-            let value = value.clone().unwrap_or(Value::Null);
-            format!("{}={}", go_type(&value), print(&value))
-        })
-        .collect();
+
+    // Go lists the arguments that no verb used.
+    let unused = args.map(|value| value.as_ref().unwrap_or(&Value::Null));
+    let extra: Vec<String> = unused.map(|value| format!("{}={}", go_type(value), print(value))).collect();
     if !extra.is_empty() {
         out.push_str(&format!("%!(EXTRA {})", extra.join(", ")));
     }
     out
 }
 
+/// Reads a width or precision, which is 0 if there are no digits.
+fn read_width(chars: &mut Peekable<Chars<'_>>) -> usize {
+    let mut width = 0;
+    while let Some(digit) = chars.next_if(char::is_ascii_digit) {
+        width = (width * 10 + digit.to_digit(10).unwrap_or(0) as usize).min(MAX_WIDTH);
+    }
+    width
+}
+
+/// The flags, width and precision between a `%` and its verb.
 #[derive(Default)]
 struct Spec {
     left: bool,
@@ -171,6 +166,26 @@ struct Spec {
 }
 
 impl Spec {
+    fn parse(chars: &mut Peekable<Chars<'_>>) -> Self {
+        let mut spec = Spec::default();
+        while let Some(flag) = chars.next_if(|c| "-+# 0".contains(*c)) {
+            match flag {
+                '-' => spec.left = true,
+                '+' => spec.plus = true,
+                '0' => spec.zero = true,
+                '#' => spec.alternate = true,
+                _ => {}
+            }
+        }
+
+        spec.width = read_width(chars);
+        if chars.next_if_eq(&'.').is_some() {
+            spec.precision = Some(read_width(chars));
+        }
+        spec
+    }
+
+    /// Formats one value. A verb that doesn't fit its type prints as `%!d(string=a)`.
     fn apply(&self, verb: char, value: &Value) -> String {
         let bad = || format!("%!{verb}({}={})", go_type(value), print(value));
         if let Some(content) = as_bytes(value) {
@@ -179,6 +194,7 @@ impl Spec {
                 _ => print(value),
             };
         }
+
         let text = match (verb, value) {
             ('v', Value::Number(_)) => self.sign(print(value)),
             ('v', Value::String(s)) if self.alternate => format!("{s:?}"),
@@ -192,6 +208,7 @@ impl Spec {
             ('t', Value::Bool(b)) => b.to_string(),
             ('x', Value::String(s)) => hex::encode(s),
             ('X', Value::String(s)) => hex::encode_upper(s),
+
             ('f' | 'F' | 'e' | 'g', Value::Number(n)) if n.is_f64() => {
                 let number = n.as_f64().unwrap_or(0.0);
                 self.sign(match (verb, self.precision) {
@@ -215,10 +232,7 @@ impl Spec {
     }
 
     fn sign(&self, text: String) -> String {
-        match self.plus && !text.starts_with('-') {
-            true => format!("+{text}"),
-            false => text,
-        }
+        if self.plus && !text.starts_with('-') { format!("+{text}") } else { text }
     }
 
     fn pad(&self, text: String, number: bool) -> String {
