@@ -5,9 +5,11 @@ mod help;
 
 use crate::context::Context;
 use crate::error::{CliError, EXIT_USAGE, Result};
-use crate::flags::{self, Flag, Flags, List, Parsed, parse};
+use crate::flags::{Flag, FlagError, Flags, List, Parsed, parse_flags};
 use std::future::Future;
 use std::pin::Pin;
+
+pub use crate::compat::Asked;
 
 /// The `Future` that executes a command.
 pub type Running<'a> = Pin<Box<dyn Future<Output = Result> + 'a>>;
@@ -17,7 +19,7 @@ pub type Job = Box<dyn for<'a> FnOnce(&'a Context) -> Running<'a>>;
 
 /// A function that parses the words after a command's name. Its `bool` argument says whether flags may follow
 /// positional arguments.
-type JobParser = Box<dyn Fn(&[String], bool) -> std::result::Result<ParsedJob, String>>;
+type JobParser = Box<dyn Fn(&[String], bool) -> std::result::Result<ParsedJob, FlagError>>;
 
 /// The result of parsing the words after a command's name.
 struct ParsedJob {
@@ -89,7 +91,9 @@ impl Command {
     /// Returns the usage error for an invalid flag value. This is needed for flags whose value is a file path, because
     /// problems with the file are only found after the command line has been parsed.
     pub(crate) fn invalid_flag(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
-        usage_error(EXIT_USAGE, &flags::invalid_value_message(flag, value, reason), self, path)
+        let error =
+            FlagError::InvalidValue { flag: flag.to_owned(), value: value.to_owned(), reason: reason.to_owned() };
+        usage_error(error, self, path)
     }
 
     /// Creates a command. `run` receives the parsed flags and the positional arguments. The type `F` declares which
@@ -100,11 +104,12 @@ impl Command {
         R: AsyncFn(&Context, F, Vec<String>) -> Result + Copy + 'static,
     {
         let parser = move |words: &[String], interspersed| {
-            let Parsed { flags, args, help } = parse::<F>(words, interspersed)?;
+            let Parsed { flags, args, help } = parse_flags::<F>(words, interspersed)?;
             let count = args.len();
             let job: Job = Box::new(move |context| Box::pin(async move { run(context, flags, args).await }));
             Ok(ParsedJob { job, count, help })
         };
+
         Self {
             usage,
             section: "Commands",
@@ -165,7 +170,8 @@ impl Command {
 
     /// Renames the command, for example to expose `docker container ls` as `docker ps`.
     pub fn named(mut self, name: &'static str, aliases: &'static [&'static str]) -> Self {
-        (self.name, self.aliases) = (name, aliases);
+        self.name = name;
+        self.aliases = aliases;
         self
     }
 
@@ -182,7 +188,8 @@ impl Command {
         self
     }
 
-    fn find(&self, word: &str) -> Option<&Command> {
+    /// Finds a subcommand by its name or an alias.
+    pub(crate) fn find(&self, word: &str) -> Option<&Command> {
         self.commands.iter().find(|command| command.name == word || command.aliases.contains(&word))
     }
 }
@@ -202,15 +209,13 @@ pub enum Action {
     Remind(String),
 }
 
-/// The former name of [`Action`].
-pub use Action as Asked;
-
 /// Parses a full command line into the global flags and the action to perform.
 pub fn read(root: &Command, args: &[String]) -> Result<(Global, Action)> {
-    let Parsed { flags: global, args: mut words, help } = parse::<Global>(args, false).map_err(|reason| {
+    let Parsed { flags: global, args: mut words, help } = parse_flags::<Global>(args, false).map_err(|reason| {
         let usage = "Usage:  docker [OPTIONS] COMMAND [ARG...]\n\nRun 'docker --help' for more information";
         CliError::with_code(EXIT_USAGE, format!("{reason}\n\n{usage}"))
     })?;
+
     if global.version {
         let page = format!("Docker version {}, build swarmlab\n", env!("CARGO_PKG_VERSION"));
         return Ok((global, Action::Print(page)));
@@ -227,50 +232,57 @@ pub fn resolve(root: &Command, args: &[String]) -> Result<Action> {
     let mut command = root;
     let mut path = root.name.to_owned();
     let mut rest = args;
+
     loop {
         if let Some(parser) = &command.parser {
             return leaf(command, &path, parser, rest);
         }
+
+        // `command` is a group, so the next word has to ask for help or name a subcommand.
         let Some((word, tail)) = rest.split_first() else {
             return Ok(Action::Remind(help::group(command, &path)));
         };
         if word == "help" && command.name == root.name {
             return help_topic(root, tail);
         }
-        if word.starts_with('-') {
-            let is_help = matches!(word.as_str(), "--help" | "-h");
-            return match is_help {
-                true => Ok(Action::Print(help::group(command, &path))),
-                false => {
-                    let reason = parse::<()>(rest, false).err();
-                    let reason = reason.unwrap_or_else(|| format!("unknown flag: {word}"));
-                    Err(usage_error(EXIT_USAGE, &reason, command, &path))
-                }
-            };
+        if word == "--help" || word == "-h" {
+            return Ok(Action::Print(help::group(command, &path)));
         }
+        if word.starts_with('-') {
+            return Err(match parse_flags::<()>(rest, false) {
+                Err(reason) => usage_error(reason, command, &path),
+                Ok(_) => usage_error(format!("unknown flag: {word}"), command, &path),
+            });
+        }
+
         let Some(next) = command.find(word) else {
-            let message = match command.name == root.name {
-                true if word == "compose" => {
-                    "docker: unknown command: docker compose\n\nCompose isn't available here: in a swarm, run a \
-                     Compose file with `docker stack deploy -c FILE NAME`."
-                        .to_owned()
-                }
-                true => format!("docker: unknown command: docker {word}\n\nRun 'docker --help' for more information"),
-                false => format!(
-                    "docker: unknown command: {path} {word}\n\nUsage:  {path}\n\nRun '{path} --help' for more information"
-                ),
-            };
-            return Err(CliError::new(message));
+            return Err(unknown_command(&path, word, command.name == root.name));
         };
+
         command = next;
         path = format!("{path} {}", command.name);
         rest = tail;
     }
 }
 
+fn unknown_command(path: &str, word: &str, is_top_level: bool) -> CliError {
+    if !is_top_level {
+        return CliError::new(format!(
+            "docker: unknown command: {path} {word}\n\nUsage:  {path}\n\nRun '{path} --help' for more information"
+        ));
+    }
+    if word == "compose" {
+        return CliError::new(
+            "docker: unknown command: docker compose\n\nCompose isn't available here: in a swarm, run a \
+                Compose file with `docker stack deploy -c FILE NAME`.",
+        );
+    }
+    CliError::new(format!("docker: unknown command: docker {word}\n\nRun 'docker --help' for more information"))
+}
+
 fn leaf(command: &Command, path: &str, parser: &JobParser, words: &[String]) -> Result<Action> {
     let ParsedJob { job, count, help } =
-        parser(words, command.interspersed).map_err(|reason| usage_error(EXIT_USAGE, &reason, command, path))?;
+        parser(words, command.interspersed).map_err(|reason| usage_error(reason, command, path))?;
     if help {
         return Ok(Action::Print(help::command(command, path)));
     }
@@ -288,15 +300,13 @@ fn help_topic(root: &Command, words: &[String]) -> Result<Action> {
         command = next;
         path = format!("{path} {}", command.name);
     }
-    Ok(Action::Print(match command.is_group() {
-        false => help::command(command, &path),
-        true => help::group(command, &path),
-    }))
+
+    Ok(Action::Print(if command.is_group() { help::group(command, &path) } else { help::command(command, &path) }))
 }
 
-fn usage_error(code: u8, reason: &str, command: &Command, path: &str) -> CliError {
+fn usage_error(reason: impl std::fmt::Display, command: &Command, path: &str) -> CliError {
     let line = help::usage_line(command, path);
-    CliError::with_code(code, format!("{reason}\n\nUsage:  {line}\n\nRun '{path} --help' for more information"))
+    CliError::with_code(EXIT_USAGE, format!("{reason}\n\nUsage:  {line}\n\nRun '{path} --help' for more information"))
 }
 
 fn check_arity(command: &Command, path: &str, count: usize) -> Result {
@@ -311,6 +321,7 @@ fn check_arity(command: &Command, path: &str, count: usize) -> Result {
         }
         _ => return Ok(()),
     };
+
     let line = help::usage_line(command, path);
     Err(CliError::new(format!(
         "docker: '{path}' {reason}\n\nUsage:  {line}\n\n{hint} '{path} --help' for more information"
@@ -335,7 +346,8 @@ mod tests {
             let given = flags.iter().filter(|flag| !matches!(flag.default, "" | "[]" | "map[]"));
             for flag in given.filter(|_| !command.is_group()) {
                 let word = format!("--{}={}", flag.name, flag.default);
-                assert_eq!(command.parser.as_ref().unwrap()(&[word], true).err(), None, "{}", command.name);
+                let error = command.parser.as_ref().unwrap()(&[word], true).err();
+                assert!(error.is_none(), "{}: {error:?}", command.name);
                 seen += 1;
             }
             commands.extend(command.commands);

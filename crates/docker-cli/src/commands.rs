@@ -63,6 +63,7 @@ pub fn root() -> Command {
     ];
     commands.extend(container::shortcuts());
     commands.extend(unsupported::commands());
+
     let mut root = Command::group("docker", "Runs and orchestrates containers", commands);
     root.flags = Global::declared;
     root
@@ -104,10 +105,10 @@ impl PageFlags {
     /// Returns the requested format, which is `pretty` if `--pretty` is set.
     fn format(&self) -> Result<&str> {
         let format = if self.pretty { "pretty" } else { self.format.as_deref().unwrap_or_default() };
-        match format.starts_with("pretty") && format != "pretty" {
-            true => Err(CliError::new("cannot supply extra formatting options to the pretty template")),
-            false => Ok(format),
+        if format.starts_with("pretty") && format != "pretty" {
+            return Err(CliError::new("cannot supply extra formatting options to the pretty template"));
         }
+        Ok(format)
     }
 }
 

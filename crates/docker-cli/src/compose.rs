@@ -18,13 +18,12 @@ mod template;
 mod volume;
 mod yaml;
 
+#[allow(deprecated)]
+pub use crate::compat::{Surroundings, Wrong, decode};
 pub use config::{LoadError, read, read_named, show};
-pub use yaml::decode;
+pub(crate) use yaml::decode_text;
 
 use serde_json::{Map, Value};
-
-/// The former name of [`LoadError`].
-pub use LoadError as Wrong;
 
 /// One or more merged Compose files, with all short syntax expanded.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -57,22 +56,15 @@ pub struct LoadOptions<'a> {
     pub warn: &'a dyn Fn(&str),
 }
 
-/// The former name of `LoadOptions`.
-#[deprecated(since = "0.2.0", note = "renamed to `LoadOptions`")]
-pub type Surroundings<'a> = LoadOptions<'a>;
-
 impl LoadOptions<'_> {
     /// Converts a path in the Compose file to an absolute path.
     fn absolute(&self, path: &str) -> String {
-        match path.starts_with('/') {
-            true => path.to_owned(),
-            false => clean(&format!("{}/{path}", self.folder)),
-        }
+        if path.starts_with('/') { path.to_owned() } else { clean(&format!("{}/{path}", self.folder)) }
     }
 }
 
 /// Removes `.` and `..` components, like Go's `filepath.Join`.
-fn clean(path: &str) -> String {
+pub(crate) fn clean(path: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in path.split('/') {
         match part {

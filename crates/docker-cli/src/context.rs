@@ -6,13 +6,16 @@
 
 pub mod client;
 
-use crate::error::{CliError, Result};
+use crate::error::{CliError, Result, fail_if_any};
 use client::{ByteStream, Client, ClientError, Request, Response};
 use docker_api::time::UnixTime;
 use futures_util::StreamExt;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
+
+#[allow(deprecated)]
+pub use crate::compat::Joined;
 
 /// A boxed future that doesn't have to be `Send`.
 pub type Local<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
@@ -65,6 +68,27 @@ pub struct Renamed {
     pub without: usize,
     /// The path prefix that replaces the stripped components. May be empty.
     pub below: String,
+}
+
+/// A failed file operation. [`Host`] reports these as text, so this is the one place that tells them apart.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FileError {
+    #[error("no such file or directory")]
+    NotFound,
+    #[error("is a directory")]
+    IsDirectory,
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for FileError {
+    fn from(message: String) -> Self {
+        match message.as_str() {
+            "no such file or directory" => Self::NotFound,
+            "is a directory" => Self::IsDirectory,
+            _ => Self::Other(message),
+        }
+    }
 }
 
 /// The interface through which commands do all their I/O.
@@ -169,10 +193,6 @@ pub struct AttachOptions {
     pub signals: Option<String>,
 }
 
-/// Deprecated alias of [`AttachOptions`].
-#[deprecated(since = "0.2.0", note = "renamed to `AttachOptions`")]
-pub type Joined = AttachOptions;
-
 /// A bidirectional stream to a container.
 pub trait Conversation {
     /// Starts catching signals, so that they don't kill this process and [`run`](Self::run) can forward them to the
@@ -203,15 +223,12 @@ impl Context {
     /// Makes a local path absolute and removes `.` and `..` components.
     pub fn absolute(&self, path: &str) -> String {
         let folder = if path.starts_with('/') { String::new() } else { self.host().folder() };
-        let mut parts = Vec::new();
-        for part in folder.split('/').chain(path.split('/')) {
-            match part {
-                "" | "." => {}
-                ".." => drop(parts.pop()),
-                part => parts.push(part),
-            }
-        }
-        format!("/{}", parts.join("/"))
+        crate::compose::clean(&format!("{folder}/{path}"))
+    }
+
+    /// Reads a whole file of at most `limit` bytes.
+    pub(crate) fn read_file(&self, path: &str, limit: usize) -> std::result::Result<Vec<u8>, FileError> {
+        Ok(self.host().read_file(path, limit)?)
     }
 
     /// Copies a stream to standard output.
@@ -252,6 +269,15 @@ impl Context {
         }
     }
 
+    /// Deletes the named objects of a collection such as `/services`, and prints the name of each that was deleted.
+    pub(crate) async fn delete_each(&self, collection: &str, names: &[String], query: &str) -> Result {
+        self.each(names, async |name| {
+            self.client.delete(&client::path(collection, name, ""), query).await?;
+            Ok(name.to_owned())
+        })
+        .await
+    }
+
     /// Runs `action` for each name and prints what it returns. If `action` fails for a name, the remaining names are
     /// still processed, and all errors are reported at the end.
     pub async fn each<'a, F>(&'a self, names: &'a [String], action: F) -> Result
@@ -266,9 +292,6 @@ impl Context {
                 Err(error) => errors.push(error.message),
             }
         }
-        match errors.is_empty() {
-            true => Ok(()),
-            false => Err(CliError::new(errors.join("\n"))),
-        }
+        fail_if_any(&errors)
     }
 }

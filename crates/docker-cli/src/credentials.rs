@@ -8,6 +8,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
+pub use crate::compat::ask_helper;
+
 /// The key for Docker Hub in `config.json`.
 pub const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 
@@ -22,6 +24,31 @@ pub type RunHelper<'a> = &'a dyn Fn(&str, &str, &str) -> Result<String, String>;
 /// The response of a credential helper that has nothing for a registry.
 pub const NOT_FOUND: &str = "credentials not found in native keychain";
 
+/// The failure of a credential helper. Their protocol marks missing credentials only by its message.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HelperFailure {
+    #[error("{NOT_FOUND}")]
+    NotFound,
+    #[error("its output isn't JSON")]
+    NotJson(#[source] serde_json::Error),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for HelperFailure {
+    fn from(message: String) -> Self {
+        if message == NOT_FOUND { Self::NotFound } else { Self::Other(message) }
+    }
+}
+
+/// Credentials couldn't be read from the helper `name`.
+#[derive(Debug, thiserror::Error)]
+#[error("error getting credentials from docker-credential-{name}: {source}")]
+pub(crate) struct CredentialsError {
+    name: String,
+    source: HelperFailure,
+}
+
 /// Returns the name of the credential helper that keeps a registry's credentials, if there is one.
 pub fn helper<'a>(settings: &'a Value, registry: &str) -> Option<&'a str> {
     let name = settings.get("credHelpers").and_then(|helpers| helpers.get(registry)).or(settings.get("credsStore"));
@@ -32,15 +59,16 @@ pub fn helper<'a>(settings: &'a Value, registry: &str) -> Option<&'a str> {
 ///
 /// # Errors
 /// Fails if the helper can't be run or its response is invalid.
-pub fn ask_helper(settings: Value, registry: &str, run: RunHelper<'_>) -> Result<Value, String> {
+pub(crate) fn fill_from_helper(settings: Value, registry: &str, run: RunHelper<'_>) -> Result<Value, CredentialsError> {
     let Some(name) = helper(&settings, registry) else { return Ok(settings) };
-    let failed = |why: &str| format!("error getting credentials from docker-credential-{name}: {why}");
-    let found: Value = match run(name, "get", registry) {
-        Err(why) if why == NOT_FOUND => return Ok(with_entry(settings, registry, json!({}))),
-        response => {
-            serde_json::from_str(&response.map_err(|why| failed(&why))?).map_err(|_| failed("its output isn't JSON"))?
-        }
+    let failed = |source| CredentialsError { name: name.to_owned(), source };
+    let response = match run(name, "get", registry).map_err(HelperFailure::from) {
+        Ok(response) => response,
+        Err(HelperFailure::NotFound) => return Ok(with_entry(settings, registry, json!({}))),
+        Err(failure) => return Err(failed(failure)),
     };
+
+    let found: Value = serde_json::from_str(&response).map_err(|error| failed(HelperFailure::NotJson(error)))?;
     Ok(match (text(&found, "Username"), text(&found, "Secret")) {
         ("<token>", token) => with_entry(settings, registry, json!({ "identitytoken": token })),
         (user, password) => with(settings, registry, user, password),
@@ -95,27 +123,26 @@ pub fn headers(settings: &Value) -> String {
 }
 
 fn login(settings: &Value, registry: &str) -> Value {
-    let auths = settings.get("auths").and_then(Value::as_object);
-    let found = auths.and_then(|auths| {
-        // Older `config.json` files use registry URLs as keys instead of host names.
-        auths
-            .get(registry)
-            .or_else(|| auths.iter().find(|(key, _)| host(key) == host(registry)).map(|(_, entry)| entry))
-    });
     let mut login = json!({});
-    if let Some(entry) = found {
-        let pair = from_base64(text(entry, "auth")).and_then(|pair| String::from_utf8(pair).ok()).unwrap_or_default();
-        if let Some((user, password)) = pair.split_once(':') {
-            login = json!({ "username": user, "password": password.trim_matches('\0') });
-        }
-        for token in ["identitytoken", "registrytoken"] {
-            if !text(entry, token).is_empty() {
-                login[token] = entry[token].clone();
-            }
-        }
-        login["serveraddress"] = registry.into();
+    let Some(entry) = find_entry(settings, registry) else { return login };
+
+    let pair = from_base64(text(entry, "auth")).and_then(|pair| String::from_utf8(pair).ok()).unwrap_or_default();
+    if let Some((user, password)) = pair.split_once(':') {
+        login = json!({ "username": user, "password": password.trim_matches('\0') });
     }
+    for token in ["identitytoken", "registrytoken"] {
+        if !text(entry, token).is_empty() {
+            login[token] = entry[token].clone();
+        }
+    }
+    login["serveraddress"] = registry.into();
     login
+}
+
+fn find_entry<'a>(settings: &'a Value, registry: &str) -> Option<&'a Value> {
+    let auths = settings.get("auths")?.as_object()?;
+    // Older `config.json` files use registry URLs as keys instead of host names.
+    auths.get(registry).or_else(|| auths.iter().find(|(key, _)| host(key) == host(registry)).map(|(_, entry)| entry))
 }
 
 /// Encodes credentials as a header value.

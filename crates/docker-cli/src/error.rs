@@ -20,6 +20,11 @@ impl CliError {
         Self { message: message.into(), code: 1 }
     }
 
+    /// Creates an error with exit code 1 that shows the message of `error`.
+    pub(crate) fn from_error(error: impl std::error::Error) -> Self {
+        Self::new(error.to_string())
+    }
+
     /// Creates an error with the given exit code.
     pub fn with_code(code: u8, message: impl Into<String>) -> Self {
         Self { message: message.into(), code }
@@ -43,6 +48,11 @@ impl From<String> for CliError {
     fn from(message: String) -> Self {
         Self::new(message)
     }
+}
+
+/// Fails with one line for each of `errors`, unless there are none.
+pub(crate) fn fail_if_any(errors: &[String]) -> Result {
+    if errors.is_empty() { Ok(()) } else { Err(CliError::new(errors.join("\n"))) }
 }
 
 /// The result type of commands.

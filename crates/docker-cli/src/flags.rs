@@ -11,12 +11,13 @@
 mod csv;
 mod kinds;
 
-pub use csv::csv;
+pub use crate::compat::{csv, parse};
+pub(crate) use csv::{CsvError, parse_csv};
 pub use kinds::{
     Bytes, Commas, Cpus, Duration, Filter, Kind, Label, List, Map, PairList, Pairs, PositiveDuration, Settings,
     SwapBytes, Variable,
 };
-pub(crate) use kinds::{pair, parse_bool, parse_bytes, parse_cpus, parse_int, parse_uint};
+pub(crate) use kinds::{NumberError, ValueError, pair, parse_bool, parse_bytes, parse_cpus, parse_uint};
 
 /// The description of a flag, used by help pages, completion and the parser.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,16 +51,17 @@ impl Flag {
         Self { name, short, word: K::WORD, default, help, field }
     }
 
-    /// Returns the error message for an invalid value of this flag.
-    fn invalid_value_message(&self, value: &str, reason: &str) -> String {
-        let short = self.short.map_or(String::new(), |short| format!("-{short}, "));
-        invalid_value_message(&format!("{short}--{}", self.name), value, reason)
+    fn is_boolean(&self) -> bool {
+        self.word.is_empty()
     }
-}
 
-/// Returns the error message for an invalid flag value.
-pub(crate) fn invalid_value_message(flag: &str, value: &str, reason: &str) -> String {
-    format!("invalid argument {value:?} for {flag:?} flag: {reason}")
+    /// Returns the flag's names as error messages show them, such as `-t, --tty`.
+    fn display_name(&self) -> String {
+        match self.short {
+            Some(short) => format!("-{short}, --{}", self.name),
+            None => format!("--{}", self.name),
+        }
+    }
 }
 
 /// The result of parsing a flag value. On failure, it holds the error message that Docker would print.
@@ -132,8 +134,10 @@ macro_rules! flags {
                 let mut flags = Vec::new();
                 $(flags.extend(<$flags as $crate::flags::Flags>::declared());)*
                 $(
-                    let (field, short) = (stringify!($field), None $(.or(Some($short)))?);
-                    let (default, help) = ([$($default,)? ""][0], [$($help,)? ""][0]);
+                    let field = stringify!($field);
+                    let short = None $(.or(Some($short)))?;
+                    let default = [$($default,)? ""][0];
+                    let help = [$($help,)? ""][0];
                     flags.push($crate::flags::Flag::new::<$kind>(field, field, short, default, help));
                     $(flags.push($crate::flags::Flag::new::<$kind>(field, stringify!($other), None, "", ""));)?
                 )*
@@ -153,6 +157,23 @@ macro_rules! flags {
     };
 }
 
+/// An invalid command line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FlagError {
+    #[error("bad flag syntax: --{text}")]
+    BadSyntax { text: String },
+    #[error("unknown flag: --{name}")]
+    Unknown { name: String },
+    #[error("flag needs an argument: --{name}")]
+    MissingValue { name: String },
+    #[error("unknown shorthand flag: '{letter}' in -{rest}")]
+    UnknownShort { letter: char, rest: String },
+    #[error("flag needs an argument: '{letter}' in -{rest}")]
+    MissingShortValue { letter: char, rest: String },
+    #[error("invalid argument {value:?} for {flag:?} flag: {reason}")]
+    InvalidValue { value: String, flag: String, reason: String },
+}
+
 /// The parsed flags and arguments of a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parsed<F> {
@@ -168,26 +189,27 @@ pub struct Parsed<F> {
 /// argument.
 ///
 /// The error is the first line of Docker's message. The caller adds the usage text.
-pub fn parse<F: Flags>(words: &[String], interspersed: bool) -> Result<Parsed<F>, String> {
+pub(crate) fn parse_flags<F: Flags>(words: &[String], interspersed: bool) -> Result<Parsed<F>, FlagError> {
     let mut flags = F::default();
     let mut take = |flag: &Flag, value: &str| flags.take(flag.field, value).unwrap_or(Ok(()));
     let mut parser =
         Parser { flags: &F::declared(), take: &mut take, rest: words.iter(), args: Vec::new(), help: false };
     parser.run(interspersed)?;
+
     let Parser { args, help, .. } = parser;
     Ok(Parsed { flags, args, help })
 }
 
 struct Parser<'a> {
     flags: &'a [Flag],
-    take: &'a mut dyn FnMut(&Flag, &str) -> Result<(), String>,
+    take: &'a mut dyn FnMut(&Flag, &str) -> Taken,
     rest: std::slice::Iter<'a, String>,
     args: Vec<String>,
     help: bool,
 }
 
 impl Parser<'_> {
-    fn run(&mut self, interspersed: bool) -> Result<(), String> {
+    fn run(&mut self, interspersed: bool) -> Result<(), FlagError> {
         while let Some(word) = self.rest.next() {
             if word == "--" {
                 self.args.extend(self.rest.by_ref().cloned());
@@ -202,32 +224,40 @@ impl Parser<'_> {
                 }
             }
         }
+
         Ok(())
     }
 
-    fn long(&mut self, text: &str) -> Result<(), String> {
-        let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
+    /// Parses `--NAME` or `--NAME=VALUE`, given without the dashes.
+    fn long(&mut self, text: &str) -> Result<(), FlagError> {
+        let (name, value) = match text.split_once('=') {
+            Some((name, value)) => (name, Some(value)),
+            None => (text, None),
+        };
         if name.is_empty() || name.starts_with('-') {
-            return Err(format!("bad flag syntax: --{text}"));
+            return Err(FlagError::BadSyntax { text: text.to_owned() });
         }
+
         let Some(flag) = self.flags.iter().find(|flag| flag.name == name) else {
             if name == "help" {
-                self.help = value.is_none_or(|value| parse_bool(value) == Ok(true));
+                self.help = value.is_none_or(|value| parse_bool(value).unwrap_or(false));
                 return Ok(());
             }
-            return Err(format!("unknown flag: --{name}"));
+            return Err(FlagError::Unknown { name: name.to_owned() });
         };
+
         match value {
             Some(value) => self.set(flag, value),
-            None if flag.word.is_empty() => self.set(flag, "true"),
+            None if flag.is_boolean() => self.set(flag, "true"),
             None => {
-                let value = self.rest.next().ok_or_else(|| format!("flag needs an argument: --{name}"))?;
+                let value = self.rest.next().ok_or_else(|| FlagError::MissingValue { name: name.to_owned() })?;
                 self.set(flag, value)
             }
         }
     }
 
-    fn short(&mut self, cluster: &str) -> Result<(), String> {
+    /// Parses a group of short flags such as `-itp80`, given without the dash. A flag with a value ends the group.
+    fn short(&mut self, cluster: &str) -> Result<(), FlagError> {
         for (at, letter) in cluster.char_indices() {
             let tail = &cluster[at + letter.len_utf8()..];
             let Some(flag) = self.flags.iter().find(|flag| flag.short == Some(letter)) else {
@@ -235,26 +265,31 @@ impl Parser<'_> {
                     self.help = true;
                     return Ok(());
                 }
-                return Err(format!("unknown shorthand flag: '{letter}' in -{}", &cluster[at..]));
+                return Err(FlagError::UnknownShort { letter, rest: cluster[at..].to_owned() });
             };
+
             if let Some(value) = tail.strip_prefix('=') {
                 return self.set(flag, value);
-            } else if flag.word.is_empty() {
+            } else if flag.is_boolean() {
                 self.set(flag, "true")?;
             } else if !tail.is_empty() {
                 return self.set(flag, tail);
             } else {
-                let value = self.rest.next();
-                let value =
-                    value.ok_or_else(|| format!("flag needs an argument: '{letter}' in -{}", &cluster[at..]))?;
+                let Some(value) = self.rest.next() else {
+                    return Err(FlagError::MissingShortValue { letter, rest: cluster[at..].to_owned() });
+                };
                 return self.set(flag, value);
             }
         }
         Ok(())
     }
 
-    fn set(&mut self, flag: &Flag, value: &str) -> Result<(), String> {
-        (self.take)(flag, value).map_err(|reason| flag.invalid_value_message(value, &reason))
+    fn set(&mut self, flag: &Flag, value: &str) -> Result<(), FlagError> {
+        (self.take)(flag, value).map_err(|reason| FlagError::InvalidValue {
+            value: value.to_owned(),
+            flag: flag.display_name(),
+            reason,
+        })
     }
 }
 

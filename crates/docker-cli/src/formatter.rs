@@ -11,6 +11,7 @@ pub mod inspect;
 pub mod list;
 pub mod network;
 pub mod node;
+mod page;
 pub mod secret;
 pub mod service;
 pub mod service_page;
@@ -23,6 +24,7 @@ pub mod volume;
 
 use docker_api::time::UnixTime;
 use image_reference::ImageReference;
+use page::Page;
 use serde_json::{Map, Value};
 
 /// Uppercases the first letter and lowercases the rest, as Docker does for states.
@@ -46,6 +48,7 @@ pub fn ellipsis(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
     }
+
     let mut out = String::new();
     let mut used = 0;
     for c in text.chars() {
@@ -105,25 +108,39 @@ pub fn row<const N: usize>(fields: [(&str, Value); N]) -> Value {
 }
 
 /// Compares names in natural order, so that `web.2` sorts before `web.10`.
-pub fn natural_order(a: &str, b: &str) -> std::cmp::Ordering {
-    let (mut a, mut b) = (a, b);
+pub fn natural_order(mut a: &str, mut b: &str) -> std::cmp::Ordering {
     loop {
-        let digits = |text: &str| text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-        let (da, db) = (digits(a), digits(b));
-        if da > 0 && db > 0 {
-            let (na, nb) = (a[..da].trim_start_matches('0'), b[..db].trim_start_matches('0'));
-            let order = na.len().cmp(&nb.len()).then_with(|| na.cmp(nb)).then_with(|| da.cmp(&db));
-            if order.is_ne() {
-                return order;
+        let a_digits = leading_digits(a);
+        let b_digits = leading_digits(b);
+
+        // Compare the next number or character. If it is equal, it has the same length on both sides.
+        let equal_length = if !a_digits.is_empty() && !b_digits.is_empty() {
+            if a_digits != b_digits {
+                return number_order(a_digits, b_digits);
             }
-            (a, b) = (&a[da..], &b[db..]);
-            continue;
-        }
-        match (a.chars().next(), b.chars().next()) {
-            (Some(x), Some(y)) if x == y => (a, b) = (&a[x.len_utf8()..], &b[y.len_utf8()..]),
-            (x, y) => return x.cmp(&y),
-        }
+            a_digits.len()
+        } else {
+            match (a.chars().next(), b.chars().next()) {
+                (Some(x), Some(y)) if x == y => x.len_utf8(),
+                (x, y) => return x.cmp(&y),
+            }
+        };
+
+        a = &a[equal_length..];
+        b = &b[equal_length..];
     }
+}
+
+fn leading_digits(text: &str) -> &str {
+    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    &text[..end]
+}
+
+/// Compares numbers of any length by value, and then by their number of leading zeros.
+fn number_order(a: &str, b: &str) -> std::cmp::Ordering {
+    let a_value = a.trim_start_matches('0');
+    let b_value = b.trim_start_matches('0');
+    (a_value.len(), a_value, a.len()).cmp(&(b_value.len(), b_value, b.len()))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 
 pub mod command;
 pub mod commands;
+mod compat;
 pub mod compose;
 pub mod context;
 pub mod credentials;

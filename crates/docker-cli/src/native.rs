@@ -9,7 +9,7 @@ mod terminal;
 mod transport;
 
 use crate::client::{ByteStream, Client, ClientError, Request, Response};
-use crate::command::{Action, Global, read};
+use crate::command::{Action, Global, Job, read};
 use crate::commands;
 use crate::context::{Context, Conversation, FileKind, Host, Local, Packing, Renamed};
 use crate::error::{CliError, Result};
@@ -41,24 +41,23 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 fn run(args: &[String]) -> Result {
-    if let Ok(parsed) = crate::flags::parse::<Global>(args, false)
+    if let Ok(parsed) = crate::flags::parse_flags::<Global>(args, false)
         && parsed.args.first().is_some_and(|word| word == "compose")
     {
         return Err(compose_plugin::exec(&parsed.flags, &parsed.args[1..]));
     }
 
     let (global, action) = read(&commands::root(), args)?;
-    let (job, path) = match action {
-        Action::Print(page) => {
-            stdio::out(page.as_bytes());
-            return Ok(());
-        }
-        Action::Remind(page) => {
-            stdio::err(page.as_bytes());
-            return Ok(());
-        }
-        Action::Run { job, path } => (job, path),
-    };
+    match action {
+        Action::Print(page) => stdio::out(page.as_bytes()),
+        Action::Remind(page) => stdio::err(page.as_bytes()),
+        Action::Run { job, path } => run_job(global, job, path)?,
+    }
+    Ok(())
+}
+
+/// Runs the command named `path` against the engine that the global flags select.
+fn run_job(global: Global, job: Job, path: String) -> Result {
     let endpoint = match engine(&global) {
         // Don't let a broken current context stop the `docker context` commands, because users need those commands to
         // repair the context.
@@ -72,14 +71,17 @@ fn run(args: &[String]) -> Result {
         }
         _ => None,
     };
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|e| CliError::new(format!("cannot start the async runtime: {e}")))?;
+
     let settings = Some(global.config).filter(|folder| !folder.is_empty());
-    let named = (global.context, global.host.into_iter().next().unwrap_or_default());
-    let host = Native { endpoint, settings, named, interrupts: RefCell::default() };
+    let host_flag = global.host.into_iter().next().unwrap_or_default();
+    let host = Native { endpoint, settings, context_flag: global.context, host_flag, interrupts: RefCell::default() };
     let context = Context { client: Client::new(Box::new(host), version), path };
+
     let result = runtime.block_on(job(&context));
     // Shut down without waiting for other threads, because one of them may still be blocked reading standard input.
     runtime.shutdown_background();
@@ -110,8 +112,10 @@ struct Native {
     endpoint: Endpoint,
     /// The value of `--config`.
     settings: Option<String>,
-    /// The values of `--context` and `--host`.
-    named: (String, String),
+    /// The value of `--context`.
+    context_flag: String,
+    /// The value of `--host`.
+    host_flag: String,
     /// The SIGINT listener, which is created by the first call to `interrupted`. If an interrupt arrives while no call
     /// is waiting, the listener remembers it, and the next call completes immediately.
     interrupts: RefCell<Option<Signal>>,
@@ -131,7 +135,7 @@ impl Host for Native {
     }
 
     fn run_credential_helper(&self, name: &str, action: &str, input: &str) -> std::result::Result<String, String> {
-        credential_helper::run(name, action, input)
+        credential_helper::run(name, action, input).map_err(|error| error.to_string())
     }
 
     fn now(&self) -> UnixTime {
@@ -168,14 +172,14 @@ impl Host for Native {
         let file = std::fs::File::open(path).map_err(|e| stdio::reason(&e))?;
         let mut out = Vec::new();
         file.take(limit as u64 + 1).read_to_end(&mut out).map_err(|e| stdio::reason(&e))?;
-        match out.len() > limit {
-            true => Err(format!("file is larger than {limit} bytes")),
-            false => Ok(out),
+        if out.len() > limit {
+            return Err(format!("file is larger than {limit} bytes"));
         }
+        Ok(out)
     }
 
     fn open_input(&self, path: Option<&str>) -> std::result::Result<ByteStream, String> {
-        stdio::open(path)
+        stdio::open(path).map_err(|error| error.to_string())
     }
 
     fn create_file(&self, path: &str, content: &str) -> std::result::Result<(), String> {
@@ -185,11 +189,11 @@ impl Host for Native {
     }
 
     fn look(&self, path: &str, follow: bool) -> std::result::Result<FileKind, String> {
-        archive::look(path, follow)
+        archive::look(path, follow).map_err(|error| stdio::reason(&error))
     }
 
     fn pack(&self, packing: Packing) -> std::result::Result<ByteStream, String> {
-        archive::pack(packing)
+        archive::pack(packing).map_err(|error| error.to_string())
     }
 
     fn unpack<'a>(
@@ -198,17 +202,24 @@ impl Host for Native {
         folder: &'a str,
         renamed: Renamed,
     ) -> Local<'a, std::result::Result<(), String>> {
-        Box::pin(archive::unpack(archive, folder.into(), renamed))
+        Box::pin(
+            async move { archive::unpack(archive, folder.into(), renamed).await.map_err(|error| error.to_string()) },
+        )
     }
 
     fn settings(&self) -> String {
-        let default = || std::env::var("HOME").map_or_else(|_| ".docker".into(), |home| format!("{home}/.docker"));
-        let named = |text: String| Some(text).filter(|text| !text.is_empty());
-        self.settings.clone().or_else(|| named(std::env::var("DOCKER_CONFIG").ok()?)).unwrap_or_else(default)
+        if let Some(folder) = &self.settings {
+            return folder.clone();
+        }
+        match (self.env("DOCKER_CONFIG"), self.env("HOME")) {
+            (Some(folder), _) if !folder.is_empty() => folder,
+            (_, Some(home)) => format!("{home}/.docker"),
+            _ => ".docker".into(),
+        }
     }
 
     fn named(&self) -> (&str, &str) {
-        (&self.named.0, &self.named.1)
+        (&self.context_flag, &self.host_flag)
     }
 
     fn list_folder(&self, path: &str) -> std::result::Result<Vec<String>, String> {
@@ -232,7 +243,7 @@ impl Host for Native {
     }
 
     fn write_file<'a>(&'a self, path: &'a str, content: ByteStream) -> Local<'a, std::result::Result<(), String>> {
-        Box::pin(stdio::write(path, content))
+        Box::pin(async move { stdio::write(path, content).await.map_err(|error| error.to_string()) })
     }
 
     fn read_line(&self) -> std::result::Result<String, String> {

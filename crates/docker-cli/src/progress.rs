@@ -137,10 +137,10 @@ impl Tasks {
     ) -> (Vec<Message>, bool) {
         let mut out = Vec::new();
         let chosen = self.choose(tasks, active);
-        let wanted = match self.global {
-            true => chosen.len() as u64,
-            false => int(service, "Spec.Mode.Replicated.Replicas").max(0) as u64,
-        };
+        let wanted =
+            if self.global { chosen.len() as u64 } else { int(service, "Spec.Mode.Replicated.Replicas").max(0) as u64 };
+
+        // The first poll lays out the progress lines.
         if !self.started {
             if self.global && wanted == 0 {
                 return (vec![Message::new("overall progress", "waiting for new tasks")], false);
@@ -151,18 +151,24 @@ impl Tasks {
             }
             self.started = true;
         }
+
+        // Once the service has converged, the lines stay as they are until a task stops running.
         if chosen.values().any(|task| text(task, "Status.State") != "running") {
             self.done = false;
         }
+
         let mut running = 0;
         for task in chosen.values() {
             if self.global && !active.contains(text(task, "NodeID")) {
                 continue;
             }
-            let is_ending = desired(task) > STEPS;
-            running += u64::from(!is_ending && text(task, "Status.State") == "running");
+            let is_ending = desired(task) > rank("running");
+            if !is_ending && text(task, "Status.State") == "running" {
+                running += 1;
+            }
             out.extend(self.task_line(task, wanted));
         }
+
         if !self.done {
             out.push(overall(running, wanted, rollback));
             self.done = running == wanted;
@@ -191,24 +197,29 @@ impl Tasks {
     }
 
     fn task_line(&mut self, task: &Value, wanted: u64) -> Option<Message> {
-        let id = match self.global {
-            true => short_id(text(task, "NodeID")),
-            false => {
-                let slot = int(task, "Slot");
-                let index = self.slots.iter().position(|s| *s == slot).unwrap_or_else(|| {
-                    self.slots.push(slot);
-                    self.slots.len() - 1
-                });
-                if index as u64 >= wanted {
-                    return None;
-                }
-                format!("{}/{wanted}", index + 1)
+        let id = if self.global {
+            short_id(text(task, "NodeID"))
+        } else {
+            let index = self.slot_index(int(task, "Slot"));
+            if index as u64 >= wanted {
+                return None;
             }
+            format!("{}/{wanted}", index + 1)
         };
+
         if self.done || wanted > MAX_BARS {
             return None;
         }
         task_message(id, task, STEPS, true)
+    }
+
+    /// Returns the position of a slot's progress line. A new slot gets the next line.
+    fn slot_index(&mut self, slot: i64) -> usize {
+        if let Some(index) = self.slots.iter().position(|known| *known == slot) {
+            return index;
+        }
+        self.slots.push(slot);
+        self.slots.len() - 1
     }
 }
 
@@ -229,10 +240,7 @@ fn task_message(id: String, task: &Value, steps: u64, skip_terminal: bool) -> Op
 fn truncate_error(error: &str) -> String {
     const MAX: usize = 75;
     let flat = error.replace('\n', " ");
-    match flat.chars().count() > MAX {
-        true => flat.chars().take(MAX - 1).collect::<String>() + "…",
-        false => flat,
-    }
+    if flat.chars().count() > MAX { flat.chars().take(MAX - 1).collect::<String>() + "…" } else { flat }
 }
 
 fn overall(running: u64, wanted: u64, rollback: bool) -> Message {
@@ -265,9 +273,11 @@ mod tests {
             ["overall progress: 0 out of 2 tasks", "1/2:", "2/2:", "overall progress: 0 out of 2 tasks"]
         );
         assert!(!done);
+
         let (messages, done) = watch.update(&service, &[task(1, "running"), task(2, "preparing")], &active, false);
         assert_eq!(texts(&messages), ["1/2: running", "2/2: preparing", "overall progress: 1 out of 2 tasks"]);
         assert!(!done);
+
         let (_, done) = watch.update(&service, &[task(1, "running"), task(2, "running")], &active, false);
         assert!(done);
     }

@@ -11,6 +11,7 @@ pub mod create;
 mod health;
 pub mod json;
 pub mod kinds;
+pub(crate) mod mount;
 mod network_request;
 pub mod networks;
 pub mod new_network;

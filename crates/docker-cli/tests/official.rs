@@ -35,27 +35,24 @@ fn main() -> ExitCode {
 fn compare() -> Result<usize> {
     let engine = &Engine::start()?;
     std::thread::scope(|scope| {
-        let slow: Vec<_> = lines(include_str!("official/slow.txt"))
-            .flat_map(|line| [(line, false), (line, true)])
-            .map(|(line, use_ours)| {
-                scope.spawn(move || {
-                    Ok(format_output(if use_ours { engine.run_ours(line) } else { engine.official(line) }?))
-                })
-            })
-            .collect();
+        // The slow commands run in the background, while the quick ones are compared.
+        let mut slow = Vec::new();
+        for line in lines(include_str!("official/slow.txt")) {
+            let official = scope.spawn(move || engine.official(line));
+            let ours = scope.spawn(move || engine.run_ours(line));
+            slow.push((line, official, ours));
+        }
         let (mut count, mut differences) = compare_quick(engine)?;
-        let slow = slow.into_iter().map(|handle| handle.join().map_err(|_| "a thread panicked".to_owned())?);
-        let slow: Vec<String> = slow.collect::<Result<_>>()?;
-        for (line, pair) in lines(include_str!("official/slow.txt")).zip(slow.chunks(2)) {
+
+        for (line, official, ours) in slow {
+            let official = format_output(official.join().map_err(|_| "a thread panicked")??);
+            let ours = format_output(ours.join().map_err(|_| "a thread panicked")??);
             count += 1;
-            if pair[0] != pair[1] {
-                differences.push_str(&diff_report(&format!("docker {line}"), &pair[0], &pair[1]));
+            if official != ours {
+                differences.push_str(&diff_report(&format!("docker {line}"), &official, &ours));
             }
         }
-        match differences.is_empty() {
-            true => Ok(count),
-            false => Err(differences),
-        }
+        if differences.is_empty() { Ok(count) } else { Err(differences) }
     })
 }
 
@@ -67,15 +64,18 @@ fn compare_quick(engine: &Engine) -> Result<(usize, String)> {
         count += 1;
         differences.push_str(&engine.compare_service(line)?);
     }
+
     engine.populate()?;
     for line in lines(include_str!("official/commands.txt")) {
         count += 1;
         differences.push_str(&engine.compare_command(line)?);
     }
+
     for script in include_str!("official/scripts.txt").split("\n\n").filter(|script| lines(script).next().is_some()) {
         count += lines(script).count();
         differences.push_str(&engine.compare_script(script)?);
     }
+
     count += 1;
     differences.push_str(&engine.compare_progress()?);
     Ok((count, differences))
@@ -117,6 +117,7 @@ impl Engine {
     fn start() -> Result<Self> {
         let ours = ours()?;
         let folder = tempfile::Builder::new().prefix("swarmlab-official-").tempdir().map_err(|e| e.to_string())?;
+
         let d = folder.path().display();
         // Give the engine an unreachable DNS server, so that pulls fail immediately instead of timing out. A private
         // `/run` isolates this engine from any other engine on the machine.
@@ -125,6 +126,7 @@ impl Engine {
              mount -t tmpfs tmpfs /run; mkdir -p /run/docker; mount --bind {d}/resolv.conf /etc/resolv.conf; \
              exec dockerd --data-root {d}/data --exec-root {d}/exec --pidfile {d}/pid -H unix://{d}/sock"
         );
+
         let log = std::fs::File::create(folder.path().join("log")).map_err(|e| e.to_string())?;
         let errors = log.try_clone().map_err(|e| e.to_string())?;
         let process = Command::new("setpriv")
@@ -136,6 +138,7 @@ impl Engine {
             .spawn()
             .map_err(|e| format!("cannot start dockerd: {e}"))?;
         let engine = Self { process, folder, ours };
+
         let deadline = Instant::now() + Duration::from_secs(60);
         while !engine.official("version")?.status.success() {
             if Instant::now() > deadline {
@@ -144,6 +147,8 @@ impl Engine {
             }
             std::thread::sleep(Duration::from_millis(100));
         }
+
+        // Create the swarm, the networks and the image that the comparisons use.
         engine.run_checked(
             "swarm init --advertise-addr 10.79.0.1 --default-addr-pool 10.90.0.0/16 && \
              for net in net-a net-b net-c; do docker network create -d overlay $net || exit 1; done && \
@@ -166,15 +171,14 @@ impl Engine {
         self.run_checked("run -d --name c1 -l x=y -p 9000:90 fixture:1 sleep 1000")?;
         self.run_checked("create --name c2 fixture:1 ls")?;
         self.official("run --name c3 fixture:1 sh -c 'exit 3'")?;
+
         // Wait for the services to settle, so that lists don't change during the comparison.
         let deadline = Instant::now() + Duration::from_secs(60);
         let status_command = "service ps bad --format '{{.CurrentState}}'; docker service ls --format '{{.Replicas}}'";
         loop {
             let state = text(&self.official(status_command)?.stdout);
-            if (state.contains("Rejected") || state.contains("Failed"))
-                && state.contains("2/2")
-                && state.contains("1/1")
-            {
+            let bad_has_failed = state.contains("Rejected") || state.contains("Failed");
+            if bad_has_failed && state.contains("2/2") && state.contains("1/1") {
                 return Ok(());
             }
             if Instant::now() > deadline {
@@ -204,17 +208,18 @@ impl Engine {
 
     fn run_checked(&self, line: &str) -> Result<String> {
         let output = self.official(line)?;
-        match output.status.success() {
-            true => Ok(text(&output.stdout)),
-            false => Err(format!("docker {line}: {}", text(&output.stderr))),
+        if !output.status.success() {
+            return Err(format!("docker {line}: {}", text(&output.stderr)));
         }
+        Ok(text(&output.stdout))
     }
 
     fn compare_command(&self, line: &str) -> Result<String> {
         let mut difference = String::new();
         // A relative time such as "5 seconds ago" may change between the two clients' runs, so try up to three times.
         for _ in 0..3 {
-            let (official, ours) = (format_output(self.official(line)?), format_output(self.run_ours(line)?));
+            let official = format_output(self.official(line)?);
+            let ours = format_output(self.run_ours(line)?);
             if official == ours {
                 return Ok(String::new());
             }
@@ -238,63 +243,63 @@ impl Engine {
             );
             results.push(text(&self.shell(&script)?.stdout).lines().map(sorted_env).collect::<Vec<_>>().join("\n"));
         }
-        match results[0] == results[1] && !results[0].is_empty() {
-            true => Ok(String::new()),
-            false => Ok(diff_report(&format!("service create {line}"), &results[0], &results[1])),
+
+        if results[0] == results[1] && !results[0].is_empty() {
+            Ok(String::new())
+        } else {
+            Ok(diff_report(&format!("service create {line}"), &results[0], &results[1]))
         }
     }
 
     /// Runs a script line by line with each client and compares the results.
     fn compare_script(&self, script: &str) -> Result<String> {
-        let run = |program: &str| -> Result<Vec<String>> {
-            let run_line = |line: &str| {
-                // Replace the command name `docker` with the CLI under test. The `--docker` flag of `docker context` is
-                // temporarily masked, so that it isn't replaced too.
-                let words = line.replace("--docker ", "--\0 ").replace("docker ", &format!("{program} "));
-                let output = self.shell(&words.replace('\0', "docker"))?;
-                let (out, err) = (text(&output.stdout), text(&output.stderr));
-                Ok(format!("{line}\nexit {:?}\n{}errors:\n{}", output.status.code(), masked(&out), masked(&err)))
-            };
-            lines(script).map(run_line).collect()
-        };
-        let (official, ours) = (run("docker")?, run(&self.ours.display().to_string())?);
+        let run = |program: &str| lines(script).map(|line| self.run_line(program, line)).collect::<Result<Vec<_>>>();
+        let official = run("docker")?;
+        let ours = run(&self.ours.display().to_string())?;
+
         let differences = official.iter().zip(&ours).filter(|(official, ours)| official != ours);
         Ok(differences
             .map(|(official, ours)| diff_report(official.lines().next().unwrap_or(""), official, ours))
             .collect())
     }
 
+    /// Runs one line of a script with `program` as the CLI, and describes the result.
+    fn run_line(&self, program: &str, line: &str) -> Result<String> {
+        // Replace the command name `docker` with the CLI under test. The `--docker` flag of `docker context` is
+        // temporarily masked, so that it isn't replaced too.
+        let words = line.replace("--docker ", "--\0 ").replace("docker ", &format!("{program} "));
+        let output = self.shell(&words.replace('\0', "docker"))?;
+        let out = text(&output.stdout);
+        let err = text(&output.stderr);
+        Ok(format!("{line}\nexit {:?}\n{}errors:\n{}", output.status.code(), masked(&out), masked(&err)))
+    }
+
     /// Compares only the first and last lines of progress output, because the steps in between vary from run to run.
     fn compare_progress(&self) -> Result<String> {
-        let ends = |output: Output| {
-            let lines: Vec<String> = text(&output.stdout).lines().skip(1).map(str::to_owned).collect();
-            let mut shown: Vec<String> = lines.iter().take(4).cloned().collect();
-            shown.extend(lines.iter().rev().take(2).rev().cloned());
-            shown.join("\n").replace("watched-a", "watched").replace("watched-b", "watched")
-        };
-        let line = |name: &str| {
-            format!(
-                "service create --no-resolve-image -d --name {name} --replicas 1 --update-monitor 1s fixture:1 sleep 1000 >/dev/null; \
-                 PROGRAM service scale {name}=2"
-            )
-        };
-        let official = ends(self.official(&line("watched-a").replace("PROGRAM", "docker"))?);
+        let official =
+            first_and_last_lines(self.official(&create_and_scale("watched-a").replace("PROGRAM", "docker"))?);
         let program = self.ours.display().to_string();
-        let ours = ends(self.run_ours(&line("watched-b").replace("PROGRAM", &program))?);
-        match official == ours {
-            true => Ok(String::new()),
-            false => Ok(diff_report("service scale", &official, &ours)),
-        }
+        let ours = first_and_last_lines(self.run_ours(&create_and_scale("watched-b").replace("PROGRAM", &program))?);
+        if official == ours { Ok(String::new()) } else { Ok(diff_report("service scale", &official, &ours)) }
     }
+}
+
+fn first_and_last_lines(output: Output) -> String {
+    let lines: Vec<String> = text(&output.stdout).lines().skip(1).map(str::to_owned).collect();
+    let mut shown: Vec<String> = lines.iter().take(4).cloned().collect();
+    shown.extend(lines.iter().rev().take(2).rev().cloned());
+    shown.join("\n").replace("watched-a", "watched").replace("watched-b", "watched")
+}
+
+fn create_and_scale(name: &str) -> String {
+    format!(
+        "service create --no-resolve-image -d --name {name} --replicas 1 --update-monitor 1s fixture:1 sleep 1000 >/dev/null; \
+            PROGRAM service scale {name}=2"
+    )
 }
 
 /// Replaces IDs with `ID`, because they differ on every run.
 fn masked(text: &str) -> String {
-    let is_id = |word: &str| {
-        let hex = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
-        let base36 = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'z'));
-        word.bytes().any(|b| b.is_ascii_digit()) && (hex && matches!(word.len(), 12 | 64) || base36 && word.len() == 25)
-    };
     let mut out = String::new();
     let mut rest = text;
     while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
@@ -305,6 +310,12 @@ fn masked(text: &str) -> String {
         rest = &word[end..];
     }
     out + rest
+}
+
+fn is_id(word: &str) -> bool {
+    let hex = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
+    let base36 = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'z'));
+    word.bytes().any(|b| b.is_ascii_digit()) && (hex && matches!(word.len(), 12 | 64) || base36 && word.len() == 25)
 }
 
 /// Sorts a spec's environment variables and ports, because the Docker CLI sends the variables in random order when it
@@ -323,7 +334,8 @@ fn sorted_env(spec: &str) -> String {
 /// Reports the lines that differ, each labeled with the client that printed it.
 fn diff_report(title: &str, official: &str, ours: &str) -> String {
     let mut out = format!("== {title}\n");
-    let (official_lines, our_lines): (Vec<&str>, Vec<&str>) = (official.lines().collect(), ours.lines().collect());
+    let official_lines: Vec<&str> = official.lines().collect();
+    let our_lines: Vec<&str> = ours.lines().collect();
     for line in official_lines.iter().filter(|line| !our_lines.contains(line)).take(20) {
         out.push_str(&format!("docker: {line}\n"));
     }

@@ -16,6 +16,7 @@ pub fn usage_line(command: &Command, path: &str) -> String {
 /// Renders the help page of a command.
 pub fn command(command: &Command, path: &str) -> String {
     let mut out = format!("Usage:  {}\n\n{}\n", usage_line(command, path), command.about);
+
     let mut also: Vec<String> = command.also.iter().map(|line| (*line).to_owned()).collect();
     if also.is_empty() && !command.aliases.is_empty() {
         let parent = path.rsplit_once(' ').map_or("", |(parent, _)| parent);
@@ -25,6 +26,7 @@ pub fn command(command: &Command, path: &str) -> String {
     if !also.is_empty() {
         out.push_str(&format!("\nAliases:\n  {}\n", also.join(", ")));
     }
+
     let flags = (command.flags)();
     if !flags.is_empty() {
         out.push_str(&format!("\nOptions:\n{}", options(&flags)));
@@ -37,10 +39,9 @@ pub fn group(command: &Command, path: &str) -> String {
     let is_root = !path.contains(' ');
     let usage = if is_root { "docker [OPTIONS] COMMAND".to_owned() } else { format!("{path} COMMAND") };
     let mut out = format!("Usage:  {usage}\n\n{}\n", command.about);
-    let sections: &[&str] = match is_root {
-        true => &["Common Commands", "Management Commands", "Swarm Commands", "Commands"],
-        false => &[""],
-    };
+
+    let sections: &[&str] =
+        if is_root { &["Common Commands", "Management Commands", "Swarm Commands", "Commands"] } else { &[""] };
     for section in sections {
         let mut listed: Vec<&Command> = command.commands.iter().filter(|c| !is_root || c.section == *section).collect();
         if *section != "Common Commands" {
@@ -49,12 +50,14 @@ pub fn group(command: &Command, path: &str) -> String {
         if listed.is_empty() {
             continue;
         }
+
         let width = command.commands.iter().map(|c| c.name.len()).max().unwrap_or(0).max(11);
         out.push_str(&format!("\n{}:\n", if section.is_empty() { "Commands" } else { section }));
         for c in listed {
             out.push_str(&format!("  {:width$} {}\n", c.name, c.about));
         }
     }
+
     if is_root {
         out.push_str(&format!("\nGlobal Options:\n{}", options(&(command.flags)())));
     }
@@ -66,22 +69,12 @@ pub fn group(command: &Command, path: &str) -> String {
 fn options(flags: &[Flag]) -> String {
     let mut flags: Vec<&Flag> = flags.iter().filter(|flag| !flag.help.is_empty()).collect();
     flags.sort_by_key(|flag| &flag.name);
-    let heads: Vec<String> = flags
-        .iter()
-        .map(|flag| {
-            let short = flag.short.map_or("      ".to_owned(), |c| format!("  -{c}, "));
-            format!("{short}--{} {}", flag.name, flag.word).trim_end().to_owned()
-        })
-        .collect();
+    let heads: Vec<String> = flags.iter().map(|flag| option_head(flag)).collect();
     let width = heads.iter().map(String::len).max().unwrap_or(0) + 3;
+
     let mut out = String::new();
     for (flag, head) in flags.iter().zip(&heads) {
-        let mut text = flag.help.to_owned();
-        match flag.default {
-            "" => {}
-            default if flag.word == "string" => text.push_str(&format!(" (default {default:?})")),
-            default => text.push_str(&format!(" (default {default})")),
-        }
+        let text = option_text(flag);
         let layout = textwrap::Options::new(WIDTH.saturating_sub(width).max(24));
         let mut lines = textwrap::wrap(&text, layout.break_words(false).word_splitter(NoHyphenation)).into_iter();
         out.push_str(&format!("{head:width$}{}\n", lines.next().unwrap_or_default()));
@@ -90,4 +83,21 @@ fn options(flags: &[Flag]) -> String {
         }
     }
     out
+}
+
+/// Returns the left column for a flag, such as `  -p, --publish list`.
+fn option_head(flag: &Flag) -> String {
+    let short = flag.short.map_or("      ".to_owned(), |c| format!("  -{c}, "));
+    format!("{short}--{} {}", flag.name, flag.word).trim_end().to_owned()
+}
+
+/// Returns a flag's help text, followed by its default.
+fn option_text(flag: &Flag) -> String {
+    let mut text = flag.help.to_owned();
+    match flag.default {
+        "" => {}
+        default if flag.word == "string" => text.push_str(&format!(" (default {default:?})")),
+        default => text.push_str(&format!(" (default {default})")),
+    }
+    text
 }

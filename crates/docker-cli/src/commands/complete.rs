@@ -24,15 +24,22 @@ pub enum Next {
 
 /// Returns the candidates for the last of `words`.
 pub fn next(root: &Command, words: &[String]) -> Next {
-    let (partial, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
+    let (partial, before) = match words.split_last() {
+        Some((last, before)) => (last.as_str(), before),
+        None => ("", words),
+    };
+
+    // Follow the finished words down the command tree. `group` is the top-level command.
     let mut command = root;
     let mut group = "";
     for word in before {
-        if let Some(found) = command.commands.iter().find(|c| c.name == word || c.aliases.contains(&word.as_str())) {
-            group = if command.name == root.name { found.name } else { group };
-            command = found;
+        let Some(found) = command.find(word) else { continue };
+        if command.name == root.name {
+            group = found.name;
         }
+        command = found;
     }
+
     if partial.starts_with('-') {
         let flags = (command.flags)().into_iter().filter(|flag| !flag.help.is_empty());
         return Next::Words(flags.map(|flag| (format!("--{}", flag.name), flag.help.to_owned())).collect());
@@ -41,11 +48,17 @@ pub fn next(root: &Command, words: &[String]) -> Next {
         let commands = command.commands.iter().filter(|command| !command.section.is_empty());
         return Next::Words(commands.map(|c| (c.name.to_owned(), c.about.to_owned())).collect());
     }
-    match (group, command.name) {
+    argument_candidates(group, command.name)
+}
+
+/// Returns the candidates for a positional argument of `docker GROUP COMMAND`.
+fn argument_candidates(group: &str, command: &str) -> Next {
+    match (group, command) {
         ("service", "create") => Next::Object("image"),
         // These commands don't refer to an existing object, so there are no names to suggest.
         (_, "create" | "init" | "join") if group != "container" => Next::Words(Vec::new()),
         ("service" | "node" | "network" | "volume" | "secret" | "config", "ls" | "prune") => Next::Words(Vec::new()),
+
         ("service", _) => Next::Object("service"),
         ("node", _) => Next::Object("node"),
         ("network", _) => Next::Object("network"),
@@ -55,6 +68,7 @@ pub fn next(root: &Command, words: &[String]) -> Next {
         ("swarm", "join-token") => {
             Next::Words(["worker", "manager"].map(|role| (role.to_owned(), String::new())).into())
         }
+
         ("image", _) | (_, "run" | "create" | "rmi" | "tag" | "history") => Next::Object("image"),
         (
             _,
@@ -76,6 +90,7 @@ async fn run(context: &Context, typed: Vec<String>) -> Result {
         Next::Words(words) => words,
         Next::Object(kind) => names(context, kind).await.into_iter().map(|name| (name, String::new())).collect(),
     };
+
     let partial = typed.last().map_or("", String::as_str);
     for (word, about) in words.iter().filter(|(word, _)| word.starts_with(partial)) {
         context.print(&if about.is_empty() { format!("{word}\n") } else { format!("{word}\t{about}\n") });
@@ -95,6 +110,7 @@ async fn names(context: &Context, kind: &str) -> Vec<String> {
         "image" => ("/images/json", "/RepoTags/0"),
         _ => ("/containers/json?all=1", "/Names/0"),
     };
+
     let answer = context.client.get(path).await.unwrap_or_default();
     let list = answer.get("Volumes").unwrap_or(&answer);
     let name = |object: &Value| Some(object.pointer(at)?.as_str()?.trim_start_matches('/').to_owned());

@@ -6,7 +6,7 @@
 use crate::command::{Arity, Command};
 use crate::commands::settings::{self, MAX_FILE_SIZE, write_file};
 use crate::commands::{FORMAT_HELP, InspectFlags, inspect};
-use crate::context::Context;
+use crate::context::{Context, FileError};
 use crate::error::{CliError, Result};
 use crate::flags::{Pairs, Settings, parse_bool};
 use crate::formatter::{context as formatter, list, natural_order};
@@ -78,28 +78,39 @@ pub(crate) fn current(context: &Context) -> Result<String> {
     if !host.is_empty() || host_variable(context).is_some() {
         return Ok(DEFAULT.into());
     }
-    let variable = context.host().env("DOCKER_CONTEXT").filter(|name| !name.is_empty());
-    let chosen =
-        variable.map_or_else(|| Ok(text(&settings::read(context)?, "currentContext").to_owned()), Ok::<_, CliError>)?;
-    Ok(if chosen.is_empty() { DEFAULT.into() } else { chosen })
+    if let Some(name) = context.host().env("DOCKER_CONTEXT").filter(|name| !name.is_empty()) {
+        return Ok(name);
+    }
+
+    match text(&settings::read(context)?, "currentContext") {
+        "" => Ok(DEFAULT.into()),
+        name => Ok(name.to_owned()),
+    }
 }
 
-/// Returns a context's metadata directory and TLS directory.
-fn folders(context: &Context, name: &str) -> (String, String) {
-    let (folder, sum) = (context.host().settings(), format!("{:x}", Sha256::digest(name)));
-    (format!("{folder}/contexts/meta/{sum}"), format!("{folder}/contexts/tls/{sum}"))
+/// The directories in which a context is stored.
+struct Folders {
+    metadata: String,
+    tls_dir: String,
+}
+
+fn folders(context: &Context, name: &str) -> Folders {
+    let folder = context.host().settings();
+    let sum = format!("{:x}", Sha256::digest(name));
+    Folders { metadata: format!("{folder}/contexts/meta/{sum}"), tls_dir: format!("{folder}/contexts/tls/{sum}") }
 }
 
 fn find(context: &Context, name: &str) -> Result<Value> {
     if name == DEFAULT {
         let (_, host) = context.host().named();
-        let host = Some(host.to_owned()).filter(|host| !host.is_empty()).or_else(|| host_variable(context));
+        let host = if host.is_empty() { host_variable(context) } else { Some(host.to_owned()) };
         let engine = json!({ "Host": host.unwrap_or_else(|| DEFAULT_HOST.into()), "SkipTLSVerify": false });
         return Ok(json!({ "Name": name, "Metadata": {}, "Endpoints": { "docker": engine } }));
     }
-    let path = format!("{}/meta.json", folders(context, name).0);
-    let read = context.host().read_file(&path, MAX_FILE_SIZE).map_err(|reason| {
-        let what = if reason == "no such file or directory" { "context not found: " } else { "" };
+
+    let path = format!("{}/meta.json", folders(context, name).metadata);
+    let read = context.read_file(&path, MAX_FILE_SIZE).map_err(|reason| {
+        let what = if matches!(reason, FileError::NotFound) { "context not found: " } else { "" };
         CliError::new(format!("context {name:?}: {what}open {path}: {reason}"))
     })?;
     serde_json::from_slice(&read).map_err(|error| CliError::new(format!("context {name:?}: parsing {path}: {error}")))
@@ -134,27 +145,32 @@ struct EndpointConfig {
 }
 
 fn copy_endpoint(context: &Context, from: &str) -> Result<EndpointConfig> {
-    let folder = folders(context, from).1;
-    let read = |(_, file): (&str, &'static str)| {
-        context.host().read_file(&format!("{folder}/docker/{file}"), MAX_FILE_SIZE).ok().map(|content| (file, content))
-    };
-    Ok(EndpointConfig {
-        engine: find(context, from)?["Endpoints"]["docker"].clone(),
-        files: TLS_FILES.into_iter().filter_map(read).collect(),
-    })
+    let engine = find(context, from)?["Endpoints"]["docker"].clone();
+
+    let folder = folders(context, from).tls_dir;
+    let mut files = Vec::new();
+    for (_, file) in TLS_FILES {
+        if let Ok(content) = context.read_file(&format!("{folder}/docker/{file}"), MAX_FILE_SIZE) {
+            files.push((file, content));
+        }
+    }
+    Ok(EndpointConfig { engine, files })
 }
 
+fn is_endpoint_key(key: &str) -> bool {
+    ["from", "host", "skip-tls-verify"].contains(&key) || TLS_FILES.iter().any(|(name, _)| *name == key)
+}
+
+/// Builds an endpoint from the settings in `--docker`.
 fn endpoint_config(context: &Context, wanted: &Pairs) -> Result<EndpointConfig> {
-    let known = |key: &&String| {
-        ["from", "host", "skip-tls-verify"].contains(&key.as_str()) || TLS_FILES.iter().any(|(name, _)| name == key)
-    };
-    if let Some(other) = wanted.keys().find(|key| !known(key)) {
+    if let Some(other) = wanted.keys().find(|key| !is_endpoint_key(key)) {
         return fail(format!("unrecognized config key: {other}"));
     }
     let value = |key: &str| wanted.get(key).and_then(Value::as_str).filter(|value| !value.is_empty());
     if let Some(from) = value("from") {
         return copy_endpoint(context, from);
     }
+
     let mut engine = json!({});
     if let Some(host) = value("host") {
         if host.split_once("://").is_none_or(|(_, address)| address.is_empty()) {
@@ -162,38 +178,36 @@ fn endpoint_config(context: &Context, wanted: &Pairs) -> Result<EndpointConfig> 
         }
         engine["Host"] = host.into();
     }
-    let skips = value("skip-tls-verify").map_or(Ok(false), parse_bool);
-    engine["SkipTLSVerify"] =
-        skips.map_err(|reason| CliError::new(reason.replace("strconv.ParseBool", "skip-tls-verify")))?.into();
-    let read = |(key, file): (&str, &'static str)| {
-        let path = value(key)?;
-        Some(
-            context
-                .host()
-                .read_file(path, MAX_FILE_SIZE)
-                .map(|read| (file, read))
-                .map_err(|reason| CliError::new(format!("open {path}: {reason}"))),
-        )
+    let skip = value("skip-tls-verify").unwrap_or("false");
+    let Ok(skip_verification) = parse_bool(skip) else {
+        return fail(format!("skip-tls-verify: parsing {skip:?}: invalid syntax"));
     };
-    Ok(EndpointConfig { engine, files: TLS_FILES.into_iter().filter_map(read).collect::<Result<_>>()? })
+    engine["SkipTLSVerify"] = skip_verification.into();
+
+    let mut files = Vec::new();
+    for (key, file) in TLS_FILES {
+        let Some(path) = value(key) else { continue };
+        let content =
+            context.read_file(path, MAX_FILE_SIZE).map_err(|reason| CliError::new(format!("open {path}: {reason}")))?;
+        files.push((file, content));
+    }
+    Ok(EndpointConfig { engine, files })
 }
 
 /// Saves a Docker context. Its TLS files are written before its metadata, so that other commands never see a context
 /// whose TLS files are missing.
 async fn store(context: &Context, metadata: &Value, files: Option<&[(&str, Vec<u8>)]>) -> Result {
-    let (folder, tls_dir) = folders(context, text(metadata, "Name"));
-    let store = async {
-        if let Some(files) = files {
-            context.host().remove_folder(&tls_dir)?;
-            for (file, content) in files {
-                context.host().make_folder(&format!("{tls_dir}/docker"))?;
-                write_file(context, &format!("{tls_dir}/docker/{file}"), content.clone()).await?;
-            }
+    let Folders { metadata: folder, tls_dir } = folders(context, text(metadata, "Name"));
+    if let Some(files) = files {
+        context.host().remove_folder(&tls_dir)?;
+        for (file, content) in files {
+            context.host().make_folder(&format!("{tls_dir}/docker"))?;
+            write_file(context, &format!("{tls_dir}/docker/{file}"), content.clone()).await?;
         }
-        context.host().make_folder(&folder)?;
-        write_file(context, &format!("{folder}/meta.json"), metadata.to_string().into_bytes()).await
-    };
-    store.await.map_err(|reason: String| CliError::new(reason))
+    }
+
+    context.host().make_folder(&folder)?;
+    write_file(context, &format!("{folder}/meta.json"), metadata.to_string().into_bytes()).await
 }
 
 fn endpoint_error(reason: CliError) -> CliError {
@@ -206,17 +220,19 @@ async fn create(context: &Context, flags: CreateFlags, args: Vec<String>) -> Res
     if find(context, name).is_ok() {
         return fail(format!("context {name:?} already exists"));
     }
-    let (mut metadata, endpoint_config) = match (flags.from.as_str(), flags.docker.is_empty()) {
-        ("", false) => (json!({}), endpoint_config(context, &flags.docker).map_err(endpoint_error)?),
-        (_, false) => return fail("cannot use --docker flag when --from is set"),
-        (from, true) => {
-            let from = if from.is_empty() { DEFAULT } else { from };
-            (find_described(context, from)?["Metadata"].clone(), copy_endpoint(context, from)?)
-        }
+
+    let (mut metadata, endpoint_config) = if flags.docker.is_empty() {
+        let from = if flags.from.is_empty() { DEFAULT } else { &flags.from };
+        (find_described(context, from)?["Metadata"].clone(), copy_endpoint(context, from)?)
+    } else if flags.from.is_empty() {
+        (json!({}), endpoint_config(context, &flags.docker).map_err(endpoint_error)?)
+    } else {
+        return fail("cannot use --docker flag when --from is set");
     };
     if !flags.description.is_empty() {
         metadata["Description"] = flags.description.into();
     }
+
     let metadata = json!({ "Name": name, "Metadata": metadata, "Endpoints": { "docker": endpoint_config.engine } });
     store(context, &metadata, Some(&endpoint_config.files)).await?;
     context.line(name);
@@ -227,43 +243,58 @@ async fn create(context: &Context, flags: CreateFlags, args: Vec<String>) -> Res
 async fn update(context: &Context, flags: UpdateFlags, args: Vec<String>) -> Result {
     let name = args.first().map_or("", String::as_str);
     check_name(name)?;
+
     let mut metadata = find(context, name)?;
     if let Some(description) = flags.description {
         metadata["Metadata"]["Description"] = description.into();
     }
-    let endpoint_config = match flags.docker.is_empty() {
-        true => None,
-        false => Some(endpoint_config(context, &flags.docker).map_err(endpoint_error)?),
-    };
-    if let Some(endpoint_config) = &endpoint_config {
-        metadata["Endpoints"]["docker"] = endpoint_config.engine.clone();
+    let mut files = None;
+    if !flags.docker.is_empty() {
+        let endpoint = endpoint_config(context, &flags.docker).map_err(endpoint_error)?;
+        metadata["Endpoints"]["docker"] = endpoint.engine;
+        files = Some(endpoint.files);
     }
-    store(context, &metadata, endpoint_config.as_ref().map(|endpoint_config| endpoint_config.files.as_slice())).await?;
+    store(context, &metadata, files.as_deref()).await?;
+
     context.line(name);
     context.warn(format_args!("Successfully updated context {name:?}"));
     Ok(())
 }
 
-async fn ls(context: &Context, flags: LsFlags, _: Vec<String>) -> Result {
-    let current = current(context)?;
+/// Returns the names of the stored contexts, skipping those that can't be read.
+fn stored_names(context: &Context) -> Vec<String> {
     let folder = format!("{}/contexts/meta", context.host().settings());
-    let mut names = vec![DEFAULT.to_owned(), current.clone()];
+    let mut names = Vec::new();
     for known in context.host().list_folder(&folder).unwrap_or_default() {
         let metadata =
             context.host().read_file(&format!("{folder}/{known}/meta.json"), MAX_FILE_SIZE).unwrap_or_default();
         let metadata: Value = serde_json::from_slice(&metadata).unwrap_or_default();
-        names.extend(Some(text(&metadata, "Name").to_owned()).filter(|name| !name.is_empty()));
+        let name = text(&metadata, "Name");
+        if !name.is_empty() {
+            names.push(name.to_owned());
+        }
     }
+    names
+}
+
+async fn ls(context: &Context, flags: LsFlags, _: Vec<String>) -> Result {
+    let current = current(context)?;
+    let mut names = vec![DEFAULT.to_owned(), current.clone()];
+    names.extend(stored_names(context));
     names.sort_by(|a, b| natural_order(a, b));
     names.dedup();
-    let row = |name: &String| {
-        formatter::list_row(name, *name == current, &find_described(context, name).map_err(|error| error.message))
-    };
+
+    let mut rows = Vec::new();
+    for name in &names {
+        let found = find_described(context, name).map_err(|error| error.message);
+        rows.push(formatter::list_row(name, *name == current, &found));
+    }
     let format = match (flags.quiet, flags.format.as_str()) {
         (true, "" | "table") => "{{.Name}}",
         (_, format) => format,
     };
-    context.print(&list::render(formatter::LIST, format, flags.quiet, &names.iter().map(row).collect::<Vec<_>>())?);
+    context.print(&list::render(formatter::LIST, format, flags.quiet, &rows)?);
+
     if host_variable(context).is_some() {
         context.warn(
             "Warning: DOCKER_HOST environment variable overrides the active context. To use a context, either set the global --context flag, or unset DOCKER_HOST environment variable.",
@@ -281,19 +312,22 @@ async fn show(context: &Context, flags: InspectFlags, mut args: Vec<String>) -> 
     if args.is_empty() {
         args.push(current(context)?);
     }
-    let full = async |name: &str| {
-        let mut found = find(context, name)?;
-        let (metadata, tls_dir) = folders(context, name);
-        let mut files = context.host().list_folder(&format!("{tls_dir}/docker")).unwrap_or_default();
-        files.sort();
-        found["TLSMaterial"] = if files.is_empty() { json!({}) } else { json!({ "docker": files }) };
-        found["Storage"] = match name {
-            DEFAULT => json!({ "MetadataPath": "<IN MEMORY>", "TLSPath": "<IN MEMORY>" }),
-            _ => json!({ "MetadataPath": metadata, "TLSPath": tls_dir }),
-        };
-        Ok(found)
-    };
+    let full = async |name: &str| find_with_storage(context, name);
     inspect::each(context, &flags.format, &args, Some("context.contextWithTLSListing"), full).await
+}
+
+/// Like [`find`], but adds where the context is stored and which TLS files it has.
+fn find_with_storage(context: &Context, name: &str) -> Result<Value> {
+    let mut found = find(context, name)?;
+    let Folders { metadata, tls_dir } = folders(context, name);
+    let mut files = context.host().list_folder(&format!("{tls_dir}/docker")).unwrap_or_default();
+    files.sort();
+    found["TLSMaterial"] = if files.is_empty() { json!({}) } else { json!({ "docker": files }) };
+    found["Storage"] = match name {
+        DEFAULT => json!({ "MetadataPath": "<IN MEMORY>", "TLSPath": "<IN MEMORY>" }),
+        _ => json!({ "MetadataPath": metadata, "TLSPath": tls_dir }),
+    };
+    Ok(found)
 }
 
 /// Saves `name` as the current context in `config.json`. Selecting the default context removes the setting instead.
@@ -304,10 +338,10 @@ async fn set_current(context: &Context, name: &str) -> Result {
         DEFAULT => drop(object_mut(&mut after).shift_remove("currentContext")),
         name => after["currentContext"] = name.into(),
     }
-    match after == before {
-        true => Ok(()),
-        false => settings::write(context, &after).await.map_err(CliError::new),
+    if after == before {
+        return Ok(());
     }
+    settings::write(context, &after).await
 }
 
 async fn use_context(context: &Context, _: (), args: Vec<String>) -> Result {
@@ -316,6 +350,7 @@ async fn use_context(context: &Context, _: (), args: Vec<String>) -> Result {
         check_name(name)?;
         find(context, name)?;
     }
+
     set_current(context, name).await?;
     context.line(name);
     context.warn(format_args!("Current context is now {name:?}"));
@@ -329,26 +364,25 @@ async fn use_context(context: &Context, _: (), args: Vec<String>) -> Result {
 
 async fn rm(context: &Context, flags: RmFlags, args: Vec<String>) -> Result {
     let current = current(context)?;
-    let remove = async |name: &str| {
-        if name == DEFAULT {
-            return fail(format!("context {name:?} cannot be removed"));
+    context.each(&args, async |name: &str| remove(context, &flags, name, &current).await).await
+}
+
+async fn remove(context: &Context, flags: &RmFlags, name: &str, current: &str) -> Result<String> {
+    if name == DEFAULT {
+        return fail(format!("context {name:?} cannot be removed"));
+    }
+    let Folders { metadata, tls_dir } = folders(context, name);
+    if !flags.force && context.host().look(&metadata, true).is_err() {
+        return fail(format!("context {name:?} does not exist"));
+    }
+    if name == current {
+        if !flags.force {
+            return fail(format!("context {name:?} is in use, set -f flag to force remove"));
         }
-        let (metadata, tls_dir) = folders(context, name);
-        if !flags.force && context.host().look(&metadata, true).is_err() {
-            return fail(format!("context {name:?} does not exist"));
-        }
-        if name == current {
-            if !flags.force {
-                return fail(format!("context {name:?} is in use, set -f flag to force remove"));
-            }
-            set_current(context, DEFAULT).await?;
-        }
-        context
-            .host()
-            .remove_folder(&metadata)
-            .and_then(|()| context.host().remove_folder(&tls_dir))
-            .map_err(CliError::new)?;
-        Ok(name.to_owned())
-    };
-    context.each(&args, remove).await
+        set_current(context, DEFAULT).await?;
+    }
+
+    context.host().remove_folder(&metadata)?;
+    context.host().remove_folder(&tls_dir)?;
+    Ok(name.to_owned())
 }

@@ -1,10 +1,10 @@
 //! `docker inspect`, and helpers shared by all `inspect` commands.
 
-use crate::client::{Answer, ClientError, path};
+use crate::client::{Answer, ClientError, Refusal, path};
 use crate::command::{Arity, Command};
 use crate::commands::INSPECT_FORMAT_HELP;
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::{CliError, Result, fail_if_any};
 use crate::formatter::inspect::{parse, render};
 use docker_api::query::{InspectContainer, InspectService};
 use serde_json::Value;
@@ -52,15 +52,18 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             "unknown type: {kind:?}: must be one of \"config\", \"container\", \"image\", \"network\", \"node\", \"plugin\", \"secret\", \"service\", \"task\", \"volume\""
         )));
     }
+
     let size = flags.size;
     each(context, &flags.format, &args, None, async |name: &str| find(context, name, kind, size).await).await
 }
 
+/// Looks for `name` among each type of object in turn, or among the type `only` if that isn't empty.
 async fn find(context: &Context, name: &str, only: &str, size: bool) -> Result<Value> {
     for (kind, prefix, suffix) in KINDS {
         if !only.is_empty() && only != *kind {
             continue;
         }
+
         let target = path(prefix, name, suffix);
         let client = &context.client;
         let found = match *kind {
@@ -68,6 +71,7 @@ async fn find(context: &Context, name: &str, only: &str, size: bool) -> Result<V
             "service" => client.get_with(&target, &InspectService { insert_defaults: true }).await,
             _ => client.get(&target).await,
         };
+
         match found {
             Ok(object) => return Ok(object),
             Err(error) if only.is_empty() && should_skip(&error) => {}
@@ -80,16 +84,8 @@ async fn find(context: &Context, name: &str, only: &str, size: bool) -> Result<V
 /// Returns `true` if the error means that the object doesn't exist or that the engine doesn't serve this type of
 /// object.
 fn should_skip(error: &ClientError) -> bool {
-    match error {
-        ClientError::Refused { status, message } => {
-            matches!(status, 404 | 501 | 503)
-                || *status == 400 && message.starts_with("invalid reference format")
-                || message.contains("This node is not a swarm manager")
-                || message.contains("not supported")
-                || message.contains("plugin ")
-        }
-        _ => false,
-    }
+    matches!(error, ClientError::Refused { status: 404 | 501 | 503, .. })
+        || matches!(error.refusal(), Some(Refusal::InvalidReference | Refusal::NotAManager | Refusal::Unsupported))
 }
 
 /// Inspects several objects. Prints those that were found, then reports the errors for the rest.
@@ -106,20 +102,20 @@ where
     if !matches!(format, "" | "json") {
         parse(format).map_err(|e| CliError::with_code(64, e))?;
     }
-    let (mut objects, mut errors) = (Vec::new(), Vec::new());
+
+    let mut objects = Vec::new();
+    let mut errors = Vec::new();
     for name in names {
         match get(name).await {
             Ok(object) => objects.push(object),
             Err(error) => errors.push(error.message),
         }
     }
+
     let (text, failures) = render(format, &objects, type_name);
     context.print(&text);
     errors.extend(failures);
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(CliError::new(errors.join("\n"))),
-    }
+    fail_if_any(&errors)
 }
 
 /// Fetches the object at `{prefix}/{name}{suffix}`.

@@ -34,17 +34,17 @@ pub fn login_for(context: &Context, image: &ImageReference) -> String {
 /// Returns the value of the `X-Registry-Config` header. The header holds the credentials for all registries, because a
 /// build may pull images from several registries.
 pub fn all_logins(context: &Context) -> String {
-    let settings = settings_or_empty(context);
-    let registries = credentials::registries(&settings);
-    credentials::headers(
-        &registries.iter().fold(settings, |settings, registry| ask_helper(context, settings, registry)),
-    )
+    let mut settings = settings_or_empty(context);
+    for registry in credentials::registries(&settings) {
+        settings = ask_helper(context, settings, &registry);
+    }
+    credentials::headers(&settings)
 }
 
 /// Fills in a registry's credentials from its helper. A failure is only a warning, because most images are public.
 fn ask_helper(context: &Context, settings: Value, registry: &str) -> Value {
     let run = |name: &str, action: &str, input: &str| context.host().run_credential_helper(name, action, input);
-    credentials::ask_helper(settings.clone(), registry, &run).unwrap_or_else(|error| {
+    credentials::fill_from_helper(settings.clone(), registry, &run).unwrap_or_else(|error| {
         context.warn(format_args!("WARNING: {error}"));
         settings
     })
@@ -74,70 +74,101 @@ fn server(args: &[String]) -> String {
     }
 }
 
+struct Login {
+    user: String,
+    password: String,
+}
+
 async fn log_in(context: &Context, flags: Flags, args: Vec<String>) -> Result {
-    let (mut user, mut password) = (flags.username.trim().to_owned(), flags.password.clone().unwrap_or_default());
+    let mut login = login_from_flags(context, &flags)?;
+    if login.user.is_empty() || login.password.is_empty() {
+        login = prompt_for_missing(context, login)?;
+    }
+
+    let server = server(&args);
+    let request = json!({ "username": login.user, "password": login.password, "serveraddress": server });
+    let answer = context.client.post("/auth", "", Some(request)).await?;
+    save_login(context, &server, &login, text(&answer, "IdentityToken")).await?;
+    context.line(text(&answer, "Status"));
+    Ok(())
+}
+
+/// Returns the credentials that the flags provide. Either part may be empty.
+fn login_from_flags(context: &Context, flags: &Flags) -> Result<Login> {
     if flags.password.is_some() {
         if flags.password_stdin {
             return Err(CliError::new("conflicting options: cannot specify both --password and --password-stdin"));
         }
         context.warn("WARNING! Using --password via the CLI is insecure. Use --password-stdin.");
     }
+
+    let user = flags.username.trim().to_owned();
+    let mut password = flags.password.clone().unwrap_or_default();
     if flags.password_stdin {
         if user.is_empty() {
             return Err(CliError::new("the --password-stdin option requires --username to be set"));
         }
         password = context.host().read_line().map_err(CliError::new)?.trim_end_matches(['\r', '\n']).to_owned();
     }
-    if user.is_empty() || password.is_empty() {
-        if !context.host().stdin_is_terminal() {
-            return Err(CliError::new("Error: Cannot perform an interactive login from a non TTY device"));
-        }
-        if user.is_empty() {
-            context.print("Username: ");
-            user = context.host().read_line().map_err(CliError::new)?.trim().to_owned();
-        }
-        if password.is_empty() {
-            password = context.host().read_secret("Password: ").map_err(CliError::new)?;
-            password.truncate(password.trim_end_matches(['\r', '\n']).len());
-        }
-        if user.is_empty() || password.is_empty() {
-            return Err(CliError::new("Error: username and password are required"));
-        }
+    Ok(Login { user, password })
+}
+
+fn prompt_for_missing(context: &Context, given: Login) -> Result<Login> {
+    if !context.host().stdin_is_terminal() {
+        return Err(CliError::new("Error: Cannot perform an interactive login from a non TTY device"));
     }
-    let server = server(&args);
-    let login = json!({ "username": user, "password": password, "serveraddress": server });
-    let answer = context.client.post("/auth", "", Some(login)).await?;
+
+    let Login { mut user, mut password } = given;
+    if user.is_empty() {
+        context.print("Username: ");
+        user = context.host().read_line().map_err(CliError::new)?.trim().to_owned();
+    }
+    if password.is_empty() {
+        password = context.host().read_secret("Password: ").map_err(CliError::new)?;
+        password.truncate(password.trim_end_matches(['\r', '\n']).len());
+    }
+
+    if user.is_empty() || password.is_empty() {
+        return Err(CliError::new("Error: username and password are required"));
+    }
+    Ok(Login { user, password })
+}
+
+/// Saves credentials with the registry's helper, or else in `config.json`. Some registries exchange the password for a
+/// `token`, which is then saved instead.
+async fn save_login(context: &Context, server: &str, login: &Login, token: &str) -> Result {
     let before = settings::read(context)?;
-    // Some registries exchange the password for a token.
-    let (user, password, after) = match text(&answer, "IdentityToken") {
-        "" => (&*user, &*password, credentials::with(before.clone(), &server, &user, &password)),
-        token => {
-            ("<token>", token, credentials::with_entry(before.clone(), &server, json!({ "identitytoken": token })))
-        }
-    };
-    if let Some(helper) = credentials::helper(&before, &server) {
-        let input = json!({ "ServerURL": server, "Username": user, "Secret": password }).to_string();
+    if let Some(helper) = credentials::helper(&before, server) {
+        let user = if token.is_empty() { &login.user } else { "<token>" };
+        let secret = if token.is_empty() { &login.password } else { token };
+        let input = json!({ "ServerURL": server, "Username": user, "Secret": secret }).to_string();
         let stored = context.host().run_credential_helper(helper, "store", &input);
         stored.map_err(|why| CliError::new(format!("Error saving credentials: docker-credential-{helper}: {why}")))?;
-        store(context, &credentials::with_entry(before.clone(), &server, json!({}))).await?;
-    } else if after != before {
+        return store(context, &credentials::with_entry(before, server, json!({}))).await;
+    }
+
+    let after = match token {
+        "" => credentials::with(before.clone(), server, &login.user, &login.password),
+        token => credentials::with_entry(before.clone(), server, json!({ "identitytoken": token })),
+    };
+    if after != before {
         store(context, &after).await?;
         context.warn(format_args!(
             "\nWARNING! Your credentials are stored unencrypted in '{}'.\nConfigure a credential helper to remove this warning. See\nhttps://docs.docker.com/go/credential-store/\n",
             settings::file(context)
         ));
     }
-    context.line(text(&answer, "Status"));
     Ok(())
 }
 
 async fn log_out(context: &Context, _: (), args: Vec<String>) -> Result {
     let server = server(&args);
     context.line(format_args!("Removing login credentials for {server}"));
+
     let settings = settings::read(context)?;
     if let Some(helper) = credentials::helper(&settings, &server)
-        && let Err(why) = context.host().run_credential_helper(helper, "erase", &server)
-        && why != credentials::NOT_FOUND
+        && let Err(response) = context.host().run_credential_helper(helper, "erase", &server)
+        && let credentials::HelperFailure::Other(why) = response.into()
     {
         context.warn(format_args!("WARNING: could not erase credentials: docker-credential-{helper}: {why}"));
     }

@@ -35,7 +35,8 @@ pub async fn name_tasks(client: &Client, tasks: Vec<Value>, resolve: bool) -> Ve
     let mut nodes = BTreeMap::new();
     let mut out = Vec::with_capacity(tasks.len());
     for task in tasks {
-        let (service, node) = (text(&task, "ServiceID").to_owned(), text(&task, "NodeID").to_owned());
+        let service = text(&task, "ServiceID").to_owned();
+        let node = text(&task, "NodeID").to_owned();
         let service = if resolve { name(client, &mut services, "/services", service).await } else { service };
         let node = if resolve { name(client, &mut nodes, "/nodes", node).await } else { node };
         out.push(Named { task, service, node });
@@ -51,6 +52,7 @@ pub async fn name(client: &Client, known: &mut BTreeMap<String, String>, prefix:
     if let Some(name) = known.get(&id) {
         return name.clone();
     }
+
     let name = match client.get(&path(prefix, &id, "")).await {
         Ok(object) => {
             let names = [text(&object, "Spec.Name"), text(&object, "Description.Hostname")];
@@ -99,17 +101,19 @@ pub async fn with_ids(client: &Client, wanted: Vec<(String, Value)>, what: &str)
     if wanted.is_empty() {
         return Ok(Vec::new());
     }
+
     let names: Vec<String> = wanted.iter().map(|(name, _)| format!("name={name}")).collect();
     let query = ListFiltered { filters: filters(&names) };
     let known = client.list(&format!("/{what}s"), &query).await?;
+
     let (id_key, name_key) = if what == "secret" { ("SecretID", "SecretName") } else { ("ConfigID", "ConfigName") };
     let mut out = Vec::new();
     for (name, mut reference) in wanted {
-        let found = known.iter().find(|object| text(object, "Spec.Name") == name);
-        let id =
-            found.map(|object| text(object, "ID")).ok_or_else(|| CliError::new(format!("{what} not found: {name}")))?;
+        let Some(found) = known.iter().find(|object| text(object, "Spec.Name") == name) else {
+            return Err(CliError::new(format!("{what} not found: {name}")));
+        };
         let map = object_mut(&mut reference);
-        map.insert(id_key.into(), json!(id));
+        map.insert(id_key.into(), json!(text(found, "ID")));
         map.insert(name_key.into(), json!(name));
         out.push(reference);
     }
@@ -125,7 +129,7 @@ pub fn environment(host: &dyn crate::context::Host, files: &[String], texts: &[S
         let bytes = host.read_file(file, 4 * 1024 * 1024).map_err(|e| CliError::new(format!("open {file}: {e}")))?;
         let content = String::from_utf8(bytes)
             .map_err(|_| CliError::new(format!("env file {file} contains invalid utf8 bytes")))?;
-        out.extend(values::env_file(&content, &lookup)?);
+        out.extend(values::parse_env_file(&content, &lookup).map_err(CliError::from_error)?);
     }
     out.extend(values::env_values(texts, &lookup));
     Ok(out)

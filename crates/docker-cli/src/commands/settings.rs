@@ -1,6 +1,6 @@
 //! The client's `config.json`, which holds registry credentials and the current context.
 
-use crate::context::Context;
+use crate::context::{Context, FileError};
 use crate::credentials::to_text;
 use crate::error::{CliError, Result};
 use serde_json::{Value, json};
@@ -15,8 +15,8 @@ pub(super) fn file(context: &Context) -> String {
 /// Reads `config.json`. A missing or empty file is treated as an empty object.
 pub(super) fn read(context: &Context) -> Result<Value> {
     let path = file(context);
-    match context.host().read_file(&path, MAX_FILE_SIZE) {
-        Err(missing) if missing == "no such file or directory" => Ok(json!({})),
+    match context.read_file(&path, MAX_FILE_SIZE) {
+        Err(FileError::NotFound) => Ok(json!({})),
         Err(error) => Err(CliError::new(format!("loading config file: {path}: {error}"))),
         Ok(bytes) if bytes.is_empty() => Ok(json!({})),
         Ok(bytes) => serde_json::from_slice(&bytes)
@@ -25,12 +25,13 @@ pub(super) fn read(context: &Context) -> Result<Value> {
 }
 
 /// Replaces `config.json`.
-pub(super) async fn write(context: &Context, settings: &Value) -> std::result::Result<(), String> {
+pub(super) async fn write(context: &Context, settings: &Value) -> Result {
     context.host().make_folder(&context.host().settings())?;
     write_file(context, &file(context), to_text(settings).into_bytes()).await
 }
 
 /// Writes or replaces a small file that only its owner can access.
-pub(super) async fn write_file(context: &Context, path: &str, content: Vec<u8>) -> std::result::Result<(), String> {
-    context.host().write_file(path, Box::pin(futures_util::stream::iter([Ok(content.into())]))).await
+pub(super) async fn write_file(context: &Context, path: &str, content: Vec<u8>) -> Result {
+    let content = futures_util::stream::iter([Ok(content.into())]);
+    Ok(context.host().write_file(path, Box::pin(content)).await?)
 }

@@ -8,7 +8,7 @@ mod rm;
 mod services;
 
 use crate::command::Command;
-use crate::compose::{File, LoadError, LoadOptions, STACK, decode, read_named};
+use crate::compose::{File, LoadError, LoadOptions, STACK, decode_text, read_named};
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use docker_api::Filters;
@@ -32,10 +32,10 @@ const COMPOSE_FILE_HELP: &str = "Compose file to read, \"-\" for standard input"
 
 /// Rejects a name that consists only of whitespace and quotes.
 fn check_name(name: &str) -> Result {
-    match name.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\'')).is_empty() {
-        true => Err(CliError::new(format!("invalid stack name: {name:?}"))),
-        false => Ok(()),
+    if name.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\'')).is_empty() {
+        return Err(CliError::new(format!("invalid stack name: {name:?}")));
     }
+    Ok(())
 }
 
 /// Adds a label filter to `filters`, so that only the objects of this stack match.
@@ -52,7 +52,8 @@ async fn list_in_stack(context: &Context, stack: &str, path: &str) -> Result<Vec
     Ok(context.client.list(path, &ListFiltered { filters }).await?)
 }
 
-/// Reads the files given to `--compose-file`.
+/// Reads the files given to `--compose-file`. The outer error is about reading them. The inner one is about their
+/// contents, which each command reports in its own words.
 async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::result::Result<File, LoadError>> {
     let host = context.host();
     let Some(first) = names.first() else {
@@ -60,40 +61,48 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
     };
     let mut texts = Vec::new();
     for name in names {
-        texts.push(text(context, name).await.map_err(CliError::new)?);
+        texts.push(read_compose_file(context, name).await?);
     }
+
     // Relative paths are resolved against the directory of the first file.
     let cwd = host.folder();
     let folder = match first.rsplit_once('/') {
-        _ if first == "-" => cwd,
         Some((folder, _)) if first.starts_with('/') => folder.to_owned(),
         Some((folder, _)) => format!("{cwd}/{folder}"),
         None => cwd,
     };
+
     let variable = |name: &str| host.env(name);
     let warn = |text: &str| context.warn(format!("level=warning msg={text:?}"));
     let env = LoadOptions { variable: &variable, folder: &folder, raw, warn: &warn };
-    let open = |path: &str| {
-        let bytes = host.read_file(path, MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))?;
-        String::from_utf8(bytes).map_err(|_| format!("env file {path} contains invalid utf8 bytes"))
-    };
-    let files: Vec<(&str, &str)> = names.iter().zip(&texts).map(|(name, text)| (&**name, &**text)).collect();
+    let open = |path: &str| read_env_file(context, path).map_err(|error| error.message);
+    let files: Vec<(&str, &str)> =
+        names.iter().zip(&texts).map(|(name, text)| (name.as_str(), text.as_str())).collect();
     Ok(read_named(&files, &env, &open))
 }
 
-async fn text(context: &Context, name: &str) -> std::result::Result<String, String> {
-    let bytes = if name == "-" {
-        let mut input = context.host().open_input(None)?;
-        let mut bytes = Vec::new();
-        while let Some(chunk) = input.next().await {
-            bytes.extend_from_slice(&chunk?);
-            if bytes.len() > MAX_FILE_SIZE {
-                return Err(format!("the Compose file is longer than {MAX_FILE_SIZE} bytes"));
-            }
+fn read_file(context: &Context, path: &str) -> Result<Vec<u8>> {
+    context.read_file(path, MAX_FILE_SIZE).map_err(|error| CliError::new(format!("open {path}: {error}")))
+}
+
+fn read_env_file(context: &Context, path: &str) -> Result<String> {
+    let bytes = read_file(context, path)?;
+    String::from_utf8(bytes).map_err(|_| CliError::new(format!("env file {path} contains invalid utf8 bytes")))
+}
+
+async fn read_compose_file(context: &Context, name: &str) -> Result<String> {
+    let bytes = if name == "-" { read_input(context).await? } else { read_file(context, name)? };
+    decode_text(bytes).map_err(|why| CliError::new(format!("{name}: {why}")))
+}
+
+async fn read_input(context: &Context) -> Result<Vec<u8>> {
+    let mut input = context.host().open_input(None)?;
+    let mut bytes = Vec::new();
+    while let Some(chunk) = input.next().await {
+        bytes.extend_from_slice(&chunk?);
+        if bytes.len() > MAX_FILE_SIZE {
+            return Err(CliError::new(format!("the Compose file is longer than {MAX_FILE_SIZE} bytes")));
         }
-        bytes
-    } else {
-        context.host().read_file(name, MAX_FILE_SIZE).map_err(|error| format!("open {name}: {error}"))?
-    };
-    decode(bytes).map_err(|why| format!("{name}: {why}"))
+    }
+    Ok(bytes)
 }

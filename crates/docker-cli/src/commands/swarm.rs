@@ -9,7 +9,7 @@ mod unlock;
 mod update;
 
 use crate::command::Command;
-use crate::context::Context;
+use crate::context::{Context, FileError};
 use crate::error::{CliError, Result};
 use crate::flags::Duration;
 use crate::spec::authority::Authority;
@@ -71,27 +71,46 @@ impl Settings {
     }
 }
 
-/// Returns the `--external-ca` values with their certificates loaded, or `None` if there are none.
-fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command) -> Result<Option<Vec<Value>>> {
-    let read = |path: &str| {
-        let read = read_pem(context, path, "CA cert for external CA must be in PEM format");
-        read.map_err(|error| match error.starts_with("open ") {
-            true => format!("unable to read CA cert for external CA: {error}"),
-            false => error,
-        })
-    };
-    let refused = |authority: &Authority, reason: String| {
-        command().invalid_flag(&context.path, "--external-ca", &authority.text, &reason)
-    };
-    let authorities =
-        given.iter().map(|authority| authority.with_certificate(&read).map_err(|reason| refused(authority, reason)));
-    Ok(Some(authorities.collect::<Result<Vec<_>>>()?).filter(|authorities| !authorities.is_empty()))
+/// A PEM file that can't be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PemError {
+    #[error("open {path}: {error}")]
+    Open {
+        path: String,
+        #[source]
+        error: FileError,
+    },
+    #[error("file contents must be in PEM format")]
+    NotPem,
 }
 
-/// Reads a PEM file. `otherwise` is the error message to use if the file isn't PEM.
-fn read_pem(context: &Context, path: &str, otherwise: &str) -> std::result::Result<String, String> {
-    let bytes = context.host().read_file(path, MAX_PEM_SIZE).map_err(|error| format!("open {path}: {error}"))?;
-    String::from_utf8(bytes).ok().filter(|text| has_pem(text)).ok_or_else(|| otherwise.to_owned())
+/// Returns the `--external-ca` values with their certificates loaded, or `None` if there are none.
+fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command) -> Result<Option<Vec<Value>>> {
+    if given.is_empty() {
+        return Ok(None);
+    }
+
+    let mut authorities = Vec::new();
+    for authority in given {
+        let spec = authority.load_certificate(|path| read_pem(context, path)).map_err(|error| {
+            let reason = match error {
+                PemError::Open { .. } => format!("unable to read CA cert for external CA: {error}"),
+                PemError::NotPem => "CA cert for external CA must be in PEM format".to_owned(),
+            };
+            command().invalid_flag(&context.path, "--external-ca", &authority.text, &reason)
+        })?;
+        authorities.push(spec);
+    }
+    Ok(Some(authorities))
+}
+
+fn read_pem(context: &Context, path: &str) -> std::result::Result<String, PemError> {
+    let bytes =
+        context.read_file(path, MAX_PEM_SIZE).map_err(|error| PemError::Open { path: path.to_owned(), error })?;
+    match String::from_utf8(bytes) {
+        Ok(text) if has_pem(&text) => Ok(text),
+        _ => Err(PemError::NotPem),
+    }
 }
 
 fn has_pem(text: &str) -> bool {
@@ -121,22 +140,43 @@ impl Membership {
     }
 }
 
-/// Prints the `docker swarm join` instructions for the selected roles.
-async fn print_join_command(context: &Context, node: &str, worker: bool, manager: bool) -> Result {
+/// The role that a join token gives a node.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    Worker,
+    Manager,
+}
+
+impl Role {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Worker => "worker",
+            Self::Manager => "manager",
+        }
+    }
+
+    fn join_token(self, swarm: &Value) -> &str {
+        match self {
+            Self::Worker => text(swarm, "JoinTokens.Worker"),
+            Self::Manager => text(swarm, "JoinTokens.Manager"),
+        }
+    }
+}
+
+/// Prints the `docker swarm join` instructions for a role.
+async fn print_join_command(context: &Context, node: &str, role: Role) -> Result {
     let node = context.client.get(&crate::client::path("/nodes", node, "")).await?;
     let swarm = context.client.get("/swarm").await?;
     let address = text(&node, "ManagerStatus.Addr");
     if address.is_empty() {
         return Ok(());
     }
-    for (wanted, role, key) in [(worker, "worker", "JoinTokens.Worker"), (manager, "manager", "JoinTokens.Manager")] {
-        if wanted {
-            context.print(&format!(
-                "To add a {role} to this swarm, run the following command:\n\n    docker swarm join --token {} {address}\n\n",
-                text(&swarm, key)
-            ));
-        }
-    }
+
+    context.print(&format!(
+        "To add a {} to this swarm, run the following command:\n\n    docker swarm join --token {} {address}\n\n",
+        role.name(),
+        role.join_token(&swarm)
+    ));
     Ok(())
 }
 

@@ -27,6 +27,7 @@ async fn ls(context: &Context, flags: ListFlags, _: Vec<String>) -> Result {
     for warning in crate::spec::json::strings(&answer, "Warnings") {
         context.warn(format_args!("WARNING: {warning}"));
     }
+
     let mut volumes = array(&answer, "Volumes").to_vec();
     volumes.sort_by(|a, b| natural_order(text(a, "Name"), text(b, "Name")));
     let rows: Vec<_> = volumes.iter().map(volume::list_row).collect();

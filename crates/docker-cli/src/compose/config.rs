@@ -1,9 +1,10 @@
 //! Parses Compose files into a [`File`], and renders it for `docker stack config`.
 
-use super::shape::{Reader, interpolate};
+use super::shape::{Reader, ShapeError, interpolate};
+use super::template::TemplateError;
 use super::{File, LoadOptions, is_external, yaml};
 use crate::spec::json::text;
-use crate::spec::values::env_file;
+use crate::spec::values::{OptionError, parse_env_file};
 use serde_json::{Map, Value, json};
 
 /// The version assumed for a file that doesn't specify one.
@@ -71,6 +72,53 @@ impl From<String> for LoadError {
     }
 }
 
+/// An error in one Compose file. It becomes a [`LoadError`] once the file's name is known.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ComposeError {
+    #[error("version mismatched between two composefiles : {first} and {second}")]
+    VersionMismatch { first: String, second: String },
+    #[error("unsupported Compose file version: {version}")]
+    UnsupportedVersion { version: String },
+    #[error("{options}")]
+    Forbidden { options: String },
+    #[error("{what} {name}: {what}.driver and {what}.file conflict; only use {what}.driver")]
+    DriverWithFile { what: &'static str, name: String },
+    #[error("{message}")]
+    OpenEnvFile { message: String },
+    #[error("invalid env file ({path}): {why}")]
+    EnvFile {
+        path: String,
+        #[source]
+        why: OptionError,
+    },
+    #[error("conflicting parameters \"external\" and {key:?} specified for volume {name:?}")]
+    ExternalVolumeOption { key: &'static str, name: String },
+    #[error("{what} {name}: {what}.external.name and {what}.name conflict; only use {what}.name")]
+    ExternalNameConflict { what: &'static str, name: String },
+    #[error(transparent)]
+    Yaml(#[from] yaml::YamlError),
+    #[error(transparent)]
+    Shape(#[from] ShapeError),
+}
+
+impl ComposeError {
+    fn in_file(self, name: &str, is_only_file: bool) -> LoadError {
+        // A missing variable is the caller's mistake, not the file's, and labs record Docker's message for it.
+        let is_missing_variable = matches!(
+            self,
+            Self::Shape(ShapeError::Interpolation { reason: TemplateError::MissingVariable { .. }, .. })
+        );
+        match self {
+            Self::Forbidden { options } => LoadError::Forbidden(options),
+            error if name == "-" || (is_only_file && is_missing_variable) => LoadError::Said(error.to_string()),
+            error => LoadError::Said(format!("{name}: {error}")),
+        }
+    }
+}
+
+/// The caller's function for reading an `env_file`.
+type Open<'a> = &'a dyn Fn(&str) -> Result<String, String>;
+
 /// Loads and merges Compose files. Later files override earlier ones. `open` reads an `env_file`.
 pub fn read(
     texts: &[String],
@@ -88,24 +136,18 @@ pub fn read_named(
 ) -> Result<File, LoadError> {
     let mut all: Option<File> = None;
     for (name, text) in files {
-        let mut add = || {
-            let file = load_file(&yaml::parse(text)?, env, open)?;
-            match &mut all {
-                None => all = Some(file),
-                Some(all) if all.version == file.version => all.merge(file),
-                Some(all) => {
-                    let versions = format!("{} and {}", all.version, file.version);
-                    return Err(format!("version mismatched between two composefiles : {versions}").into());
-                }
+        let in_file = |error: ComposeError| error.in_file(name, files.len() == 1);
+        let file = load_file(text, env, open).map_err(in_file)?;
+        match &mut all {
+            None => all = Some(file),
+            Some(all) if all.version == file.version => all.merge(file),
+            Some(all) => {
+                return Err(in_file(ComposeError::VersionMismatch {
+                    first: all.version.clone(),
+                    second: file.version,
+                }));
             }
-            Ok(())
-        };
-        add().map_err(|error| match error {
-            // A missing variable is the caller's mistake, not the file's, and labs record Docker's message for it.
-            LoadError::Said(text) if files.len() == 1 && text.contains("\"required variable ") => LoadError::Said(text),
-            LoadError::Said(text) if *name != "-" => LoadError::Said(format!("{name}: {text}")),
-            other => other,
-        })?;
+        }
     }
     all.ok_or_else(|| "no files specified".to_owned().into())
 }
@@ -116,100 +158,117 @@ fn version(file: &Value) -> String {
     version.unwrap_or_else(|| DEFAULT_VERSION.to_owned())
 }
 
-fn load_file(
-    value: &Value,
-    env: &LoadOptions<'_>,
-    open: &dyn Fn(&str) -> Result<String, String>,
-) -> Result<File, LoadError> {
-    let version = version(value);
-    let used: Vec<&Map<String, Value>> =
-        value["services"].as_object().into_iter().flat_map(Map::values).filter_map(Value::as_object).collect();
-    let has = |name: &str| used.iter().any(|service| service.contains_key(name));
-    let messages = |list: &[(&str, &str)]| {
-        let messages = list.iter().filter(|(name, _)| has(name)).map(|(name, reason)| format!("{name}: {reason}"));
-        Some(messages.collect::<Vec<_>>().join("\n\n")).filter(|text| !text.is_empty())
-    };
-    if let Some(forbidden) = messages(&FORBIDDEN) {
-        return Err(LoadError::Forbidden(forbidden));
+fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, ComposeError> {
+    let written = yaml::parse(text)?;
+    if let Some(options) = explain_used(&written, &FORBIDDEN) {
+        return Err(ComposeError::Forbidden { options });
     }
-    let mut filled = value.clone();
+
+    let mut filled = written.clone();
     if !env.raw {
         interpolate(&mut filled, "", env)?;
     }
+
+    let version = version(&written);
     let minor = (0..=13).find(|minor| version == format!("3.{minor}"));
-    let minor = minor.ok_or_else(|| format!("unsupported Compose file version: {version}"))?;
-    let mut sections = Reader { env, minor }.file(&filled, value)?;
-    let mut section = |name: &str| {
-        let Value::Object(mut section) = sections[name].take() else { return Map::new() };
-        // A key without a value, such as `front:`, is enough to define a network or volume.
-        section.values_mut().filter(|value| value.is_null()).for_each(|value| *value = json!({}));
-        section
-    };
+    let minor = minor.ok_or_else(|| ComposeError::UnsupportedVersion { version: version.clone() })?;
+    let mut sections = Reader { env, minor }.file(&filled, &written)?;
     let mut file = File {
         version,
-        services: section("services"),
-        networks: section("networks"),
-        volumes: section("volumes"),
-        secrets: section("secrets"),
-        configs: section("configs"),
-        notes: Vec::new(),
+        services: take_section(&mut sections, "services"),
+        networks: take_section(&mut sections, "networks"),
+        volumes: take_section(&mut sections, "volumes"),
+        secrets: take_section(&mut sections, "secrets"),
+        configs: take_section(&mut sections, "configs"),
+        notes: ignored_option_notes(&written),
     };
-    let ignored: Vec<&str> = UNSUPPORTED.into_iter().filter(|name| has(name)).collect();
-    if !ignored.is_empty() {
-        file.notes.push(format!("Ignoring unsupported options: {}\n", ignored.join(", ")));
-    }
-    file.notes.extend(messages(&DEPRECATED).map(|messages| format!("Ignoring deprecated options:\n\n{messages}\n")));
+
     for service in file.services.values_mut() {
-        environment(service, env, open)?;
+        merge_environment(service, env, open)?;
         // Docker 28 and 29 validate this field, and then lose it.
         if service.as_object_mut().and_then(|fields| fields.shift_remove("oom_score_adj")).is_some() {
             (env.warn)("ignoring oom_score_adj, as Docker does in a stack file");
         }
     }
+    resolve_objects(&mut file, env)?;
+    Ok(file)
+}
+
+/// Returns whether any service of the file has the option `name`.
+fn uses_option(file: &Value, name: &str) -> bool {
+    let Some(services) = file["services"].as_object() else { return false };
+    services.values().any(|service| service.get(name).is_some())
+}
+
+/// Returns the explanations for those of `options` that the file uses, if there are any.
+fn explain_used(file: &Value, options: &[(&str, &str)]) -> Option<String> {
+    let used = options.iter().filter(|(name, _)| uses_option(file, name));
+    let messages: Vec<String> = used.map(|(name, reason)| format!("{name}: {reason}")).collect();
+    if messages.is_empty() { None } else { Some(messages.join("\n\n")) }
+}
+
+fn ignored_option_notes(file: &Value) -> Vec<String> {
+    let mut notes = Vec::new();
+    let ignored: Vec<&str> = UNSUPPORTED.into_iter().filter(|name| uses_option(file, name)).collect();
+    if !ignored.is_empty() {
+        notes.push(format!("Ignoring unsupported options: {}\n", ignored.join(", ")));
+    }
+    if let Some(messages) = explain_used(file, &DEPRECATED) {
+        notes.push(format!("Ignoring deprecated options:\n\n{messages}\n"));
+    }
+    notes
+}
+
+fn take_section(sections: &mut Value, name: &str) -> Map<String, Value> {
+    let Value::Object(mut section) = sections[name].take() else { return Map::new() };
+    // A key without a value, such as `front:`, is enough to define a network or volume.
+    section.values_mut().filter(|value| value.is_null()).for_each(|value| *value = json!({}));
+    section
+}
+
+/// Names the external objects, and makes the paths of secrets and configs absolute.
+fn resolve_objects(file: &mut File, env: &LoadOptions<'_>) -> Result<(), ComposeError> {
     for (map, what) in [(&mut file.networks, "network"), (&mut file.volumes, "volume")] {
         for (name, definition) in map.iter_mut() {
             resolve_external(definition, name, what)?;
         }
     }
+
     for (map, what) in [(&mut file.secrets, "secret"), (&mut file.configs, "config")] {
         for (name, definition) in map.iter_mut() {
             resolve_external(definition, name, what)?;
-            let [driver, path] = ["driver", "file"].map(|key| text(definition, key).to_owned());
-            if !is_external(definition) && driver.is_empty() {
-                definition["file"] = env.absolute(&path).into();
-            } else if !is_external(definition) && !path.is_empty() {
-                return Err(
-                    format!("{what} {name}: {what}.driver and {what}.file conflict; only use {what}.driver").into()
-                );
+            if is_external(definition) {
+                continue;
+            }
+
+            let path = text(definition, "file");
+            if text(definition, "driver").is_empty() {
+                definition["file"] = env.absolute(path).into();
+            } else if !path.is_empty() {
+                return Err(ComposeError::DriverWithFile { what, name: name.to_owned() });
             }
         }
     }
-    Ok(file)
+    Ok(())
 }
 
 /// Merges a service's `env_file` entries with its `environment`, which takes precedence. A variable without a value is
 /// taken from the caller's environment.
-fn environment(
-    service: &mut Value,
-    env: &LoadOptions<'_>,
-    open: &dyn Fn(&str) -> Result<String, String>,
-) -> Result<(), String> {
+fn merge_environment(service: &mut Value, env: &LoadOptions<'_>, open: Open<'_>) -> Result<(), ComposeError> {
     let mut all = Map::new();
-    let mut put = |name: &str, value: Value| {
-        let inherited = (env.variable)(name).filter(|_| value.is_null() || value == "");
-        all.insert(name.to_owned(), inherited.map_or(value, Value::from));
-    };
     for path in service["env_file"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        for line in env_file(&open(&env.absolute(path))?, env.variable)
-            .map_err(|why| format!("invalid env file ({path}): {why}"))?
-        {
+        let content = open(&env.absolute(path)).map_err(|message| ComposeError::OpenEnvFile { message })?;
+        let lines = parse_env_file(&content, env.variable)
+            .map_err(|why| ComposeError::EnvFile { path: path.to_owned(), why })?;
+        for line in lines {
             let (name, value) = line.split_once('=').unwrap_or((&line, ""));
-            put(name, value.into());
+            all.insert(name.to_owned(), or_inherited(name, value.into(), env));
         }
     }
     for (name, value) in service["environment"].as_object().into_iter().flatten() {
-        put(name, value.clone());
+        all.insert(name.clone(), or_inherited(name, value.clone(), env));
     }
+
     if !all.is_empty() {
         all.sort_keys();
         service["environment"] = Value::Object(all);
@@ -217,23 +276,39 @@ fn environment(
     Ok(())
 }
 
+/// Replaces a missing or empty value with that of the caller's variable `name`, if that is set.
+fn or_inherited(name: &str, value: Value, env: &LoadOptions<'_>) -> Value {
+    match (env.variable)(name) {
+        Some(inherited) if value.is_null() || value == "" => inherited.into(),
+        _ => value,
+    }
+}
+
 /// Validates a Compose object, such as a network or volume, that is marked `external`. If the definition has no `name`
 /// field, the name defaults to the YAML key under which the object is defined.
-fn resolve_external(definition: &mut Value, name: &str, what: &str) -> Result<(), String> {
+fn resolve_external(definition: &mut Value, name: &str, what: &'static str) -> Result<(), ComposeError> {
     if !definition["external"].is_object() && !is_external(definition) {
         return Ok(());
     }
-    let is_set =
-        |key: &&str| definition[key].as_object().map_or(!text(definition, key).is_empty(), |map| !map.is_empty());
-    if let Some(key) = ["driver", "driver_opts", "labels"].into_iter().find(is_set).filter(|_| what == "volume") {
-        return Err(format!("conflicting parameters \"external\" and {key:?} specified for volume {name:?}"));
+
+    if what == "volume" {
+        for key in ["driver", "driver_opts", "labels"] {
+            let is_set = match definition[key].as_object() {
+                Some(map) => !map.is_empty(),
+                None => !text(definition, key).is_empty(),
+            };
+            if is_set {
+                return Err(ComposeError::ExternalVolumeOption { key, name: name.to_owned() });
+            }
+        }
     }
-    definition["name"] = match (text(definition, "external.name"), text(definition, "name")) {
+
+    let external_name = match (text(definition, "external.name"), text(definition, "name")) {
         ("", "") => name,
-        ("", name) | (name, "") => name,
-        _ => return Err(format!("{what} {name}: {what}.external.name and {what}.name conflict; only use {what}.name")),
-    }
-    .into();
+        ("", given) | (given, "") => given,
+        _ => return Err(ComposeError::ExternalNameConflict { what, name: name.to_owned() }),
+    };
+    definition["name"] = external_name.into();
     definition["external"] = true.into();
     Ok(())
 }
@@ -253,6 +328,7 @@ pub fn show(file: &File) -> Result<String, String> {
             out[name] = sort_like_go(entries.collect());
         }
     }
+
     // Don't wrap long strings onto several lines.
     let options = serde_saphyr::ser_options! { compact_list_indent: false, folded_wrap_chars: 100_000 };
     serde_saphyr::to_string_with_options(&out, options).map_err(|error| error.to_string())
@@ -264,50 +340,68 @@ const PAIRS: [&str; 7] = ["args", "labels", "environment", "driver_opts", "optio
 
 /// Sorts keys like Go's YAML encoder: letters come last, and numbers sort by value.
 fn sort_like_go(map: Map<String, Value>) -> Value {
-    let rank = |name: &str| {
-        let mut parts: Vec<(u8, u64, char)> = Vec::new();
-        for char in name.chars() {
-            match (char.to_digit(10), parts.last_mut()) {
-                (Some(digit), Some((1, number, _))) => *number = number.saturating_mul(10).saturating_add(digit.into()),
-                (Some(digit), _) => parts.push((1, digit.into(), '0')),
-                (None, _) => parts.push((if char.is_alphabetic() { 2 } else { 0 }, 0, char)),
-            }
-        }
-        parts
-    };
     let mut entries: Vec<_> = map.into_iter().collect();
-    entries.sort_by_cached_key(|(name, _)| rank(name));
+    entries.sort_by_cached_key(|(name, _)| key_parts(name));
     Value::Object(entries.into_iter().collect())
+}
+
+/// A piece of a mapping key. The variants are in sort order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum KeyPart {
+    Symbol(char),
+    Number(u64),
+    Letter(char),
+}
+
+fn key_parts(name: &str) -> Vec<KeyPart> {
+    let mut parts = Vec::new();
+    for char in name.chars() {
+        match (char.to_digit(10), parts.last_mut()) {
+            (Some(digit), Some(KeyPart::Number(number))) => {
+                *number = number.saturating_mul(10).saturating_add(digit.into())
+            }
+            (Some(digit), _) => parts.push(KeyPart::Number(digit.into())),
+            (None, _) if char.is_alphabetic() => parts.push(KeyPart::Letter(char)),
+            (None, _) => parts.push(KeyPart::Symbol(char)),
+        }
+    }
+    parts
 }
 
 /// Removes fields that are false or empty.
 fn without_empty(value: &Value) -> Value {
     match value {
         Value::Object(map) => {
-            let is_set = |value: &Value| match value {
-                Value::Bool(false) => false,
-                Value::String(text) => !text.is_empty(),
-                Value::Array(list) => !list.is_empty(),
-                Value::Object(map) => !map.is_empty(),
-                _ => true,
-            };
-            let entries = map.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| {
-                let value = match value {
-                    Value::Object(map) if PAIRS.contains(&name.as_str()) => {
-                        sort_like_go(map.iter().map(|(name, value)| (name.clone(), without_empty(value))).collect())
-                    }
-                    Value::Object(update) if name.ends_with("_config") => {
-                        let fields = update.iter().filter(|(name, value)| *name == "failure_action" || *value != "0s");
-                        without_empty(&fields.map(|(name, value)| (name.clone(), value.clone())).collect())
-                    }
-                    value => without_empty(value),
-                };
-                (name.clone(), value)
-            });
-            Value::Object(entries.collect())
+            let fields = map.iter().filter(|(_, value)| is_set(value));
+            fields.map(|(name, value)| (name.clone(), shown_field(name, value))).collect()
         }
         Value::Array(list) => list.iter().map(without_empty).collect(),
         value => value.clone(),
+    }
+}
+
+fn is_set(value: &Value) -> bool {
+    match value {
+        Value::Bool(false) => false,
+        Value::String(text) => !text.is_empty(),
+        Value::Array(list) => !list.is_empty(),
+        Value::Object(map) => !map.is_empty(),
+        _ => true,
+    }
+}
+
+/// Returns the value of the field `name` as Docker prints it.
+fn shown_field(name: &str, value: &Value) -> Value {
+    match value {
+        Value::Object(map) if PAIRS.contains(&name) => {
+            sort_like_go(map.iter().map(|(name, value)| (name.clone(), without_empty(value))).collect())
+        }
+        // Update and rollback settings omit durations of zero.
+        Value::Object(update) if name.ends_with("_config") => {
+            let fields = update.iter().filter(|(name, value)| *name == "failure_action" || *value != "0s");
+            without_empty(&fields.map(|(name, value)| (name.clone(), value.clone())).collect())
+        }
+        value => without_empty(value),
     }
 }
 
@@ -344,6 +438,7 @@ networks: {front: }
 configs: {menu: {file: menu.txt}}
 "])
         .unwrap();
+
         let web = &file.services["web"];
         assert_eq!(web["ports"], json!([{"mode": "ingress", "target": 80, "published": 8080, "protocol": "tcp"}]));
         assert_eq!(web["volumes"][0]["source"], "/work/shop/site");
@@ -354,7 +449,8 @@ configs: {menu: {file: menu.txt}}
 
     #[test]
     fn a_host_ip_in_a_port_is_ignored_with_a_warning() {
-        let (variable, messages) = (|_: &str| None, std::cell::RefCell::new(Vec::new()));
+        let variable = |_: &str| None;
+        let messages = std::cell::RefCell::new(Vec::new());
         let warn = |text: &str| messages.borrow_mut().push(text.to_owned());
         let env = LoadOptions { variable: &variable, folder: "/", raw: false, warn: &warn };
         let text = "services: {web: {image: a, ports: ['127.0.0.1:8080:80']}}".to_owned();

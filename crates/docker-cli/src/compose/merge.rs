@@ -22,6 +22,7 @@ impl File {
             }
         }
         self.services.sort_keys();
+
         for (base, over) in [
             (&mut self.networks, over.networks),
             (&mut self.volumes, over.volumes),
@@ -31,6 +32,7 @@ impl File {
             base.extend(over);
             base.sort_keys();
         }
+
         for note in over.notes {
             if !self.notes.contains(&note) {
                 self.notes.push(note);
@@ -42,35 +44,49 @@ impl File {
 fn merge_fields(fields: Fields, base: &mut Value, mut over: Value) {
     let mut merged = Map::new();
     for (name, shape) in fields {
-        let [mut value, over] =
-            [&mut *base, &mut over].map(|from| from.get_mut(name).map(Value::take).unwrap_or_default());
+        let mut value = base.get_mut(name).map(Value::take).unwrap_or_default();
+        let over = over.get_mut(name).map(Value::take).unwrap_or_default();
         match *name {
             _ if value.is_null() => value = over,
             "logging" => merge_logging(&mut value, over),
             _ if COUNTS.contains(name) && !over.is_null() => value = over,
             _ => merge(*shape, &mut value, over),
         }
-        merged.extend((!value.is_null()).then(|| ((*name).to_owned(), value)));
+        if !value.is_null() {
+            merged.insert((*name).to_owned(), value);
+        }
     }
     *base = merged.into();
 }
 
+/// Merges the later value `over` into `base`, by the rule for their shape.
 fn merge(shape: Shape, base: &mut Value, over: Value) {
     match (shape, over) {
         (Since(_, shape) | Optional(shape) | Distinct(shape), over) => merge(*shape, base, over),
+
+        // Lists in which a later entry replaces the one with the same key.
         (Ports, over) => merge_by("published", base, over),
         (Volumes, over) => merge_by("target", base, over),
         (References, over) => merge_by("source", base, over),
+
         (_, over) if is_zero(shape, &over) => {}
         (Fields(fields), over) => merge_fields(fields, base, over),
         (Build, over) => merge_fields(schema::BUILD, base, over),
         (Words, over) => *base = over,
-        (_, Value::Array(more)) => base.as_array_mut().into_iter().for_each(|list| list.extend(more.clone())),
+
+        // Other lists are concatenated, and other mappings are merged entry by entry.
+        (_, Value::Array(more)) => {
+            if let Some(list) = base.as_array_mut() {
+                list.extend(more);
+            }
+        }
         (_, Value::Object(entries)) => {
             for (name, entry) in entries {
                 merge_entry(shape, &mut base[name], entry);
             }
-            base.as_object_mut().into_iter().for_each(Map::sort_keys);
+            if let Some(map) = base.as_object_mut() {
+                map.sort_keys();
+            }
         }
         (_, over) => *base = over,
     }
@@ -93,7 +109,9 @@ fn merge_entry(shape: Shape, base: &mut Value, over: Value) {
                 base[name] = over[name].clone();
             }
             base["aliases"] = over["aliases"].clone();
-            base.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+            if let Some(fields) = base.as_object_mut() {
+                fields.retain(|_, value| !value.is_null());
+            }
         }
         Pairs(true) if over == "" && base.is_string() => {}
         _ => *base = over,

@@ -4,13 +4,31 @@ use super::{File, is_external, labels, scoped};
 use crate::spec::json::{base64, set};
 use serde_json::{Value, json};
 
+pub use crate::compat::contents;
+
 /// The name of the network that a service joins if it lists no networks.
 pub(super) const DEFAULT: &str = "default";
 
 /// Returns the networks that the stack's services use, in two groups: the external networks (names only), and the
 /// networks that must be created (names and specs).
 pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>) {
-    let (mut external, mut created) = (Vec::new(), Vec::new());
+    let mut external = Vec::new();
+    let mut created = Vec::new();
+    for name in used_networks(file) {
+        let definition = file.networks.get(name).unwrap_or(&Value::Null);
+        let scoped_name = scoped(stack, name, definition);
+        if is_external(definition) {
+            external.push(scoped_name);
+        } else {
+            let network = network_spec(stack, &scoped_name, definition);
+            created.push((scoped_name, network));
+        }
+    }
+    (external, created)
+}
+
+/// Returns the sorted names of the networks that at least one service joins.
+fn used_networks(file: &File) -> Vec<&str> {
     let mut used: Vec<&str> = Vec::new();
     for service in file.services.values() {
         match service["networks"].as_object().filter(|map| !map.is_empty()) {
@@ -20,43 +38,40 @@ pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>)
     }
     used.sort_unstable();
     used.dedup();
-    for name in used {
-        let definition = file.networks.get(name).unwrap_or(&Value::Null);
-        let scoped_name = scoped(stack, name, definition);
-        if is_external(definition) {
-            external.push(scoped_name);
-            continue;
-        }
-        let mut network = json!({ "Name": scoped_name, "Driver": "overlay", "Labels": labels(stack, definition) });
-        set(&mut network, "Internal", definition["internal"].clone());
-        set(&mut network, "Attachable", definition["attachable"].clone());
-        set(&mut network, "Options", definition["driver_opts"].clone());
-        if let Some(driver) = definition["driver"].as_str().filter(|driver| !driver.is_empty()) {
-            network["Driver"] = driver.into();
-        }
-        let ipam = &definition["ipam"];
-        if ipam.is_object() {
-            let pools = ipam["config"].as_array().into_iter().flatten();
-            let mut ipam_spec = json!({});
-            set(&mut ipam_spec, "Driver", ipam["driver"].clone());
-            set(&mut ipam_spec, "Config", pools.map(|pool| json!({ "Subnet": pool["subnet"] })).collect());
-            set(&mut network, "IPAM", ipam_spec);
-        }
-        created.push((scoped_name, network));
+    used
+}
+
+fn network_spec(stack: &str, scoped_name: &str, definition: &Value) -> Value {
+    let mut network = json!({ "Name": scoped_name, "Driver": "overlay", "Labels": labels(stack, definition) });
+    set(&mut network, "Internal", definition["internal"].clone());
+    set(&mut network, "Attachable", definition["attachable"].clone());
+    set(&mut network, "Options", definition["driver_opts"].clone());
+    if let Some(driver) = definition["driver"].as_str().filter(|driver| !driver.is_empty()) {
+        network["Driver"] = driver.into();
     }
-    (external, created)
+
+    let ipam = &definition["ipam"];
+    if ipam.is_object() {
+        let pools = ipam["config"].as_array().into_iter().flatten();
+        let mut ipam_spec = json!({});
+        set(&mut ipam_spec, "Driver", ipam["driver"].clone());
+        set(&mut ipam_spec, "Config", pools.map(|pool| json!({ "Subnet": pool["subnet"] })).collect());
+        set(&mut network, "IPAM", ipam_spec);
+    }
+    network
 }
 
 /// Returns the names and specs of the secrets or configs to create. `open` reads their contents.
-pub fn contents(
+pub(crate) fn content_specs<E>(
     stack: &str,
     definitions: &serde_json::Map<String, Value>,
-    open: &dyn Fn(&str) -> Result<Vec<u8>, String>,
-) -> Result<Vec<(String, Value)>, String> {
+    open: impl Fn(&str) -> Result<Vec<u8>, E>,
+) -> Result<Vec<(String, Value)>, E> {
     let mut created = Vec::new();
     for (name, definition) in definitions.iter().filter(|(_, definition)| !is_external(definition)) {
         let scoped_name = scoped(stack, name, definition);
         let mut spec = json!({ "Name": scoped_name, "Labels": labels(stack, definition) });
+
         match definition["driver"].as_str().filter(|driver| !driver.is_empty()) {
             Some(driver) => {
                 spec["Driver"] = json!({ "Name": driver });
@@ -67,6 +82,7 @@ pub fn contents(
                 set(&mut spec, "Data", base64(&open(path)?).into());
             }
         }
+
         if let Some(driver) = definition["template_driver"].as_str().filter(|driver| !driver.is_empty()) {
             spec["Templating"] = json!({ "Name": driver });
         }

@@ -4,9 +4,17 @@
 //! As in Docker, modifiers also apply without braces. `$TAG-alpine` treats `alpine` as the default, so it expands to
 //! just the value of `TAG`.
 
-/// Interpolates the variables in `text`. If the syntax is invalid, the error holds the malformed text. If a required
-/// variable is missing, the error holds a message that says so.
-pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+/// A string whose variables can't be substituted.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TemplateError {
+    #[error("{text}")]
+    Malformed { text: String },
+    #[error("required variable {name} is missing a value: {message}")]
+    MissingVariable { name: String, message: String },
+}
+
+/// Interpolates the variables in `text`.
+pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, TemplateError> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('$') {
@@ -17,16 +25,18 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
             rest = after;
             continue;
         }
+
         let braced = rest.strip_prefix('{');
         let inner = braced.unwrap_or(rest);
         let length = substitution(inner);
         let closed = braced.is_none() || inner[length..].starts_with('}');
         if length == 0 || !closed {
-            return Err(text.to_owned());
+            return Err(TemplateError::Malformed { text: text.to_owned() });
         }
         out.push_str(&value(&inner[..length], variable)?);
         rest = &inner[length + usize::from(braced.is_some())..];
     }
+
     out.push_str(rest);
     Ok(out)
 }
@@ -41,23 +51,20 @@ fn substitution(text: &str) -> usize {
     if name == 0 || !modified { name } else { name + after.find('}').unwrap_or(after.len()) }
 }
 
-fn value(substitution: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
-    let default = |separator: &str, counts: fn(&String) -> bool| {
-        let (name, default) = substitution.split_once(separator)?;
-        Some(variable(name).filter(counts).unwrap_or_else(|| default.to_owned()))
-    };
-    let required = |separator: &str, counts: fn(&String) -> bool| {
-        let (name, message) = substitution.split_once(separator)?;
-        let missing = || format!("required variable {name} is missing a value: {message}");
-        Some(variable(name).filter(counts).ok_or_else(missing))
-    };
+/// Evaluates a variable name with an optional modifier.
+fn value(substitution: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, TemplateError> {
     // The order in which the operators (`:-`, `-`, `:?`, `?`) are tried matters, because a default value may itself
     // contain an operator. This is the same order as in Docker.
-    if let Some(found) = default(":-", |value| !value.is_empty()).or_else(|| default("-", |_| true)) {
-        return Ok(found);
+    for operator in [":-", "-", ":?", "?"] {
+        let Some((name, operand)) = substitution.split_once(operator) else { continue };
+        let accepts_empty = !operator.starts_with(':');
+        return match variable(name) {
+            Some(value) if accepts_empty || !value.is_empty() => Ok(value),
+            _ if operator.ends_with('-') => Ok(operand.to_owned()),
+            _ => Err(TemplateError::MissingVariable { name: name.to_owned(), message: operand.to_owned() }),
+        };
     }
-    let found = required(":?", |value| !value.is_empty()).or_else(|| required("?", |_| true));
-    found.unwrap_or_else(|| Ok(variable(substitution).unwrap_or_default()))
+    Ok(variable(substitution).unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -72,6 +79,7 @@ mod tests {
             "EMPTY" => Some(String::new()),
             _ => None,
         })
+        .map_err(|error| error.to_string())
     }
 
     #[test]

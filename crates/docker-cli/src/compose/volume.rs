@@ -4,32 +4,42 @@ use serde_json::{Value, json};
 
 const PROPAGATIONS: [&str; 6] = ["private", "rprivate", "shared", "rshared", "slave", "rslave"];
 
+/// A malformed volume in the short syntax.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum VolumeError {
+    #[error("invalid empty volume spec")]
+    Empty,
+    #[error("invalid spec: {text}: empty section between colons")]
+    EmptySection { text: String },
+    #[error("invalid spec: {text}: too many colons")]
+    TooManyColons { text: String },
+}
+
 /// Converts the short syntax to the long syntax.
-pub fn long_form(text: &str) -> Result<Value, String> {
+pub fn long_form(text: &str) -> Result<Value, VolumeError> {
     if text.is_empty() {
-        return Err("invalid empty volume spec".into());
+        return Err(VolumeError::Empty);
     }
-    let failed = |reason: &str| Err(format!("invalid spec: {text}: {reason}"));
+
     let parts = if text.len() <= 2 { vec![text] } else { split(text) };
     if parts.iter().any(|part| part.is_empty()) {
-        return failed("empty section between colons");
+        return Err(VolumeError::EmptySection { text: text.to_owned() });
     }
     let (source, target, options) = match parts[..] {
         [target] => ("", target, ""),
         [source, target] => (source, target, ""),
         [source, target, options] => (source, target, options),
-        _ => return failed("too many colons"),
+        _ => return Err(VolumeError::TooManyColons { text: text.to_owned() }),
     };
-    let kind = if source.starts_with(['.', '/', '~']) || source.starts_with(r"\\") || has_drive(source) {
-        "bind"
-    } else {
-        "volume"
-    };
+
+    let is_path = source.starts_with(['.', '/', '~']) || source.starts_with(r"\\") || has_drive(source);
+    let kind = if is_path { "bind" } else { "volume" };
     let mut volume = json!({ "type": kind });
     if !source.is_empty() {
         volume["source"] = source.into();
     }
     volume["target"] = target.into();
+
     for option in options.split(',') {
         match option {
             "ro" => volume["read_only"] = true.into(),
@@ -80,7 +90,7 @@ mod tests {
             json!({"type": "volume", "source": "tins", "target": "/data", "read_only": true})
         );
         assert_eq!(long_form("./a:/b:rw").unwrap(), json!({"type": "bind", "source": "./a", "target": "/b"}));
-        assert!(long_form("aa:bb:cc:dd").unwrap_err().ends_with("too many colons"));
-        assert!(long_form("aa::bb").unwrap_err().ends_with("empty section between colons"));
+        assert!(long_form("aa:bb:cc:dd").unwrap_err().to_string().ends_with("too many colons"));
+        assert!(long_form("aa::bb").unwrap_err().to_string().ends_with("empty section between colons"));
     }
 }

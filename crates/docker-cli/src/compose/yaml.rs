@@ -14,37 +14,84 @@ pub const TIMESTAMP: &str = "\0timestamp:";
 const MAX_SIZE: usize = 400_000;
 const MAX_DEPTH: usize = 100;
 
+/// A scalar that has no value of its type.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ScalarError {
+    #[error("cannot decode `{text}` as a !!{name}")]
+    WrongTag { text: String, name: String },
+    #[error("unsupported value {text}; put it in quotes")]
+    NotFinite { text: String },
+}
+
+/// A file that isn't YAML, or that Docker's YAML library rejects.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum YamlError {
+    #[error("yaml: invalid UTF-8; save the file with that encoding")]
+    Encoding,
+    #[error("yaml: line {line}: control characters are not allowed")]
+    ControlCharacter { line: usize },
+    #[error("top-level object must be a mapping")]
+    NotAMapping,
+    #[error("yaml: line {line}: {why}")]
+    Scalar {
+        line: usize,
+        #[source]
+        why: ScalarError,
+    },
+    #[error("yaml: anchor '{name}' value contains itself")]
+    RecursiveAnchor { name: String },
+    #[error("yaml: unknown anchor '{name}' referenced")]
+    UnknownAnchor { name: String },
+    #[error("yaml: document contains excessive aliasing")]
+    TooLarge,
+    #[error("yaml: line {line}: exceeded max depth of {MAX_DEPTH}")]
+    TooDeep { line: usize },
+    #[error("yaml: line {line}: a mapping key must be a string; put it in quotes")]
+    NonStringKey { line: usize },
+    #[error("yaml: unmarshal errors:\n  line {line}: mapping key {name:?} already defined at line {first}")]
+    DuplicateKey { line: usize, name: String, first: usize },
+    #[error("yaml: map merge requires map or sequence of maps as the value")]
+    MergeSource,
+    #[error("yaml: line {}: {}", .0.marker().line(), .0.info())]
+    Syntax(#[from] ScanError),
+}
+
 /// Decodes a file as UTF-8, or as UTF-16 if it starts with that encoding's byte order mark.
 ///
 /// # Errors
 /// Fails if the file is in another encoding.
-pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    let utf16 = |units: &[u8], read: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = units.as_chunks();
-        String::from_utf16(&pairs.iter().copied().map(read).collect::<Vec<_>>()).ok().filter(|_| rest.is_empty())
-    };
+pub(crate) fn decode_text(bytes: Vec<u8>) -> Result<String, YamlError> {
     let text = match &bytes[..] {
         [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes),
         [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes),
         _ => String::from_utf8(bytes).ok(),
     };
-    text.ok_or_else(|| "yaml: invalid UTF-8; save the file with that encoding".into())
+    text.ok_or(YamlError::Encoding)
+}
+
+fn utf16(bytes: &[u8], read_unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (pairs, []) = bytes.as_chunks() else { return None };
+    let units: Vec<u16> = pairs.iter().copied().map(read_unit).collect();
+    String::from_utf16(&units).ok()
 }
 
 /// Parses the first document, which must be a mapping.
-pub fn parse(text: &str) -> Result<Value, String> {
+pub fn parse(text: &str) -> Result<Value, YamlError> {
     let is_control = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{85}');
     if let Some(line) = text.lines().position(|line| line.contains(is_control)) {
-        return Err(format!("yaml: line {}: control characters are not allowed", line + 1));
+        return Err(YamlError::ControlCharacter { line: line + 1 });
     }
+
     let mut options = Options::default();
-    (options.emit_anchor_events, options.emit_unresolved_aliases) = (true, true);
+    options.emit_anchor_events = true;
+    options.emit_unresolved_aliases = true;
     let parser = Parser::new_from_str_with_options(text.trim_start_matches('\u{feff}'), options);
+
     let mut document = Document { parser, names: BTreeMap::new(), anchors: BTreeMap::new(), size: 0, line: 1 };
     let value = document.node(0)?.map(|node| node.value);
     // A syntax error may show only after the last value.
     document.next()?;
-    value.filter(Value::is_object).ok_or_else(|| "top-level object must be a mapping".into())
+    value.filter(Value::is_object).ok_or(YamlError::NotAMapping)
 }
 
 #[derive(Clone)]
@@ -68,9 +115,8 @@ struct Document<'a> {
 
 impl<'a> Document<'a> {
     /// Returns the next event that starts or ends a value.
-    fn next(&mut self) -> Result<Option<Event<'a>>, String> {
-        let syntax = |error: ScanError| format!("yaml: line {}: {}", error.marker().line(), error.info());
-        while let Some((event, span)) = self.parser.next().transpose().map_err(syntax)? {
+    fn next(&mut self) -> Result<Option<Event<'a>>, YamlError> {
+        while let Some((event, span)) = self.parser.next().transpose()? {
             self.line = span.start.line();
             match event {
                 Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
@@ -82,40 +128,30 @@ impl<'a> Document<'a> {
     }
 
     /// Reads one value. Returns `None` at the end of a collection.
-    fn node(&mut self, depth: usize) -> Result<Option<Node>, String> {
-        let (before, mut height, mut is_merge) = (self.size, 0, false);
+    fn node(&mut self, depth: usize) -> Result<Option<Node>, YamlError> {
+        let size_before = self.size;
+        let mut height = 0;
+        let mut is_merge = false;
         self.grow(1, depth)?;
+
         let (value, anchor) = match self.next()? {
             Some(Event::Scalar { value, style, anchor_id, tag, .. }) => {
                 self.grow(value.len() / 64, depth)?;
                 is_merge = value == "<<" && matches!(style, ScalarStyle::Plain { .. });
                 let scalar = scalar(&value, style, tag.as_deref());
-                (scalar.map_err(|why| format!("yaml: line {}: {why}", self.line))?, anchor_id)
+                (scalar.map_err(|why| YamlError::Scalar { line: self.line, why })?, anchor_id)
             }
-            Some(Event::SequenceStart { anchor_id, .. }) => {
-                let mut items = Vec::new();
-                while let Some(item) = self.node(depth + 1)? {
-                    height = height.max(item.height + 1);
-                    items.push(item.value);
-                }
-                (items.into(), anchor_id)
-            }
+            Some(Event::SequenceStart { anchor_id, .. }) => (self.sequence(depth + 1, &mut height)?.into(), anchor_id),
             Some(Event::MappingStart { anchor_id, .. }) => (self.mapping(depth + 1, &mut height)?.into(), anchor_id),
-            Some(Event::Alias { anchor_id, .. }) => {
-                let name = self.names.get(&anchor_id).map_or("", String::as_str);
-                let node = self
-                    .anchors
-                    .get(&anchor_id)
-                    .ok_or_else(|| format!("yaml: anchor '{name}' value contains itself"))?;
-                self.grow(node.size, depth + node.height)?;
-                return Ok(self.anchors.get(&anchor_id).cloned());
-            }
+            Some(Event::Alias { anchor_id, .. }) => return self.alias(anchor_id, depth),
             Some(Event::UnresolvedAlias { name, .. }) => {
-                return Err(format!("yaml: unknown anchor '{name}' referenced"));
+                return Err(YamlError::UnknownAnchor { name: name.to_string() });
             }
             _ => return Ok(None),
         };
-        let node = Node { value, size: self.size - before, height, is_merge };
+
+        let node = Node { value, size: self.size - size_before, height, is_merge };
+        // The ID 0 means that the value has no anchor.
         if anchor != 0 {
             self.grow(node.size, depth)?;
             self.anchors.insert(anchor, node.clone());
@@ -123,28 +159,51 @@ impl<'a> Document<'a> {
         Ok(Some(node))
     }
 
-    fn grow(&mut self, size: usize, depth: usize) -> Result<(), String> {
-        self.size += size;
-        match (self.size > MAX_SIZE, depth > MAX_DEPTH) {
-            (true, _) => Err("yaml: document contains excessive aliasing".into()),
-            (_, true) => Err(format!("yaml: line {}: exceeded max depth of {MAX_DEPTH}", self.line)),
-            _ => Ok(()),
-        }
+    /// Returns a copy of an anchor's value, if the document has room for it.
+    fn alias(&mut self, anchor_id: usize, depth: usize) -> Result<Option<Node>, YamlError> {
+        let name = self.names.get(&anchor_id).map_or("", String::as_str);
+        let node = self.anchors.get(&anchor_id).ok_or_else(|| YamlError::RecursiveAnchor { name: name.to_owned() })?;
+        self.grow(node.size, depth + node.height)?;
+        Ok(self.anchors.get(&anchor_id).cloned())
     }
 
-    fn mapping(&mut self, depth: usize, height: &mut usize) -> Result<Map<String, Value>, String> {
-        let (mut map, mut lines, mut merged) = (Map::new(), BTreeMap::new(), Vec::new());
+    /// Reads the items of a sequence, and raises `height` above that of each.
+    fn sequence(&mut self, depth: usize, height: &mut usize) -> Result<Vec<Value>, YamlError> {
+        let mut items = Vec::new();
+        while let Some(item) = self.node(depth)? {
+            *height = (*height).max(item.height + 1);
+            items.push(item.value);
+        }
+        Ok(items)
+    }
+
+    /// Adds to the document's size, and enforces the limits on size and depth.
+    fn grow(&mut self, size: usize, depth: usize) -> Result<(), YamlError> {
+        self.size += size;
+        if self.size > MAX_SIZE {
+            return Err(YamlError::TooLarge);
+        }
+        if depth > MAX_DEPTH {
+            return Err(YamlError::TooDeep { line: self.line });
+        }
+        Ok(())
+    }
+
+    /// Reads the entries of a mapping, including those merged in with `<<`, and raises `height` above that of each.
+    fn mapping(&mut self, depth: usize, height: &mut usize) -> Result<Map<String, Value>, YamlError> {
+        let mut map = Map::new();
+        let mut lines = BTreeMap::new();
+        let mut merged = Vec::new();
         while let Some(key) = self.node(depth)? {
             let line = self.line;
             let name = match key.value {
                 Value::String(name) if !name.starts_with(TIMESTAMP) => name,
-                _ => return Err(format!("yaml: line {line}: a mapping key must be a string; put it in quotes")),
+                _ => return Err(YamlError::NonStringKey { line }),
             };
             if let Some(first) = lines.insert(name.clone(), line) {
-                return Err(format!(
-                    "yaml: unmarshal errors:\n  line {line}: mapping key {name:?} already defined at line {first}"
-                ));
+                return Err(YamlError::DuplicateKey { line, name, first });
             }
+
             let Some(node) = self.node(depth)? else { break };
             *height = (*height).max(node.height + 1);
             match (key.is_merge, node.value) {
@@ -153,21 +212,25 @@ impl<'a> Document<'a> {
                 (true, source) => merged = vec![source],
             }
         }
+
         // The mapping's own keys win, and then those of the earliest source.
         for source in merged {
             let Value::Object(source) = source else {
-                return Err("yaml: map merge requires map or sequence of maps as the value".into());
+                return Err(YamlError::MergeSource);
             };
-            source.into_iter().for_each(|(name, value)| _ = map.entry(name).or_insert(value));
+            for (name, value) in source {
+                map.entry(name).or_insert(value);
+            }
         }
         Ok(map)
     }
 }
 
-fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, ScalarError> {
     let Some(tag) = tag else {
         return if matches!(style, ScalarStyle::Plain { .. }) { plain(text) } else { Ok(text.into()) };
     };
+
     let name = tag.suffix_in_namespace("tag:yaml.org,2002:").unwrap_or_default();
     let value = match &*name {
         "binary" => {
@@ -180,18 +243,18 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
         "timestamp" => timestamp(text).map(Value::from),
         _ => Some(text.into()),
     };
-    value.ok_or_else(|| format!("cannot decode `{text}` as a !!{name}"))
+    value.ok_or_else(|| ScalarError::WrongTag { text: text.to_owned(), name: name.to_string() })
 }
 
 /// Resolves an unquoted scalar.
-fn plain(text: &str) -> Result<Value, String> {
+fn plain(text: &str) -> Result<Value, ScalarError> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     Ok(match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "true" | "True" | "TRUE" => true.into(),
         "false" | "False" | "FALSE" => false.into(),
         _ if matches!(unsigned, ".inf" | ".Inf" | ".INF") || matches!(text, ".nan" | ".NaN" | ".NAN") => {
-            return Err(format!("unsupported value {text}; put it in quotes"));
+            return Err(ScalarError::NotFinite { text: text.to_owned() });
         }
         _ if text.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)) => {
             timestamp(text).map(Value::from).or_else(|| number(&text.replace('_', ""))).unwrap_or_else(|| text.into())
@@ -201,6 +264,10 @@ fn plain(text: &str) -> Result<Value, String> {
 }
 
 fn number(text: &str) -> Option<Value> {
+    integer(text).or_else(|| float(text))
+}
+
+fn integer(text: &str) -> Option<Value> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (radix, digits) = match unsigned.as_bytes() {
         [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
@@ -209,14 +276,19 @@ fn number(text: &str) -> Option<Value> {
         [b'0', _, ..] => (8, &unsigned[1..]),
         _ => (10, unsigned),
     };
-    let integer = u64::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'));
-    let integer = integer.and_then(|size| match text.starts_with('-') {
-        true => 0i64.checked_sub_unsigned(size).map(Value::from),
-        false => Some(size.into()),
-    });
+    if digits.starts_with('+') {
+        return None;
+    }
+
+    let magnitude = u64::from_str_radix(digits, radix).ok()?;
+    if text.starts_with('-') { 0i64.checked_sub_unsigned(magnitude).map(Value::from) } else { Some(magnitude.into()) }
+}
+
+fn float(text: &str) -> Option<Value> {
     // Rust also parses words such as `inf`.
     let is_decimal = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
-    integer.or_else(|| text.parse::<f64>().ok().filter(|float| is_decimal && float.is_finite()).map(Value::from))
+    let float: f64 = text.parse().ok()?;
+    (is_decimal && float.is_finite()).then(|| float.into())
 }
 
 /// Recognizes a date or a date and time, and returns it as Go prints it, after [`TIMESTAMP`].
@@ -224,28 +296,42 @@ fn timestamp(text: &str) -> Option<String> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "0:0:0"));
     let (time, zone) = time.split_at(time.find(['Z', '+', '-']).unwrap_or(time.len()));
     let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
-    let is_number =
-        |text: &str, most: usize| (1..=most).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_digit());
-    let fields = |text: &str, separator: char, first: usize| -> Option<[u32; 3]> {
-        let [a, b, c] = text.split(separator).collect::<Vec<_>>()[..] else { return None };
-        let [a, b, c] =
-            [(a, first), (b, 2), (c, 2)].map(|(text, most)| text.parse().ok().filter(|_| is_number(text, most)));
-        Some([a?, b?, c?])
-    };
-    let ([year, month, day], [hour, minute, second]) = (fields(date, '-', 4)?, fields(time, ':', 2)?);
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let days = [31, 28 + u32::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let is_valid = date.find('-') == Some(4) && (1..=*days.get((month as usize).checked_sub(1)?)?).contains(&day);
+
+    let [year, month, day] = three_numbers(date, '-', 4)?;
+    let [hour, minute, second] = three_numbers(time, ':', 2)?;
+    let is_date = date.find('-') == Some(4) && (1..=days_in_month(year, month)?).contains(&day);
+    let is_time = hour < 24 && minute < 60 && second < 60 && digits(fraction, 9).is_some();
+    if !is_date || !is_time {
+        return None;
+    }
+
     // A time after `T` needs a zone, and one after a space can't have one.
     let zone = match (text.contains(['T', 't']), zone) {
         (false, "") | (true, "Z") => "+0000 UTC".to_owned(),
         (true, zone) if zone.len() == 6 && zone.find(':') == Some(3) => format!("{0} {0}", zone.replace(':', "")),
         _ => return None,
     };
+
     let fraction = format!(".{fraction}");
     let shown = fraction.trim_end_matches('0').trim_end_matches('.');
-    (is_valid && hour < 24 && minute < 60 && second < 60 && is_number(&fraction[1..], 9))
-        .then(|| format!("{TIMESTAMP}{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{shown} {zone}"))
+    Some(format!("{TIMESTAMP}{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{shown} {zone}"))
+}
+
+/// Parses the three fields of a date or a time. The last two have at most two digits.
+fn three_numbers(text: &str, separator: char, first_width: usize) -> Option<[u32; 3]> {
+    let [a, b, c] = text.split(separator).collect::<Vec<_>>()[..] else { return None };
+    Some([digits(a, first_width)?, digits(b, 2)?, digits(c, 2)?])
+}
+
+fn digits(text: &str, max_width: usize) -> Option<u32> {
+    let is_number = text.len() <= max_width && text.bytes().all(|byte| byte.is_ascii_digit());
+    if is_number { text.parse().ok() } else { None }
+}
+
+fn days_in_month(year: u32, month: u32) -> Option<u32> {
+    let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+    let days = [31, 28 + u32::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+    days.get((month as usize).checked_sub(1)?).copied()
 }
 
 /// Formats a scalar as Go's `fmt.Sprint` does.

@@ -95,6 +95,33 @@ impl ClientError {
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused { status: 404, .. })
     }
+
+    /// Classifies an error response. Docker Engine uses the same status for several of these, so only its message tells
+    /// them apart.
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
+        let Self::Refused { status, message } = self else { return None };
+        let says = |phrases: &[&str]| phrases.iter().any(|phrase| message.contains(phrase));
+        match status {
+            404 if says(&["No such image"]) => Some(Refusal::NoSuchImage),
+            400 if message.starts_with("invalid reference format") => Some(Refusal::InvalidReference),
+            _ if says(&["could not choose an IP address to advertise", "could not find the system's IP address"]) => {
+                Some(Refusal::NoAdvertiseAddress)
+            }
+            _ if says(&["This node is not a swarm manager"]) => Some(Refusal::NotAManager),
+            _ if says(&["not supported", "plugin "]) => Some(Refusal::Unsupported),
+            _ => None,
+        }
+    }
+}
+
+/// The reasons for an error response that some command reacts to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    NoSuchImage,
+    InvalidReference,
+    NoAdvertiseAddress,
+    NotAManager,
+    Unsupported,
 }
 
 impl From<ClientError> for CliError {
@@ -129,6 +156,7 @@ impl Client {
         if let Some(version) = self.version.get() {
             return Ok(version);
         }
+
         let ping = Request { method: "HEAD", target: "/_ping".into(), headers: Vec::new(), body: Body::Empty };
         let response = self.host.send(ping).await?;
         let version = ApiVersion::negotiate(response.header("api-version").and_then(|v| v.parse().ok()));
@@ -137,11 +165,13 @@ impl Client {
     }
 
     async fn request(&self, method: &'static str, path: &str, query: &str, body: Body) -> Answer<Request> {
+        // Catch a path such as `/containers//json`, which would reach another endpoint.
         if let Some((kind, name)) = path.trim_start_matches('/').split_once('/')
             && (name.is_empty() || name.starts_with('/'))
         {
             return Err(ClientError::EmptyName(kind.trim_end_matches('s').to_owned()));
         }
+
         let version = self.version().await?;
         let mark = if query.is_empty() { "" } else { "?" };
         Ok(Request { method, target: format!("/v{version}{path}{mark}{query}"), headers: Vec::new(), body })
@@ -241,9 +271,10 @@ async fn check_status(response: Response) -> Answer<Response> {
 /// Builds the error for an error response. If the message is empty, the status code is reported instead.
 pub fn refused(status: u16, message: String) -> ClientError {
     let message = message.trim().to_owned();
-    match message.is_empty() {
-        true => ClientError::Refused { status, message: format!("request returned status {status} without a message") },
-        false => ClientError::Refused { status, message },
+    if message.is_empty() {
+        ClientError::Refused { status, message: format!("request returned status {status} without a message") }
+    } else {
+        ClientError::Refused { status, message }
     }
 }
 
@@ -268,18 +299,10 @@ impl JsonLines {
     pub fn read(&mut self) -> Local<'_, Answer<Option<Value>>> {
         Box::pin(async move {
             loop {
-                let mut documents = serde_json::Deserializer::from_slice(&self.buffer).into_iter::<Value>();
-                match documents.next() {
-                    Some(Ok(value)) => {
-                        let used = documents.byte_offset();
-                        self.buffer.drain(..used);
-                        return Ok(Some(value));
-                    }
-                    Some(Err(e)) if !e.is_eof() => {
-                        return Err(ClientError::Broken(format!("invalid JSON in the response stream: {e}")));
-                    }
-                    _ => {}
+                if let Some(document) = self.take_document()? {
+                    return Ok(Some(document));
                 }
+
                 if self.buffer.len() > MAX_STREAM_LINE {
                     return Err(ClientError::Broken(format!(
                         "a line in the response stream is longer than {MAX_STREAM_LINE} bytes"
@@ -291,5 +314,21 @@ impl JsonLines {
                 }
             }
         })
+    }
+
+    /// Removes the first document from the buffer, if it is complete.
+    fn take_document(&mut self) -> Answer<Option<Value>> {
+        let mut documents = serde_json::Deserializer::from_slice(&self.buffer).into_iter::<Value>();
+        match documents.next() {
+            Some(Ok(value)) => {
+                let used = documents.byte_offset();
+                self.buffer.drain(..used);
+                Ok(Some(value))
+            }
+            Some(Err(e)) if !e.is_eof() => {
+                Err(ClientError::Broken(format!("invalid JSON in the response stream: {e}")))
+            }
+            _ => Ok(None),
+        }
     }
 }

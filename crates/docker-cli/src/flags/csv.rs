@@ -1,71 +1,122 @@
 //! Parses comma-separated flag values like Go's `encoding/csv`.
 
+use std::fmt;
+
+/// A malformed CSV record.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CsvError {
+    #[error("EOF")]
+    Empty,
+    #[error("{0}: bare \" in non-quoted-field")]
+    BareQuote(Position),
+    #[error("{0}: extraneous or missing \" in quoted-field")]
+    UnbalancedQuote(Position),
+}
+
+/// The place of a syntax error.
+#[derive(Debug)]
+pub(crate) struct Position {
+    line: usize,
+    column: usize,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.line > 1 {
+            f.write_str("record on line 1; ")?;
+        }
+        write!(f, "parse error on line {}, column {}", self.line, self.column)
+    }
+}
+
 /// Parses the first CSV record. Quoted fields may contain commas and newlines. As in Go, error columns are 1-based byte
 /// offsets.
-pub fn csv(text: &str) -> Result<Vec<String>, String> {
+pub(crate) fn parse_csv(text: &str) -> Result<Vec<String>, CsvError> {
     // Empty lines are skipped.
     let text = text.trim_start_matches(['\n', '\r']);
     if text.is_empty() {
-        return Err("EOF".into());
+        return Err(CsvError::Empty);
     }
+
+    let mut reader = Reader { rest: text, line: 1, from_line_start: text };
     let mut fields = Vec::new();
-    let mut rest = text;
-    // Track the current line number and the offset at which that line starts.
-    let (mut line, mut line_start) = (1, 0);
-    let failure = |line: usize, column: usize, what: &str| {
-        let record = if line > 1 { "record on line 1; " } else { "" };
-        Err(format!("{record}parse error on line {line}, column {column}: {what}"))
-    };
     loop {
-        let column = |rest: &str, line_start: usize| text.len() - rest.len() - line_start + 1;
-        let Some(quoted) = rest.strip_prefix('"') else {
-            let end = rest.find([',', '\n']).unwrap_or(rest.len());
-            let field = &rest[..end];
-            if let Some(at) = field.find('"') {
-                return failure(line, column(rest, line_start) + at, "bare \" in non-quoted-field");
-            }
-            fields.push(field.trim_end_matches('\r').to_owned());
-            match rest[end..].strip_prefix(',') {
-                Some(next) => rest = next,
-                None => return Ok(fields),
-            }
-            continue;
-        };
+        let field = if reader.skip("\"") { reader.quoted_field()? } else { reader.bare_field()? };
+        fields.push(field);
+        if !reader.skip(",") {
+            return Ok(fields);
+        }
+    }
+}
+
+struct Reader<'a> {
+    /// The text that hasn't been read yet.
+    rest: &'a str,
+    line: usize,
+    /// All text from the start of the current line on.
+    from_line_start: &'a str,
+}
+
+impl<'a> Reader<'a> {
+    fn bare_field(&mut self) -> Result<String, CsvError> {
+        let field = self.take_until(&[',', '\n', '"']);
+        if self.rest.starts_with('"') {
+            return Err(CsvError::BareQuote(self.position()));
+        }
+        Ok(field.trim_end_matches('\r').to_owned())
+    }
+
+    /// Reads the rest of a field after its opening quote.
+    fn quoted_field(&mut self) -> Result<String, CsvError> {
         let mut field = String::new();
-        rest = quoted;
         loop {
-            let end = rest.find(['"', '\n']).unwrap_or(rest.len());
-            field.push_str(&rest[..end]);
-            rest = &rest[end..];
-            if let Some(next) = rest.strip_prefix('\n') {
+            field.push_str(self.take_until(&['"', '\n']));
+            if self.skip("\n") {
                 field.push('\n');
-                rest = next;
-                if !rest.is_empty() {
-                    (line, line_start) = (line + 1, text.len() - rest.len());
+                if !self.rest.is_empty() {
+                    self.line += 1;
+                    self.from_line_start = self.rest;
                 }
-            } else if let Some(next) = rest.strip_prefix("\"\"") {
+            } else if self.skip("\"\"") {
                 field.push('"');
-                rest = next;
-            } else if let Some(next) = rest.strip_prefix('"') {
-                let at = column(rest, line_start);
-                fields.push(std::mem::take(&mut field));
-                match next.strip_prefix(',') {
-                    Some(next) => rest = next,
-                    None if matches!(next, "" | "\r") || next.starts_with(['\n']) => return Ok(fields),
-                    None => return failure(line, at, "extraneous or missing \" in quoted-field"),
-                }
-                break;
             } else {
-                return failure(line, column(rest, line_start), "extraneous or missing \" in quoted-field");
+                break;
             }
         }
+
+        // The closing quote must be the last character of the field.
+        let position = self.position();
+        let is_closed = self.skip("\"");
+        let is_at_end = matches!(self.rest, "" | "\r") || self.rest.starts_with([',', '\n']);
+        if !is_closed || !is_at_end {
+            return Err(CsvError::UnbalancedQuote(position));
+        }
+        Ok(field)
+    }
+
+    fn take_until(&mut self, stops: &[char]) -> &'a str {
+        let end = self.rest.find(stops).unwrap_or(self.rest.len());
+        let (taken, rest) = self.rest.split_at(end);
+        self.rest = rest;
+        taken
+    }
+
+    /// Consumes `prefix` if it comes next, and returns whether it did.
+    fn skip(&mut self, prefix: &str) -> bool {
+        let Some(rest) = self.rest.strip_prefix(prefix) else { return false };
+        self.rest = rest;
+        true
+    }
+
+    fn position(&self) -> Position {
+        Position { line: self.line, column: self.from_line_start.len() - self.rest.len() + 1 }
     }
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use super::*;
+    use crate::flags::csv;
     use proptest::prelude::*;
 
     #[test]

@@ -50,6 +50,7 @@ pub const LIST_WITH_SIZE: Kind = Kind {
 pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
     let id = text(container, "Id");
     let created = UnixTime::new(int(container, "Created"), 0);
+
     let mut names: Vec<String> =
         strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
     // A name that contains a slash is an alias created by another container's `--link`, not the container's own name.
@@ -60,6 +61,7 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
     if trunc {
         command = ellipsis(&command, 20);
     }
+
     let mounts: Vec<String> = array(container, "Mounts")
         .iter()
         .map(|mount| match text(mount, "Name") {
@@ -69,6 +71,7 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
         .map(|name| if trunc { ellipsis(name, 15) } else { name.to_owned() })
         .collect();
     let local = array(container, "Mounts").iter().filter(|mount| text(mount, "Driver") == "local").count();
+
     let networks: Vec<&str> = at(container, "NetworkSettings.Networks")
         .and_then(Value::as_object)
         .map_or(Vec::new(), |map| map.keys().map(String::as_str).collect());
@@ -77,6 +80,7 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
         total if total > 0 => format!("{} (virtual {})", size("SizeRw"), size("SizeRootFs")),
         _ => size("SizeRw"),
     };
+
     row([
         ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
         ("Names", json!(names.join(","))),
@@ -102,62 +106,74 @@ fn image(container: &Value, trunc: bool) -> String {
     if image.is_empty() {
         return "<no image>".into();
     }
-    if trunc {
-        let short = short_id(text(container, "ImageID"));
-        if !short.is_empty() && short == short_id(image) {
-            return short;
-        }
-        return match image.parse::<ImageReference>() {
-            Ok(reference) if reference.tag.is_none() => reference.familiar_name(),
-            _ => display_image(image),
-        };
+    if !trunc {
+        return image.to_owned();
     }
-    image.to_owned()
+
+    let short = short_id(text(container, "ImageID"));
+    if !short.is_empty() && short == short_id(image) {
+        return short;
+    }
+    match image.parse::<ImageReference>() {
+        Ok(reference) if reference.tag.is_none() => reference.familiar_name(),
+        _ => display_image(image),
+    }
 }
 
 /// Formats ports as in `0.0.0.0:8080->80/tcp, 443/tcp`. Consecutive ports are merged into a range. A port that is
 /// published under a different number on the host is always listed separately.
 pub fn ports(ports: &[Value]) -> String {
-    struct Group {
-        key: String,
-        ip: String,
-        protocol: String,
-        first: i64,
-        last: i64,
-    }
     let mut sorted: Vec<&Value> = ports.iter().collect();
     sorted.sort_by_key(|p| (int(p, "PrivatePort"), text(p, "IP"), int(p, "PublicPort"), text(p, "Type")));
-    let show = |group: &Group| {
-        let span = match group.first == group.last {
-            true => group.first.to_string(),
-            false => format!("{}-{}", group.first, group.last),
-        };
-        match group.ip.is_empty() {
-            true => format!("{span}/{}", group.protocol),
-            false => format!("{}->{span}/{}", host_and_port(&group.ip, &span), group.protocol),
-        }
-    };
-    let (mut done, mut mapped, mut groups) = (Vec::new(), Vec::new(), Vec::<Group>::new());
+
+    // There is one open range for each address and protocol. A gap in the ports closes it.
+    let mut open: Vec<PortRange> = Vec::new();
+    let mut done = Vec::new();
+    let mut mapped = Vec::new();
     for port in sorted {
-        let (ip, private, public, protocol) =
-            (text(port, "IP"), int(port, "PrivatePort"), int(port, "PublicPort"), text(port, "Type"));
+        let ip = text(port, "IP");
+        let private = int(port, "PrivatePort");
+        let public = int(port, "PublicPort");
+        let protocol = text(port, "Type");
         if !ip.is_empty() && public != private {
             mapped.push(format!("{}->{private}/{protocol}", host_and_port(ip, &public.to_string())));
             continue;
         }
-        let key = format!("{ip}/{protocol}");
-        match groups.iter_mut().find(|group| group.key == key) {
-            Some(group) if private == group.last + 1 => group.last = private,
-            Some(group) => {
-                done.push(show(group));
-                (group.first, group.last) = (private, private);
+
+        let single = PortRange { ip, protocol, first: private, last: private };
+        match open.iter_mut().find(|range| range.ip == ip && range.protocol == protocol) {
+            Some(range) if private == range.last + 1 => range.last = private,
+            Some(range) => {
+                done.push(range.show());
+                *range = single;
             }
-            None => groups.push(Group { key, ip: ip.into(), protocol: protocol.into(), first: private, last: private }),
+            None => open.push(single),
         }
     }
-    done.extend(groups.iter().map(show));
+
+    done.extend(open.iter().map(PortRange::show));
     done.extend(mapped);
     done.join(", ")
+}
+
+/// Consecutive ports that are unpublished, or published under the same numbers.
+struct PortRange<'a> {
+    ip: &'a str,
+    protocol: &'a str,
+    first: i64,
+    last: i64,
+}
+
+impl PortRange<'_> {
+    fn show(&self) -> String {
+        let Self { ip, protocol, first, last } = self;
+        let span = if first == last { first.to_string() } else { format!("{first}-{last}") };
+        if ip.is_empty() {
+            format!("{span}/{protocol}")
+        } else {
+            format!("{}->{span}/{protocol}", host_and_port(ip, &span))
+        }
+    }
 }
 
 #[cfg(test)]

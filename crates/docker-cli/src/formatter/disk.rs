@@ -3,7 +3,7 @@
 use super::list::{self, Kind};
 use super::units::human_size;
 use super::{container, image, row, volume};
-use crate::spec::json::{array, at, int, strings, text};
+use crate::spec::json::{array, int, strings, text};
 use docker_api::time::UnixTime;
 use go_template::Absent;
 use go_template::print::{go_json, go_json_escaped};
@@ -72,22 +72,24 @@ pub struct Rows {
 
 /// Returns the rows for `--verbose`. If `trunc` is set, IDs and long values are truncated.
 pub fn rows(usage: &Value, now: UnixTime, trunc: bool) -> Rows {
-    let image = |image: &Value| {
-        let name = strings(image, "RepoTags").first().and_then(|name| name.parse::<ImageReference>().ok());
-        let name = name.and_then(|name| Some((name.familiar_name(), name.tag?)));
-        let (repository, tag) = name.unwrap_or_else(|| ("<none>".into(), "<none>".into()));
-        image::list_row(image, (repository, tag, String::new()), now, trunc)
-    };
-    let container = |container: &Value| {
-        let mut row = container::list_row(container, now, trunc);
-        row["Size"] = json!(human_size(int(container, "SizeRw") as f64, 3));
-        row
-    };
     Rows {
-        images: array(usage, "Images").iter().map(image).collect(),
-        containers: array(usage, "Containers").iter().map(container).collect(),
+        images: array(usage, "Images").iter().map(|image| image_row(image, now, trunc)).collect(),
+        containers: array(usage, "Containers").iter().map(|item| container_row(item, now, trunc)).collect(),
         volumes: array(usage, "Volumes").iter().map(volume::list_row).collect(),
     }
+}
+
+fn image_row(image: &Value, now: UnixTime, trunc: bool) -> Value {
+    let name = strings(image, "RepoTags").first().and_then(|name| name.parse::<ImageReference>().ok());
+    let name = name.and_then(|name| Some((name.familiar_name(), name.tag?)));
+    let (repository, tag) = name.unwrap_or_else(|| ("<none>".into(), "<none>".into()));
+    image::list_row(image, (repository, tag, String::new()), now, trunc)
+}
+
+fn container_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
+    let mut row = container::list_row(container, now, trunc);
+    row["Size"] = json!(human_size(int(container, "SizeRw") as f64, 3));
+    row
 }
 
 /// Renders `--verbose` with a custom format. The template sees all rows at once, as in `{{range .Images}}{{.Size}}
@@ -114,57 +116,74 @@ fn raw() -> String {
         ("Containers", "Container", container::LIST_WITH_SIZE),
         ("Volumes", "Volume", volume::LIST),
     ];
-    let section = |(rows, title, kind): (&str, &str, Kind)| {
+    let mut template = String::new();
+    for (rows, title, kind) in kinds {
         let row = kind.raw.map_or("", |(_, full)| full);
-        format!("{{{{range .{rows}}}}}type: {title}\n{row}\n{{{{end -}}}}\n")
-    };
-    kinds.map(section).concat()
+        template.push_str(&format!("{{{{range .{rows}}}}}type: {title}\n{row}\n{{{{end -}}}}\n"));
+    }
+    template
 }
 
 /// Returns the rows of [`SUMMARY`].
 pub fn summary(usage: &Value) -> Vec<Value> {
-    let line = |kind: &str, all: &[Value], active: &dyn Fn(&Value) -> bool, size: i64, free: i64| {
+    let mut images = Totals::default();
+    for image in array(usage, "Images") {
+        let unique_size = int(image, "Size") - int(image, "SharedSize").max(0);
+        images.add(unique_size, int(image, "Containers") > 0);
+    }
+    // Images share layers, so only the engine knows their total size.
+    images.size = int(usage, "LayersSize");
+
+    let mut containers = Totals::default();
+    for container in array(usage, "Containers") {
+        let is_running = ["running", "paused", "restarting"].contains(&text(container, "State"));
+        containers.add(int(container, "SizeRw"), is_running);
+    }
+
+    let mut volumes = Totals::default();
+    for volume in array(usage, "Volumes") {
+        volumes.add(int(volume, "UsageData.Size").max(0), int(volume, "UsageData.RefCount") > 0);
+    }
+
+    vec![
+        images.row("Images"),
+        containers.row("Containers"),
+        volumes.row("Local Volumes"),
+        Totals::default().row("Build Cache"),
+    ]
+}
+
+/// The disk usage of one type of object.
+#[derive(Default)]
+struct Totals {
+    count: usize,
+    size: i64,
+    active_count: usize,
+    active_size: i64,
+}
+
+impl Totals {
+    fn add(&mut self, size: i64, is_active: bool) {
+        self.count += 1;
+        self.size += size;
+        if is_active {
+            self.active_count += 1;
+            self.active_size += size;
+        }
+    }
+
+    fn row(self, kind: &str) -> Value {
+        let Self { count, size, active_count, active_size } = self;
+        let free = size - active_size;
         let percent = if size > 0 { format!(" ({}%)", free * 100 / size) } else { String::new() };
         row([
             ("Type", json!(kind)),
-            ("TotalCount", json!(all.len().to_string())),
-            ("Active", json!(all.iter().filter(|item| active(item)).count().to_string())),
+            ("TotalCount", json!(count.to_string())),
+            ("Active", json!(active_count.to_string())),
             ("Size", json!(human_size(size as f64, 4))),
             ("Reclaimable", json!(format!("{}{percent}", human_size(free as f64, 4)))),
         ])
-    };
-    let (images, containers, volumes) = (array(usage, "Images"), array(usage, "Containers"), array(usage, "Volumes"));
-    let used = |image: &Value| int(image, "Containers") > 0;
-    let unique_size = |image: &Value| int(image, "Size") - int(image, "SharedSize").max(0);
-    let layers = int(usage, "LayersSize");
-    let is_running = |container: &Value| ["running", "paused", "restarting"].contains(&text(container, "State"));
-    let container_size = |include: &dyn Fn(&Value) -> bool| -> i64 {
-        containers.iter().filter(|item| include(item)).map(|item| int(item, "SizeRw")).sum()
-    };
-    let is_referenced = |volume: &Value| at(volume, "UsageData").is_some_and(|usage| int(usage, "RefCount") > 0);
-    let volume_size = |include: &dyn Fn(&Value) -> bool| -> i64 {
-        let sizes = volumes.iter().filter(|item| include(item)).map(|item| int(item, "UsageData.Size").max(0));
-        sizes.sum()
-    };
-    let in_use: i64 = images.iter().filter(|item| used(item)).map(unique_size).sum();
-    vec![
-        line("Images", images, &used, layers, layers - in_use),
-        line(
-            "Containers",
-            containers,
-            &is_running,
-            container_size(&|_| true),
-            container_size(&|item| !is_running(item)),
-        ),
-        line(
-            "Local Volumes",
-            volumes,
-            &is_referenced,
-            volume_size(&|_| true),
-            volume_size(&|item| !is_referenced(item)),
-        ),
-        line("Build Cache", &[], &|_| false, 0, 0),
-    ]
+    }
 }
 
 #[cfg(test)]

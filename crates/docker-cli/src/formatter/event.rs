@@ -14,6 +14,7 @@ pub fn line(event: &Value) -> String {
     };
     let mut out =
         format!("{} {} {} {}", format_fixed(time), text(event, "Type"), text(event, "Action"), text(event, "Actor.ID"));
+
     let attributes: BTreeMap<&String, &Value> =
         at(event, "Actor.Attributes").and_then(Value::as_object).map_or(BTreeMap::new(), |map| map.iter().collect());
     if !attributes.is_empty() {

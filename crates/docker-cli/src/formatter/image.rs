@@ -46,36 +46,39 @@ pub const LIST_WITH_DIGESTS: Kind = Kind {
 /// Returns the list rows for an image: one row per tag, plus rows for repositories in which the image has a digest but
 /// no tag. If `digests` is set, each tag's row is repeated for each digest.
 pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Vec<Value> {
-    let parse = |key: &str| -> Vec<ImageReference> {
-        strings(image, key).iter().filter_map(|reference| reference.parse().ok()).collect()
-    };
-    let (tagged, digested) = (parse("RepoTags"), parse("RepoDigests"));
+    let tagged = references(image, "RepoTags");
+    let digested = references(image, "RepoDigests");
     let none = || "<none>".to_owned();
+
+    // Each entry is a repository, a tag and a digest.
     let mut names: Vec<(String, String, String)> = Vec::new();
     for reference in &tagged {
         let repo_digests: Vec<&ImageReference> =
             digested.iter().filter(|d| digests && d.familiar_name() == reference.familiar_name()).collect();
         let tag = reference.tag.clone().unwrap_or_else(none);
         if repo_digests.is_empty() {
-            names.push((reference.familiar_name(), tag, none()));
-        } else {
-            names.extend(
-                repo_digests
-                    .iter()
-                    .map(|d| (reference.familiar_name(), tag.clone(), d.digest.clone().unwrap_or_else(none))),
-            );
+            names.push((reference.familiar_name(), tag.clone(), none()));
+        }
+        for pinned in repo_digests {
+            names.push((reference.familiar_name(), tag.clone(), pinned.digest.clone().unwrap_or_else(none)));
         }
     }
+
     for reference in &digested {
         if !tagged.iter().any(|t| t.familiar_name() == reference.familiar_name()) {
             let digest = if digests { reference.digest.clone().unwrap_or_else(none) } else { String::new() };
             names.push((reference.familiar_name(), none(), digest));
         }
     }
+
     if names.is_empty() {
         names.push((none(), none(), none()));
     }
     names.into_iter().map(|name| list_row(image, name, now, trunc)).collect()
+}
+
+fn references(image: &Value, key: &str) -> Vec<ImageReference> {
+    strings(image, key).iter().filter_map(|reference| reference.parse().ok()).collect()
 }
 
 /// Returns an image's row for one repository, tag and digest.
@@ -87,8 +90,11 @@ pub fn list_row(
 ) -> Value {
     let id = text(image, "Id");
     let created = UnixTime::new(int(image, "Created"), 0);
-    let (size, shared) = (int(image, "Size"), int(image, "SharedSize"));
-    let count = |n: i64, words: String| if n == -1 { "N/A".to_owned() } else { words };
+    let size = int(image, "Size");
+    let shared = int(image, "SharedSize");
+    // The engine sends -1 for a figure that it didn't compute.
+    let if_known = |n: i64, words: String| if n == -1 { "N/A".to_owned() } else { words };
+
     row([
         ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
         ("Repository", json!(repository)),
@@ -97,10 +103,10 @@ pub fn list_row(
         ("CreatedSince", json!(format!("{} ago", human_duration(now.as_nanos() - created.as_nanos())))),
         ("CreatedAt", json!(go_time(created))),
         ("Size", json!(human_size(size as f64, 3))),
-        ("Containers", json!(count(int(image, "Containers"), int(image, "Containers").to_string()))),
+        ("Containers", json!(if_known(int(image, "Containers"), int(image, "Containers").to_string()))),
         ("VirtualSize", json!(human_size(size as f64, 4))),
-        ("SharedSize", json!(count(shared, human_size(shared as f64, 4)))),
-        ("UniqueSize", json!(count(shared, human_size((size - shared) as f64, 4)))),
+        ("SharedSize", json!(if_known(shared, human_size(shared as f64, 4)))),
+        ("UniqueSize", json!(if_known(shared, human_size((size - shared) as f64, 4)))),
     ])
 }
 
@@ -124,6 +130,7 @@ pub fn history_row(layer: &Value, now: UnixTime, trunc: bool, human: bool) -> Va
     /// The Unix time of 2000-01-01. A layer with an earlier creation time is shown without an age, because such times
     /// are placeholders: reproducible builds set timestamps near 1970.
     const EPOCH: i64 = 946_684_800;
+
     let id = text(layer, "Id");
     let created = UnixTime::new(int(layer, "Created"), 0);
     let since = match (human, created.seconds <= EPOCH) {
@@ -133,6 +140,7 @@ pub fn history_row(layer: &Value, now: UnixTime, trunc: bool, human: bool) -> Va
     };
     let by = text(layer, "CreatedBy").replace('\t', " ");
     let size = int(layer, "Size");
+
     row([
         ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
         ("CreatedSince", json!(since)),

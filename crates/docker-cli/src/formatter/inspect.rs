@@ -9,12 +9,7 @@ use serde_json::{Value, json};
 /// `type_name` is the Go type that the Docker CLI decodes these objects into, if there is such a type. Returns the
 /// output, along with an error for each object that failed to render.
 pub fn render(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
-    // If the Docker CLI has a Go type for an object, it decodes and re-encodes the object, which adds Go's JSON
-    // escaping. Objects without a Go type are printed exactly as the engine sent them.
-    let finish = |json: String| match type_name {
-        Some(_) => go_json_escaped(&json) + "\n",
-        None => json + "\n",
-    };
+    let finish = |json: String| finish_json(json, type_name);
     match format {
         "" if objects.is_empty() => ("[]\n".into(), Vec::new()),
         "" => match indented(&Value::from(objects.to_vec())) {
@@ -26,8 +21,18 @@ pub fn render(format: &str, objects: &[Value], type_name: Option<&'static str>) 
     }
 }
 
+fn finish_json(json: String, type_name: Option<&str>) -> String {
+    // If the Docker CLI has a Go type for an object, it decodes and re-encodes the object, which adds Go's JSON
+    // escaping. Objects without a Go type are printed exactly as the engine sent them.
+    match type_name {
+        Some(_) => go_json_escaped(&json) + "\n",
+        None => json + "\n",
+    }
+}
+
 fn render_template(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
-    let (mut out, mut failures) = (String::new(), Vec::new());
+    let mut out = String::new();
+    let mut failures = Vec::new();
     match parse(format) {
         Ok(template) => {
             for object in objects {
@@ -39,6 +44,7 @@ fn render_template(format: &str, objects: &[Value], type_name: Option<&'static s
         }
         Err(error) => failures.push(error),
     }
+
     // Docker prints a newline even if there is no output.
     if out.is_empty() {
         out.push('\n');
@@ -68,8 +74,11 @@ pub fn indented(value: &Value) -> Result<String, String> {
 /// the zero value of the field's Go type.
 pub fn zero(field: &str) -> Option<Value> {
     Some(match field {
+        // Maps.
         "Labels" | "Options" | "Opts" | "DriverOpts" | "Sysctls" | "Containers" | "Annotations" | "Volumes"
         | "StorageOpt" | "Services" => json!({}),
+
+        // Lists.
         "Env"
         | "Args"
         | "Command"
@@ -106,6 +115,8 @@ pub fn zero(field: &str) -> Option<Value> {
         | "Peers"
         | "Data"
         | "Test" => json!([]),
+
+        // Numbers.
         "Replicas" | "Parallelism" | "Delay" | "Monitor" | "MaxFailureRatio" | "MaxReplicas" | "NanoCPUs"
         | "MemoryBytes" | "Pids" | "ForceUpdate" | "MaxAttempts" | "Window" | "Slot" | "ExitCode" | "PID" | "Pid"
         | "Interval" | "Timeout" | "StartPeriod" | "StartInterval" | "Retries" | "PublishedPort" | "TargetPort"
@@ -113,6 +124,8 @@ pub fn zero(field: &str) -> Option<Value> {
         | "CompletedTasks" | "Size" | "SizeRw" | "SizeRootFs" | "OomScoreAdj" => {
             json!(0)
         }
+
+        // Booleans.
         "TTY"
         | "ReadOnly"
         | "OpenStdin"
@@ -128,10 +141,14 @@ pub fn zero(field: &str) -> Option<Value> {
         | "NoCopy"
         | "RootRotationInProgress"
         | "ControlAvailable" => json!(false),
+
+        // Strings.
         "Name" | "Hostname" | "Dir" | "User" | "StopSignal" | "Isolation" | "Err" | "Error" | "Message" | "Addr"
         | "Image" | "NodeID" | "ServiceID" | "ContainerID" | "FailureAction" | "Order" | "State" | "Mode"
         | "Source" | "Target" | "Condition" | "Scope" | "Driver" | "Cluster_ID" | "NodeAddr" | "Comment" | "Author"
         | "Variant" | "Status" | "Reachability" => json!(""),
+
+        // Pointers.
         "PreviousSpec"
         | "UpdateStatus"
         | "UpdateConfig"
@@ -170,6 +187,8 @@ pub fn zero(field: &str) -> Option<Value> {
         | "UsageData"
         | "TaskHistoryRetentionLimit"
         | "KeepOldSnapshots" => Value::Null,
+
+        // Times.
         "DeletedAt" | "CompletedAt" | "StartedAt" | "FinishedAt" => json!(docker_api::time::ZERO),
         _ => return None,
     })
@@ -193,6 +212,7 @@ mod tests {
         let objects = [json!({"Spec": {"Labels": {"a": "1"}}, "TLS": {"x": 1}})];
         let format = "{{.Spec.Env}} {{.Spec.Labels.a}} {{.Spec.Labels.b}} {{.UpdateStatus}}";
         assert_eq!(render(format, &objects, None), ("[] 1 <no value> <nil>\n".into(), vec![]));
+
         let error = |format, type_name| render(format, &objects, type_name).1.remove(0);
         let start = "template parsing error: template: :1";
         assert_eq!(

@@ -29,10 +29,12 @@ pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<S
         "raw" => kind.raw.map_or(format, |(_, full)| full),
         other => other,
     };
+
     if matches!(format, "json" | "{{json .}}") {
         let line = |row| go_json_escaped(&go_json(&sorted(row))) + "\n";
         return Ok(rows.iter().map(line).collect());
     }
+
     let is_table = format.starts_with("table");
     let template = parse(format)?;
     let mut body = String::new();
@@ -44,6 +46,7 @@ pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<S
     if !is_table {
         return Ok(body);
     }
+
     let headers: Map<String, Value> =
         kind.headers.iter().map(|(name, header)| ((*name).to_owned(), Value::from(*header))).collect();
     // Docker ignores errors when it renders the header.

@@ -43,13 +43,16 @@ pub fn mode(service: &Value) -> &'static str {
         ("ReplicatedJob", "replicated job"),
         ("GlobalJob", "global job"),
     ];
-    let mode = at(service, "Spec.Mode");
-    modes.iter().find(|(key, _)| mode.is_some_and(|m| at(m, key).is_some())).map_or("", |(_, words)| words)
+    let mode = &service["Spec"]["Mode"];
+    modes.iter().find(|(key, _)| at(mode, key).is_some()).map_or("", |(_, words)| words)
 }
 
 fn replicas(service: &Value) -> String {
     let count = |key: &str| int(service, &format!("ServiceStatus.{key}"));
-    let (running, desired, completed) = (count("RunningTasks"), count("DesiredTasks"), count("CompletedTasks"));
+    let running = count("RunningTasks");
+    let desired = count("DesiredTasks");
+    let completed = count("CompletedTasks");
+
     match mode(service) {
         "replicated job" => {
             let total = int(service, "Spec.Mode.ReplicatedJob.TotalCompletions");
@@ -65,11 +68,38 @@ fn replicas(service: &Value) -> String {
     }
 }
 
-#[derive(Clone, Copy)]
+/// Consecutive published ports and their targets.
 struct Range<'a> {
-    published: (i64, i64),
-    target: (i64, i64),
+    published: Span,
+    target: Span,
     protocol: &'a str,
+}
+
+impl Range<'_> {
+    /// Returns whether a port extends the range. Its target must follow the last one, unless all targets are the same.
+    fn continues_with(&self, published: i64, target: i64, protocol: &str) -> bool {
+        let is_next_target = target - self.target.last == 1;
+        let is_only_target = target == self.target.first && target == self.target.last;
+        protocol == self.protocol && published - self.published.last <= 1 && (is_next_target || is_only_target)
+    }
+}
+
+struct Span {
+    first: i64,
+    last: i64,
+}
+
+impl Span {
+    fn single(port: i64) -> Self {
+        Self { first: port, last: port }
+    }
+}
+
+impl std::fmt::Display for Span {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { first, last } = self;
+        if last > first { write!(f, "{first}-{last}") } else { write!(f, "{first}") }
+    }
 }
 
 /// Formats the ingress ports, merging consecutive ones into ranges such as `*:80-81->80-81/tcp`.
@@ -79,33 +109,25 @@ fn ports(service: &Value) -> String {
     };
     let mut ports: Vec<&Value> = array(endpoint, "Ports").iter().collect();
     ports.sort_by_key(|port| (text(port, "Protocol"), int(port, "PublishedPort")));
+
     let mut ranges: Vec<Range<'_>> = Vec::new();
     for port in ports.into_iter().filter(|port| text(port, "PublishMode") == "ingress") {
-        let (published, target, protocol) =
-            (int(port, "PublishedPort"), int(port, "TargetPort"), text(port, "Protocol"));
-        if let Some(last) = ranges.last_mut() {
-            let is_range = last.target.0 != last.target.1;
-            let continues = protocol == last.protocol
-                && published - last.published.1 <= 1
-                // To extend the range, the target port must equal or directly follow the previous target port. A lower
-                // target port starts a new range.
-                && (0..=1).contains(&(target - last.target.1))
-                && !(is_range && target <= last.target.1);
-            if continues {
-                last.published.1 = published;
-                last.target.1 = target;
-                continue;
+        let published = int(port, "PublishedPort");
+        let target = int(port, "TargetPort");
+        let protocol = text(port, "Protocol");
+        match ranges.last_mut() {
+            Some(range) if range.continues_with(published, target, protocol) => {
+                range.published.last = published;
+                range.target.last = target;
             }
+            _ => ranges.push(Range { published: Span::single(published), target: Span::single(target), protocol }),
         }
-        ranges.push(Range { published: (published, published), target: (target, target), protocol });
     }
-    let span = |(a, b): (i64, i64)| {
-        if b > a { format!("{a}-{b}") } else { a.to_string() }
-    };
+
     // Skip ports that haven't been allocated yet.
-    let shown = ranges.iter().filter(|r| r.published.0 > 0);
+    let shown = ranges.iter().filter(|range| range.published.first > 0);
     let texts: Vec<String> =
-        shown.map(|r| format!("*:{}->{}/{}", span(r.published), span(r.target), r.protocol)).collect();
+        shown.map(|range| format!("*:{}->{}/{}", range.published, range.target, range.protocol)).collect();
     texts.join(", ")
 }
 

@@ -30,20 +30,24 @@ pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
     let used = int(stats, "memory_stats.usage") - cache(stats);
     let limit = int(stats, "memory_stats.limit");
     let memory_share = if limit > 0 { used as f64 / limit as f64 * 100.0 } else { 0.0 };
-    let (mut received, mut sent) = (0, 0);
+
+    let mut received = 0;
+    let mut sent = 0;
     for network in at(stats, "networks").and_then(Value::as_object).map_or(Vec::new(), |map| map.values().collect()) {
         received += int(network, "rx_bytes");
         sent += int(network, "tx_bytes");
     }
-    let (mut read, mut written) = (0, 0);
-    let none = json!({});
-    for entry in array(at(stats, "blkio_stats").unwrap_or(&none), "io_service_bytes_recursive") {
+
+    let mut read = 0;
+    let mut written = 0;
+    for entry in array(&stats["blkio_stats"], "io_service_bytes_recursive") {
         match text(entry, "op").chars().next() {
             Some('r' | 'R') => read += int(entry, "value"),
             Some('w' | 'W') => written += int(entry, "value"),
             _ => {}
         }
     }
+
     let pair = |a: i64, b: i64| format!("{} / {}", human_size(a as f64, 3), human_size(b as f64, 3));
     row([
         ("BlockIO", json!(pair(read, written))),
@@ -71,7 +75,8 @@ fn cache(stats: &Value) -> i64 {
 fn cpu_share(stats: &Value) -> f64 {
     let difference =
         |path: &str| (int(stats, &format!("cpu_stats.{path}")) - int(stats, &format!("precpu_stats.{path}"))) as f64;
-    let (container_delta, system_delta) = (difference("cpu_usage.total_usage"), difference("system_cpu_usage"));
+    let container_delta = difference("cpu_usage.total_usage");
+    let system_delta = difference("system_cpu_usage");
     let cpus = match int(stats, "cpu_stats.online_cpus") {
         0 => at(stats, "cpu_stats.cpu_usage").map_or(0, |usage| array(usage, "percpu_usage").len() as i64),
         n => n,

@@ -18,27 +18,9 @@ pub const LIST: Layout = Layout { min_width: 10, padding: 3 };
 /// Replaces tabs with spaces so that the columns line up.
 pub fn align(text: &str, layout: Layout) -> String {
     let lines: Vec<Vec<&str>> = text.split('\n').map(|line| line.split('\t').collect()).collect();
+    let widths = cell_widths(&lines, layout);
+
     let mut out = String::with_capacity(text.len() * 2);
-    let mut widths: Vec<Vec<usize>> = lines.iter().map(|line| vec![0; line.len().saturating_sub(1)]).collect();
-    let columns = widths.iter().map(Vec::len).max().unwrap_or(0);
-    for column in 0..columns {
-        let mut start = 0;
-        while start < lines.len() {
-            if widths[start].len() <= column {
-                start += 1;
-                continue;
-            }
-            let end = (start..lines.len()).find(|at| widths[*at].len() <= column).unwrap_or(lines.len());
-            let longest = lines[start..end].iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-            // An empty column still gets the minimum width. Go's `tabwriter` does the same unless its
-            // `DiscardEmptyColumns` option is set.
-            let width = (longest + layout.padding).max(layout.min_width);
-            for line in &mut widths[start..end] {
-                line[column] = width;
-            }
-            start = end;
-        }
-    }
     for (at, line) in lines.iter().enumerate() {
         if at > 0 {
             out.push('\n');
@@ -51,6 +33,34 @@ pub fn align(text: &str, layout: Layout) -> String {
         }
     }
     out
+}
+
+/// Returns the width of each cell that ends with a tab, by line and column.
+fn cell_widths(lines: &[Vec<&str>], layout: Layout) -> Vec<Vec<usize>> {
+    let mut widths: Vec<Vec<usize>> = lines.iter().map(|line| vec![0; line.len().saturating_sub(1)]).collect();
+    let columns = widths.iter().map(Vec::len).max().unwrap_or(0);
+
+    for column in 0..columns {
+        // Each run of lines that have this column gets its own width.
+        let mut start = 0;
+        while start < lines.len() {
+            if widths[start].len() <= column {
+                start += 1;
+                continue;
+            }
+
+            let end = (start..lines.len()).find(|at| widths[*at].len() <= column).unwrap_or(lines.len());
+            let longest = lines[start..end].iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+            // An empty column still gets the minimum width. Go's `tabwriter` does the same unless its
+            // `DiscardEmptyColumns` option is set.
+            let width = (longest + layout.padding).max(layout.min_width);
+            for line in &mut widths[start..end] {
+                line[column] = width;
+            }
+            start = end;
+        }
+    }
+    widths
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use super::list::Kind;
 use super::units::human_duration;
 use super::{age, capitalize, display_image, ellipsis, natural_order, row, short_id};
-use crate::spec::json::{array, at, int, text};
+use crate::spec::json::{array, int, text};
 use docker_api::time::UnixTime;
 use serde_json::{Value, json};
 
@@ -46,14 +46,12 @@ pub fn list_rows(mut tasks: Vec<Named>, now: UnixTime, trunc: bool, indent: bool
         natural_order(&name(a), &name(b))
             .then_with(|| age(text(&a.task, "CreatedAt"), now).cmp(&age(text(&b.task, "CreatedAt"), now)))
     });
+
     let mut previous = String::new();
     let mut rows = Vec::with_capacity(tasks.len());
     for task in &tasks {
         let name = name(task);
-        let shown = match indent && name == previous {
-            true => format!(" \\_ {name}"),
-            false => name.clone(),
-        };
+        let shown = if indent && name == previous { format!(" \\_ {name}") } else { name.clone() };
         previous = name;
         rows.push(list_row(task, shown, now, trunc));
     }
@@ -72,6 +70,7 @@ fn list_row(named: &Named, name: String, now: UnixTime, trunc: bool) -> Value {
     let task = &named.task;
     let id = text(task, "ID");
     let image = text(task, "Spec.ContainerSpec.Image");
+
     let mut error = text(task, "Status.Err").to_owned();
     if trunc {
         error = ellipsis(&error, 30);
@@ -79,12 +78,13 @@ fn list_row(named: &Named, name: String, now: UnixTime, trunc: bool) -> Value {
     if !error.is_empty() {
         error = format!("\"{error}\"");
     }
-    let ports: Vec<String> = at(task, "Status.PortStatus")
-        .map_or(&[][..], |status| array(status, "Ports"))
+
+    let ports: Vec<String> = array(&task["Status"]["PortStatus"], "Ports")
         .iter()
         .map(|port| format!("*:{}->{}/{}", int(port, "PublishedPort"), int(port, "TargetPort"), text(port, "Protocol")))
         .collect();
     let since = human_duration(age(text(task, "Status.Timestamp"), now)).to_lowercase();
+
     row([
         ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
         ("Name", json!(name)),

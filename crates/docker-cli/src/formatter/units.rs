@@ -26,6 +26,7 @@ pub fn significant(value: f64, digits: usize) -> String {
     if value == 0.0 {
         return "0".into();
     }
+
     // Round the number before reading its exponent, because rounding can change the exponent. For example, 999.96
     // rounded to four digits is 1000.
     let scientific = format!("{value:.*e}", digits.saturating_sub(1));
@@ -35,15 +36,13 @@ pub fn significant(value: f64, digits: usize) -> String {
         let mantissa = trim_zeros(mantissa);
         return format!("{mantissa}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs());
     }
+
     let decimals = (digits as i32 - 1 - exponent).max(0) as usize;
     trim_zeros(&format!("{value:.decimals$}")).to_owned()
 }
 
 fn trim_zeros(text: &str) -> &str {
-    match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.'),
-        false => text,
-    }
+    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }
 }
 
 #[cfg(test)]

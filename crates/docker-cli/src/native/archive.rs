@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 
 use bytes::Bytes;
@@ -16,9 +16,32 @@ use crate::context::{Choice, Chooser, FileKind, Packing, Renamed};
 
 type ChunkSender = mpsc::Sender<Result<Bytes, String>>;
 
-pub fn look(path: &str, follow: bool) -> Result<FileKind, String> {
+/// An archive can't be created or extracted.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ArchiveError {
+    #[error("{path}: directories are nested more than 256 levels deep")]
+    TooDeep { path: PathBuf },
+    #[error("cannot overwrite non-directory {at:?} with directory {folder:?}")]
+    NotADirectory { at: PathBuf, folder: PathBuf },
+    #[error("cannot overwrite directory {at:?} with non-directory {folder:?}")]
+    IsADirectory { at: PathBuf, folder: PathBuf },
+    #[error("the archive contains an unsafe path: {path}")]
+    UnsafePath { path: PathBuf },
+    #[error("the archive contains a path through a symlink: {path}")]
+    ThroughSymlink { path: PathBuf },
+    #[error("{}", reason(.0))]
+    Io(#[from] io::Error),
+    #[error("lstat {path}: {}", reason(.source))]
+    Stat { path: String, source: io::Error },
+    #[error("{path}: {}", reason(.source))]
+    File { path: PathBuf, source: io::Error },
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
+}
+
+pub fn look(path: &str, follow: bool) -> io::Result<FileKind> {
     let found = if follow { fs::metadata(path) } else { fs::symlink_metadata(path) };
-    let kind = found.map_err(|error| reason(&error))?.file_type();
+    let kind = found?.file_type();
     Ok(match kind {
         kind if kind.is_file() => FileKind::File,
         kind if kind.is_dir() => FileKind::Folder,
@@ -29,27 +52,31 @@ pub fn look(path: &str, follow: bool) -> Result<FileKind, String> {
 
 /// Starts creating a tar archive in the background and returns it as a stream. If a file can't be read, the stream
 /// yields an error.
-pub fn pack(packing: Packing) -> Result<ByteStream, String> {
+pub fn pack(packing: Packing) -> Result<ByteStream, ArchiveError> {
     let path = PathBuf::from(&packing.path);
     let path = if packing.follow { fs::canonicalize(&path) } else { fs::symlink_metadata(&path).map(|_| path) };
-    let path = path.map_err(|error| format!("lstat {}: {}", packing.path, reason(&error)))?;
+    let path = path.map_err(|source| ArchiveError::Stat { path: packing.path.clone(), source })?;
+
     let (sender, pieces) = mpsc::channel(4);
-    tokio::task::spawn_blocking(move || {
-        let writer = io::BufWriter::with_capacity(64 << 10, ChannelWriter(sender.clone()));
-        let mut packer =
-            Packer { tar: tar::Builder::new(writer), chooser: packing.chooser, roots: packing.roots, depth: 0 };
-        packer.tar.follow_symlinks(false);
-        let packed = packer.add(&path, Path::new(&packing.name), "");
-        let packed = packed.and_then(|()| packer.tar.finish().map_err(|error| reason(&error)));
-        if let Err(error) = packed {
-            // Send the error before the tar builder is dropped. Dropping the builder writes the end-of-archive marker,
-            // which would make the archive look complete.
-            let _ = sender.blocking_send(Err(error));
-        }
-    });
+    tokio::task::spawn_blocking(move || write_archive(&path, packing, &sender));
     Ok(Box::pin(futures_util::stream::unfold(pieces, |mut pieces| async move {
         pieces.recv().await.map(|piece| (piece, pieces))
     })))
+}
+
+fn write_archive(path: &Path, packing: Packing, sender: &ChunkSender) {
+    let writer = io::BufWriter::with_capacity(64 << 10, ChannelWriter(sender.clone()));
+    let mut packer =
+        Packer { tar: tar::Builder::new(writer), chooser: packing.chooser, roots: packing.roots, depth: 0 };
+    packer.tar.follow_symlinks(false);
+
+    let packed = packer.add(path, Path::new(&packing.name), "");
+    let packed = packed.and_then(|()| packer.tar.finish().map_err(ArchiveError::Io));
+    if let Err(error) = packed {
+        // Send the error before the tar builder is dropped. Dropping the builder writes the end-of-archive marker,
+        // which would make the archive look complete.
+        let _ = sender.blocking_send(Err(error.to_string()));
+    }
 }
 
 struct ChannelWriter(ChunkSender);
@@ -75,29 +102,29 @@ struct Packer<W: Write> {
 impl<W: Write> Packer<W> {
     /// Adds `path` to the archive recursively. `relative` is `path` without the prefix of the directory that is being
     /// archived. The callback that decides which files to include receives `relative`.
-    fn add(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), String> {
-        let failed = |error: io::Error| format!("{}: {}", path.display(), reason(&error));
+    fn add(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), ArchiveError> {
+        let failed = |source| ArchiveError::File { path: path.to_owned(), source };
         let metadata = fs::symlink_metadata(path).map_err(failed)?;
         if metadata.file_type().is_socket() {
             return Ok(());
         }
-        let is_folder = metadata.is_dir();
-        match &self.chooser {
-            Some(chooser) if !relative.is_empty() && chooser(relative) == Choice::LeftOut => return Ok(()),
-            Some(chooser) if !relative.is_empty() && chooser(relative) == Choice::Searched => {}
-            _ => self.add_entry(path, name, &metadata).map_err(failed)?,
+
+        let choice = match &self.chooser {
+            Some(chooser) if !relative.is_empty() => chooser(relative),
+            _ => Choice::Packed,
+        };
+        if choice == Choice::Packed {
+            self.add_entry(path, name, &metadata).map_err(failed)?;
         }
-        if !is_folder {
+        if choice == Choice::LeftOut || !metadata.is_dir() {
             return Ok(());
         }
+
         if self.depth == 256 {
-            return Err(format!("{}: directories are nested more than 256 levels deep", path.display()));
+            return Err(ArchiveError::TooDeep { path: path.to_owned() });
         }
         self.depth += 1;
-        let names = fs::read_dir(path).and_then(|all| all.map(|entry| entry.map(|entry| entry.file_name())).collect());
-        let mut names: Vec<_> = names.map_err(failed)?;
-        names.sort();
-        for inner in names {
+        for inner in sorted_names(path).map_err(failed)? {
             let shown = inner.to_string_lossy();
             let relative = if relative.is_empty() { shown.into_owned() } else { format!("{relative}/{shown}") };
             self.add(&path.join(&inner), &name.join(&inner), &relative)?;
@@ -113,6 +140,7 @@ impl<W: Write> Packer<W> {
             header.set_uid(0);
             header.set_gid(0);
         }
+
         if metadata.is_symlink() {
             return self.tar.append_link(&mut header, name, fs::read_link(path)?);
         }
@@ -126,9 +154,18 @@ impl<W: Write> Packer<W> {
     }
 }
 
+fn sorted_names(folder: &Path) -> io::Result<Vec<std::ffi::OsString>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        names.push(entry?.file_name());
+    }
+    names.sort();
+    Ok(names)
+}
+
 /// Extracts an archive. Symlinks in the archive may point anywhere, which is safe because files are never written
 /// through a symlink.
-pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) -> Result<(), String> {
+pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) -> Result<(), ArchiveError> {
     let (sender, pieces) = mpsc::channel(4);
     let unpacking = tokio::task::spawn_blocking(move || {
         unpack_all(ChannelReader { pieces, piece: Bytes::new() }, &folder, &renamed)
@@ -139,7 +176,7 @@ pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) 
         }
     }
     drop(sender);
-    unpacking.await.map_err(|error| error.to_string())?
+    unpacking.await?
 }
 
 struct ChannelReader {
@@ -161,77 +198,99 @@ impl Read for ChannelReader {
     }
 }
 
-fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<(), String> {
-    let (mut links, mut folders) = (BTreeSet::new(), Vec::new());
+fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<(), ArchiveError> {
+    let mut unpacker = Unpacker { folder, renamed, links: BTreeSet::new(), modes: Vec::new() };
     let mut archive = tar::Archive::new(archive);
-    for entry in archive.entries().map_err(|error| reason(&error))? {
-        let mut entry = entry.map_err(|error| reason(&error))?;
-        let target = |path: &Path| target(path, folder, renamed, &links);
-        let path = entry.path().map_err(|error| reason(&error))?.into_owned();
-        let Some(at) = target(&path)? else { continue };
-        let failed = |error: io::Error| format!("{}: {}", at.display(), reason(&error));
-        if let Some(parent) = at.parent() {
-            fs::create_dir_all(parent).map_err(failed)?;
-        }
-        let existing = fs::symlink_metadata(&at).ok();
-        match entry.header().entry_type() {
-            tar::EntryType::Directory => {
-                if existing.is_some_and(|existing| !existing.is_dir()) && !at.is_dir() {
-                    return Err(format!("cannot overwrite non-directory {at:?} with directory {folder:?}"));
-                }
-                fs::create_dir_all(&at).map_err(failed)?;
-                // Wait until everything is extracted before setting the directory's permissions, because files couldn't
-                // be extracted into a read-only directory.
-                folders.push((at, entry.header().mode().unwrap_or(0o755)));
-                continue;
-            }
-            _ if existing.as_ref().is_some_and(fs::Metadata::is_dir) => {
-                return Err(format!("cannot overwrite directory {at:?} with non-directory {folder:?}"));
-            }
-            tar::EntryType::Link => {
-                let link_target = entry.link_name().ok().flatten().unwrap_or_default().into_owned();
-                if let Some(link_target) = target(&link_target)? {
-                    let _ = fs::remove_file(&at);
-                    fs::hard_link(link_target, &at).map_err(failed)?;
-                }
-                continue;
-            }
-            tar::EntryType::Symlink => drop(links.insert(at.clone())),
-            tar::EntryType::Regular | tar::EntryType::Continuous | tar::EntryType::GNUSparse => {}
-            // Skip the container's devices and FIFOs.
-            _ => continue,
-        }
-        let _ = fs::remove_file(&at);
-        entry.unpack(&at).map_err(failed)?;
+    for entry in archive.entries()? {
+        unpacker.extract(entry?)?;
     }
-    for (folder, mode) in folders.into_iter().rev() {
-        use std::os::unix::fs::PermissionsExt;
+
+    for (folder, mode) in unpacker.modes.into_iter().rev() {
         let _ = fs::set_permissions(folder, fs::Permissions::from_mode(mode & 0o777));
     }
     Ok(())
 }
 
-/// Returns the destination of an entry. Rejects paths that contain `..` or pass through a symlink from the archive.
-fn target(path: &Path, folder: &Path, renamed: &Renamed, links: &BTreeSet<PathBuf>) -> Result<Option<PathBuf>, String> {
-    let mut parts = Vec::new();
-    for part in path.components() {
-        match part {
-            Component::Normal(part) => parts.push(part),
-            Component::CurDir | Component::RootDir => {}
-            _ => return Err(format!("the archive contains an unsafe path: {}", path.display())),
+struct Unpacker<'a> {
+    folder: &'a Path,
+    renamed: &'a Renamed,
+    /// The symlinks that have been extracted.
+    links: BTreeSet<PathBuf>,
+    /// The directories' permissions. They are set last, because a read-only directory couldn't be filled.
+    modes: Vec<(PathBuf, u32)>,
+}
+
+impl Unpacker<'_> {
+    fn extract(&mut self, mut entry: tar::Entry<'_, impl Read>) -> Result<(), ArchiveError> {
+        let path = entry.path()?.into_owned();
+        let Some(at) = self.target(&path)? else { return Ok(()) };
+        let failed = |source| ArchiveError::File { path: at.clone(), source };
+        if let Some(parent) = at.parent() {
+            fs::create_dir_all(parent).map_err(failed)?;
         }
-    }
-    let mut at = folder.to_owned();
-    if !renamed.below.is_empty() {
-        at.push(&renamed.below);
-    }
-    for part in parts.iter().skip(renamed.without) {
-        if links.contains(&at) {
-            return Err(format!("the archive contains a path through a symlink: {}", path.display()));
+
+        let existing = fs::symlink_metadata(&at).ok();
+        let kind = entry.header().entry_type();
+        match kind {
+            tar::EntryType::Directory => {
+                if existing.is_some_and(|existing| !existing.is_dir()) && !at.is_dir() {
+                    return Err(ArchiveError::NotADirectory { at, folder: self.folder.to_owned() });
+                }
+                fs::create_dir_all(&at).map_err(failed)?;
+                self.modes.push((at, entry.header().mode().unwrap_or(0o755)));
+            }
+            _ if existing.as_ref().is_some_and(fs::Metadata::is_dir) => {
+                return Err(ArchiveError::IsADirectory { at, folder: self.folder.to_owned() });
+            }
+            tar::EntryType::Link => {
+                let link_target = entry.link_name().ok().flatten().unwrap_or_default().into_owned();
+                if let Some(link_target) = self.target(&link_target)? {
+                    let _ = fs::remove_file(&at);
+                    fs::hard_link(link_target, &at).map_err(failed)?;
+                }
+            }
+            tar::EntryType::Symlink
+            | tar::EntryType::Regular
+            | tar::EntryType::Continuous
+            | tar::EntryType::GNUSparse => {
+                if kind.is_symlink() {
+                    self.links.insert(at.clone());
+                }
+                let _ = fs::remove_file(&at);
+                entry.unpack(&at).map_err(failed)?;
+            }
+            // Skip the container's devices and FIFOs.
+            _ => {}
         }
-        at.push(part);
+        Ok(())
     }
-    Ok((at != folder || path.components().count() == 0).then_some(at))
+
+    /// Returns the destination of an entry. Rejects paths that contain `..` or pass through a symlink from the archive.
+    fn target(&self, path: &Path) -> Result<Option<PathBuf>, ArchiveError> {
+        let mut parts = Vec::new();
+        for part in path.components() {
+            match part {
+                Component::Normal(part) => parts.push(part),
+                Component::CurDir | Component::RootDir => {}
+                _ => return Err(ArchiveError::UnsafePath { path: path.to_owned() }),
+            }
+        }
+
+        let mut at = self.folder.to_owned();
+        if !self.renamed.below.is_empty() {
+            at.push(&self.renamed.below);
+        }
+        for part in parts.iter().skip(self.renamed.without) {
+            if self.links.contains(&at) {
+                return Err(ArchiveError::ThroughSymlink { path: path.to_owned() });
+            }
+            at.push(part);
+        }
+
+        // Skip an entry, such as `./`, that names the destination directory itself.
+        let is_destination = at == self.folder && path.components().count() > 0;
+        Ok(if is_destination { None } else { Some(at) })
+    }
 }
 
 #[cfg(test)]
@@ -261,10 +320,12 @@ mod tests {
     fn extraction_cannot_escape_the_directory() {
         use tar::EntryType::{Link, Regular, Symlink};
         let dir = tempfile::tempdir().unwrap();
-        let (inside, outside) = (dir.path().join("in"), dir.path().join("out"));
+        let inside = dir.path().join("in");
+        let outside = dir.path().join("out");
         fs::create_dir_all(&inside).unwrap();
         fs::create_dir_all(&outside).unwrap();
         fs::write(outside.join("secret"), "old").unwrap();
+
         let link_target = outside.to_str().unwrap();
         let cases: [&[(&str, tar::EntryType, &str)]; 4] = [
             &[("../out/new", Regular, "x")],
@@ -276,6 +337,7 @@ mod tests {
             assert!(unpack_all(archive(case).as_slice(), &inside, &Renamed::default()).is_err(), "{case:?}");
         }
         assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
+
         // Extracting a file replaces an existing symlink instead of writing to the symlink's target.
         unpack_all(archive(&[("l", Regular, "x")]).as_slice(), &inside, &Renamed::default()).unwrap();
         assert_eq!(fs::read_to_string(inside.join("l")).unwrap(), "x");

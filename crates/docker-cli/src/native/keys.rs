@@ -8,29 +8,21 @@ pub struct DetachKeys {
     matched: usize,
 }
 
+/// A detach sequence names a key that doesn't exist.
+#[derive(Debug, thiserror::Error)]
+#[error("Unknown character: '{key}'")]
+pub struct UnknownKey {
+    key: String,
+}
+
 impl DetachKeys {
     /// Parses a detach key sequence such as `ctrl-p,ctrl-q`. An empty string selects the default, which is
     /// `ctrl-p,ctrl-q`.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, UnknownKey> {
         let text = if text.is_empty() { "ctrl-p,ctrl-q" } else { text };
         let mut sequence = Vec::new();
         for key in text.split(',') {
-            let byte = match key.strip_prefix("ctrl-") {
-                Some(name) => match name.as_bytes() {
-                    [c @ b'a'..=b'z'] => c - b'a' + 1,
-                    b"@" => 0,
-                    b"[" => 27,
-                    b"\\" => 28,
-                    b"]" => 29,
-                    b"^" => 30,
-                    b"_" => 31,
-                    _ => return Err(format!("Unknown character: '{key}'")),
-                },
-                None if key.len() == 1 && key.is_ascii() => key.as_bytes()[0],
-                None if key == "DEL" => 127,
-                None => return Err(format!("Unknown character: '{key}'")),
-            };
-            sequence.push(byte);
+            sequence.push(key_byte(key).ok_or_else(|| UnknownKey { key: key.to_owned() })?);
         }
         Ok(Self { sequence, matched: 0 })
     }
@@ -47,6 +39,7 @@ impl DetachKeys {
                 }
                 continue;
             }
+
             // The keys that were held back turned out not to be the detach sequence, so forward them to the container.
             out.extend_from_slice(&self.sequence[..self.matched]);
             self.matched = 0;
@@ -58,6 +51,26 @@ impl DetachKeys {
         }
         (out, false)
     }
+}
+
+/// Returns the byte that a terminal sends for a key such as `a` or `ctrl-p`.
+fn key_byte(key: &str) -> Option<u8> {
+    let byte = match key.strip_prefix("ctrl-") {
+        Some(name) => match name.as_bytes() {
+            [c @ b'a'..=b'z'] => c - b'a' + 1,
+            b"@" => 0,
+            b"[" => 27,
+            b"\\" => 28,
+            b"]" => 29,
+            b"^" => 30,
+            b"_" => 31,
+            _ => return None,
+        },
+        None if key.len() == 1 && key.is_ascii() => key.as_bytes()[0],
+        None if key == "DEL" => 127,
+        None => return None,
+    };
+    Some(byte)
 }
 
 #[cfg(test)]

@@ -5,8 +5,23 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::io::AsyncReadExt;
+
+/// A file can't be read or written as a stream.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StreamError {
+    #[error("is a directory")]
+    IsDirectory,
+    #[error("invalid output path: stat {folder}: no such file or directory")]
+    MissingParent { folder: PathBuf },
+    #[error("{message}")]
+    Content { message: String },
+    #[error("{}", reason(.0))]
+    Io(#[from] std::io::Error),
+    #[error("open {path}: {}", reason(.source))]
+    Open { path: PathBuf, source: std::io::Error },
+}
 
 /// Writes to standard output. On a broken pipe, exits as if killed by SIGPIPE.
 pub fn out(bytes: &[u8]) {
@@ -28,12 +43,12 @@ fn write_or_exit(mut stream: impl Write, bytes: &[u8]) {
 }
 
 /// Opens a file, or standard input if `path` is `None`, as a byte stream.
-pub fn open(path: Option<&str>) -> Result<ByteStream, String> {
+pub fn open(path: Option<&str>) -> Result<ByteStream, StreamError> {
     match path {
         Some(path) => {
-            let file = std::fs::File::open(path).map_err(|e| reason(&e))?;
+            let file = std::fs::File::open(path)?;
             if file.metadata().is_ok_and(|m| m.is_dir()) {
-                return Err("is a directory".into());
+                return Err(StreamError::IsDirectory);
             }
             Ok(stream(tokio::fs::File::from_std(file)))
         }
@@ -42,34 +57,34 @@ pub fn open(path: Option<&str>) -> Result<ByteStream, String> {
 }
 
 /// Writes a file atomically by renaming a temporary file in the same directory.
-pub async fn write(path: &str, mut content: ByteStream) -> Result<(), String> {
+pub async fn write(path: &str, mut content: ByteStream) -> Result<(), StreamError> {
     let path = Path::new(path);
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if !folder.is_dir() {
-        return Err(format!("invalid output path: stat {}: no such file or directory", folder.display()));
+        return Err(StreamError::MissingParent { folder: folder.to_owned() });
     }
+
     if std::fs::symlink_metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
         // Write directly to a device or pipe instead of replacing it.
-        return copy_to_file(
-            &mut std::fs::File::options().write(true).open(path).map_err(|e| reason(&e))?,
-            &mut content,
-        )
-        .await;
+        let mut file = std::fs::File::options().write(true).open(path)?;
+        return copy_to_file(&mut file, &mut content).await;
     }
+
     let temp_path = folder.join(format!(".docker_temp_{}", std::process::id()));
     let opened = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path);
-    let mut file = opened.map_err(|e| format!("open {}: {}", temp_path.display(), reason(&e)))?;
+    let mut file = opened.map_err(|source| StreamError::Open { path: temp_path.clone(), source })?;
     let written = copy_to_file(&mut file, &mut content).await;
-    let written = written.and_then(|()| std::fs::rename(&temp_path, path).map_err(|e| reason(&e)));
+    let written = written.and_then(|()| std::fs::rename(&temp_path, path).map_err(StreamError::Io));
     if written.is_err() {
         let _ = std::fs::remove_file(&temp_path);
     }
     written
 }
 
-async fn copy_to_file(file: &mut std::fs::File, content: &mut ByteStream) -> Result<(), String> {
+async fn copy_to_file(file: &mut std::fs::File, content: &mut ByteStream) -> Result<(), StreamError> {
     while let Some(piece) = content.next().await {
-        file.write_all(&piece?).map_err(|e| reason(&e))?;
+        let piece = piece.map_err(|message| StreamError::Content { message })?;
+        file.write_all(&piece)?;
     }
     Ok(())
 }

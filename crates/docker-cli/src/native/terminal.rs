@@ -53,37 +53,25 @@ impl Conversation for Upgraded {
     }
 }
 
-enum Ended {
-    Output(Result),
-    Detached,
-}
-
+/// Copies data both ways until the container closes the stream. Returns `true` if the user detached instead.
 async fn run(stream: Upgraded, client: &Client, options: AttachOptions) -> Result<bool> {
     let is_terminal = std::io::stdin().is_terminal();
-    let _raw = match options.tty && options.stdin && is_terminal {
-        true => Some(Mode::raw()?),
-        false => None,
+    let _raw_mode = if options.tty && options.stdin && is_terminal { Some(Mode::raw()?) } else { None };
+    let keys = if options.tty && is_terminal {
+        Some(DetachKeys::parse(&options.detach_keys).map_err(CliError::from_error)?)
+    } else {
+        None
     };
-    let keys = match options.tty && is_terminal {
-        true => Some(DetachKeys::parse(&options.detach_keys).map_err(CliError::new)?),
-        false => None,
-    };
-    let output = async { Ended::Output(copy_output(stream.read, options.tty).await) };
-    let input = async {
-        // Keep going after EOF on standard input, because the container may still produce output.
-        if !options.stdin || !copy_input(stream.write, keys).await {
-            std::future::pending::<()>().await;
-        }
-        Ended::Detached
-    };
+
+    // All four run concurrently, until the first one ends.
+    let output = copy_output(stream.read, options.tty);
+    let detached =
+        async { if options.stdin { copy_input(stream.write, keys).await } else { std::future::pending().await } };
     let size = forward_resizes(client, options.resize.as_deref());
     let signals = forward_signals(client, stream.caught, options.signals.as_deref());
     tokio::select! {
-        outcome = output => match outcome {
-            Ended::Output(result) => result.map(|()| false),
-            Ended::Detached => Ok(true),
-        },
-        _ = input => Ok(true),
+        result = output => result.map(|()| false),
+        () = detached => Ok(true),
         () = size => Ok(false),
         error = signals => Err(error),
     }
@@ -100,6 +88,7 @@ async fn copy_output(mut read: ReadHalf<Socket>, raw: bool) -> Result {
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => return Ok(()),
             Err(error) => return Err(CliError::new(format!("error during connect: {error}"))),
         };
+
         if raw {
             stdio::out(&buffer[..n]);
             continue;
@@ -112,8 +101,8 @@ async fn copy_output(mut read: ReadHalf<Socket>, raw: bool) -> Result {
     }
 }
 
-/// Forwards standard input. Returns `true` if the user detached.
-async fn copy_input(mut write: WriteHalf<Socket>, mut keys: Option<DetachKeys>) -> bool {
+/// Forwards standard input, and returns only if the user detaches. After EOF, the container may still produce output.
+async fn copy_input(mut write: WriteHalf<Socket>, mut keys: Option<DetachKeys>) {
     let mut stdin = tokio::io::stdin();
     let mut buffer = vec![0; 8 * 1024];
     loop {
@@ -125,17 +114,18 @@ async fn copy_input(mut write: WriteHalf<Socket>, mut keys: Option<DetachKeys>) 
             Some(keys) => keys.filter(&buffer[..n]),
             None => (buffer[..n].to_vec(), false),
         };
+
         if write.write_all(&bytes).await.and(write.flush().await).is_err() {
             break;
         }
         if detached {
-            return true;
+            return;
         }
     }
+
     // Half-close the connection to signal EOF. The read side stays open.
     let _ = write.shutdown().await;
-    std::future::pending::<()>().await;
-    false
+    std::future::pending().await
 }
 
 /// Sends the terminal size to the engine, initially and after each resize. Never returns.
@@ -143,23 +133,26 @@ async fn forward_resizes(client: &Client, path: Option<&str>) {
     let changes = signal(SignalKind::window_change());
     if let (Some(path), Ok(mut changes)) = (path, changes) {
         loop {
-            if let Some((rows, columns)) = size() {
-                let query = Resize { height: Some(rows), width: Some(columns) }.to_query();
-                // Retry, because the engine rejects resize requests until the container has started. Until a request
-                // succeeds, the container keeps the terminal size that it was created with.
-                for _ in 0..10 {
-                    if client.post(path, &query, None).await.is_ok() {
-                        break;
-                    }
-                    tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-                }
-            }
+            send_size(client, path).await;
             if changes.recv().await.is_none() {
                 break;
             }
         }
     }
     std::future::pending().await
+}
+
+async fn send_size(client: &Client, path: &str) {
+    let Some((rows, columns)) = size() else { return };
+    let query = Resize { height: Some(rows), width: Some(columns) }.to_query();
+    // Retry, because the engine rejects resize requests until the container has started. Until a request
+    // succeeds, the container keeps the terminal size that it was created with.
+    for _ in 0..10 {
+        if client.post(path, &query, None).await.is_ok() {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    }
 }
 
 /// The number of SIGINT or SIGTERM signals after which the CLI exits, even if the container keeps running.
@@ -170,25 +163,32 @@ async fn forward_signals(client: &Client, mut caught: Caught, path: Option<&str>
     let Some(path) = path else {
         return std::future::pending().await;
     };
+
     let mut interrupts = 0;
     loop {
-        let name = std::future::poll_fn(|cx| {
-            for (name, stream) in &mut caught {
-                if stream.poll_recv(cx).is_ready() {
-                    return std::task::Poll::Ready(*name);
-                }
-            }
-            std::task::Poll::Pending
-        })
-        .await;
+        let name = next_signal(&mut caught).await;
         interrupts += usize::from(["INT", "TERM"].contains(&name));
         if interrupts == MAX_INTERRUPTS {
             return CliError::new(format!("\ngot {MAX_INTERRUPTS} SIGTERM/SIGINTs, forcefully exiting"));
         }
+
         let query = KillContainer { signal: name.into() }.to_query();
         // Ignore errors, because the container may have just exited.
         let _ = client.post(path, &query, None).await;
     }
+}
+
+/// Waits for any of the signals and returns its name.
+async fn next_signal(caught: &mut Caught) -> &'static str {
+    std::future::poll_fn(|cx| {
+        for (name, stream) in caught.iter_mut() {
+            if stream.poll_recv(cx).is_ready() {
+                return std::task::Poll::Ready(*name);
+            }
+        }
+        std::task::Poll::Pending
+    })
+    .await
 }
 
 /// Returns the terminal's rows and columns, if there is a terminal.

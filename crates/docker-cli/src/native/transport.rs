@@ -49,13 +49,11 @@ async fn exchange(
     let mut builder = http::Request::builder().method(request.method).uri(&request.target);
     // Engines require a `Host` header. A connection over a Unix socket or SSH has no HTTP host name, so send a
     // placeholder in that case.
-    builder = builder.header(
-        "Host",
-        match &endpoint.address {
-            Address::Tcp(address) => address.as_str(),
-            _ => "docker",
-        },
-    );
+    let host = match &endpoint.address {
+        Address::Tcp(address) => address.as_str(),
+        _ => "docker",
+    };
+    builder = builder.header("Host", host);
     builder = builder.header("User-Agent", concat!("Docker-Client/swarmlab-", env!("CARGO_PKG_VERSION")));
     for (name, value) in request.headers {
         builder = builder.header(name, value);
@@ -63,6 +61,7 @@ async fn exchange(
     if upgrade {
         builder = builder.header("Connection", "Upgrade").header("Upgrade", "tcp");
     }
+
     let (kind, body) = match request.body {
         Body::Empty if request.method == "POST" => (Some("text/plain"), boxed(Empty::new())),
         Body::Empty => (None, boxed(Empty::new())),
@@ -75,6 +74,7 @@ async fn exchange(
     if let Some(kind) = kind {
         builder = builder.header("Content-Type", kind);
     }
+
     let request = builder.body(body).map_err(|e| ClientError::Broken(e.to_string()))?;
     http_connection::send(connect(endpoint).await?, request).await.map_err(broken)
 }

@@ -32,14 +32,23 @@ impl Display {
                 None => format!("{}: {}\n", message.id, message.text),
             };
         };
+
         let mut out = String::new();
-        let line = self.lines.iter().position(|id| *id == message.id).unwrap_or_else(|| {
-            self.lines.push(message.id.clone());
-            out.push('\n');
-            self.lines.len() - 1
-        });
+        let line = match self.lines.iter().position(|id| *id == message.id) {
+            Some(line) => line,
+            None => {
+                self.lines.push(message.id.clone());
+                out.push('\n');
+                self.lines.len() - 1
+            }
+        };
+
+        // Move the cursor up to the line, erase and rewrite it, and move back down.
         let up = self.lines.len() - line;
-        let bar = message.bar.filter(|_| columns > MIN_BAR_WIDTH).map_or(String::new(), bar);
+        let bar = match message.bar {
+            Some(progress) if columns > MIN_BAR_WIDTH => bar(progress),
+            _ => String::new(),
+        };
         out.push_str(&format!(
             "\x1b[{up}A\x1b[2K\r{}: {} {bar}{}\r\x1b[{up}B",
             message.id, message.text, message.counts

@@ -38,22 +38,46 @@ impl Job {
             tasks.iter().filter(|task| int(task, "JobIteration.Index") == self.iteration).collect();
         let mut out = Vec::new();
         if !self.started {
-            if self.global {
-                if tasks.is_empty() {
-                    return (vec![Message::new("job progress", "waiting for tasks")], false);
-                }
-                let nodes: BTreeSet<String> = current.iter().map(|task| text(task, "NodeID").to_owned()).collect();
-                self.total = nodes.len() as u64;
-                self.nodes = Some(nodes);
+            if self.global && tasks.is_empty() {
+                return (vec![Message::new("job progress", "waiting for tasks")], false);
             }
-            self.overall(0, 0, &mut out);
-            if !self.global && self.total <= MAX_BARS {
-                out.extend((1..=self.total).map(|slot| Message::new(format!("{slot}/{}", self.total), " ")));
-            }
-            self.started = true;
+            self.start(&current, &mut out);
         }
+
+        let mut running = 0;
+        let mut complete = 0;
+        for ((slot, node), task) in &self.choose(&current) {
+            if self.total <= MAX_BARS {
+                let id = if self.global { (*node).to_owned() } else { format!("{}/{}", slot + 1, self.total) };
+                out.extend(task_message(id, task, STEPS, false));
+            }
+            running += u64::from(observed(task) < rank("complete"));
+            complete += u64::from(text(task, "Status.State") == "complete");
+        }
+
+        self.overall(running, complete, &mut out);
+        (out, complete == self.total)
+    }
+
+    /// Lays out the progress lines. For a global job, the first tasks determine how many have to complete.
+    fn start(&mut self, current: &[&Value], out: &mut Vec<Message>) {
+        if self.global {
+            let nodes: BTreeSet<String> = current.iter().map(|task| text(task, "NodeID").to_owned()).collect();
+            self.total = nodes.len() as u64;
+            self.nodes = Some(nodes);
+        }
+
+        self.overall(0, 0, out);
+        if !self.global && self.total <= MAX_BARS {
+            out.extend((1..=self.total).map(|slot| Message::new(format!("{slot}/{}", self.total), " ")));
+        }
+        self.started = true;
+    }
+
+    /// Picks the task in the earliest state for each slot, or for each node of a global job.
+    fn choose<'a>(&self, current: &[&'a Value]) -> BTreeMap<(i64, &'a str), &'a Value> {
         let mut chosen: BTreeMap<(i64, &str), &Value> = BTreeMap::new();
-        for task in current {
+        for &task in current {
             let node = text(task, "NodeID");
             let known = self.nodes.as_ref().is_none_or(|nodes| nodes.contains(node));
             if !known || desired(task) == 0 || observed(task) == 0 {
@@ -64,17 +88,7 @@ impl Job {
                 chosen.insert(key, task);
             }
         }
-        let (mut running, mut complete) = (0, 0);
-        for ((slot, node), task) in &chosen {
-            if self.total <= MAX_BARS {
-                let id = if self.global { (*node).to_owned() } else { format!("{}/{}", slot + 1, self.total) };
-                out.extend(task_message(id, task, STEPS, false));
-            }
-            running += u64::from(observed(task) < rank("complete"));
-            complete += u64::from(text(task, "Status.State") == "complete");
-        }
-        self.overall(running, complete, &mut out);
-        (out, complete == self.total)
+        chosen
     }
 
     fn overall(&self, running: u64, complete: u64, out: &mut Vec<Message>) {

@@ -1,64 +1,98 @@
 //! Parses address flags: IP and MAC addresses, subnets, `/etc/hosts` entries and search domains.
 
-use super::values::Parse;
+use crate::flags::{CsvError, parse_csv};
 use ipnet::IpNet;
 use std::net::IpAddr;
 
+pub use crate::compat::{dns_search, extra_host, ip_address, link, listen_address, pools, subnet};
+
+/// An invalid address, subnet or domain.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AddressError {
+    #[error("IP address is not correctly formatted: {text}")]
+    Ip { text: String },
+    #[error("bad format for add-host: {text:?}")]
+    HostFormat { text: String },
+    #[error("invalid IP address in add-host: {address:?}")]
+    HostIp { address: String },
+    #[error("{domain} is not a valid domain")]
+    Domain { domain: String },
+    #[error("empty string specified for links")]
+    EmptyLink,
+    #[error("bad format for links: {text}")]
+    LinkFormat { text: String },
+    #[error("invalid CIDR address: {text}")]
+    Cidr { text: String },
+    #[error("invalid proto, expected tcp: {text}")]
+    Protocol { text: String },
+    #[error("parse {url:?}: invalid character {character:?} in host name")]
+    HostCharacter { url: String, character: String },
+    #[error("parse {url:?}: missing ']' in host")]
+    UnclosedBracket { url: String },
+    #[error("invalid bind address format: {text}")]
+    BindFormat { text: String },
+    #[error("parse {url:?}: invalid port {port:?} after host")]
+    Port { url: String, port: String },
+    #[error("invalid string being converted to CIDR: {cidr}")]
+    Pool { cidr: String },
+    #[error(transparent)]
+    Csv(#[from] CsvError),
+}
+
 /// Parses an IP address and returns it in Go's canonical form.
-pub fn ip_address(text: &str) -> Parse<String> {
+pub(crate) fn parse_ip_address(text: &str) -> Result<String, AddressError> {
     match text.trim().parse::<IpAddr>() {
         Ok(ip) => Ok(ip.to_canonical().to_string()),
-        Err(_) => Err(format!("IP address is not correctly formatted: {text}")),
+        Err(_) => Err(AddressError::Ip { text: text.to_owned() }),
     }
 }
 
 /// Parses an `--add-host` or `--host` value into a name and an address.
-pub fn extra_host(text: &str) -> Parse<(String, String)> {
+pub(crate) fn parse_extra_host(text: &str) -> Result<(String, String), AddressError> {
     let split = text.split_once('=').or_else(|| text.split_once(':'));
     let Some((name, address)) = split.filter(|(name, _)| !name.is_empty() && !name.contains(':')) else {
-        return Err(format!("bad format for add-host: {text:?}"));
+        return Err(AddressError::HostFormat { text: text.to_owned() });
     };
+
     let bare = address.strip_prefix('[').and_then(|a| a.strip_suffix(']')).filter(|a| !a.is_empty());
     let bare = bare.unwrap_or(address);
     // The engine replaces the special value `host-gateway` with the address of the machine that runs the container.
     if bare != "host-gateway" && bare.trim().parse::<IpAddr>().is_err() {
-        return Err(format!("invalid IP address in add-host: {bare:?}"));
+        return Err(AddressError::HostIp { address: bare.to_owned() });
     }
     Ok((name.to_owned(), bare.to_owned()))
 }
 
 /// Parses a `--dns-search` value: a domain, or `.` for none.
-pub fn dns_search(text: &str) -> Parse<String> {
+pub(crate) fn parse_dns_search(text: &str) -> Result<String, AddressError> {
     let domain = text.trim_matches(' ');
     if domain == "." {
         return Ok(domain.to_owned());
     }
-    let invalid = || format!("{domain} is not a valid domain");
-    if !domain.contains(|c: char| c.is_ascii_alphabetic()) {
-        return Err(invalid());
-    }
+
     let bare = domain.trim_end();
     let bare = bare.strip_suffix('.').unwrap_or(bare);
-    let is_label = |label: &str| {
-        // Ignore colons at the start of each dot-separated part of the domain, because Docker's validation accepts
-        // them.
-        let label = label.trim_start_matches(':');
-        let inner = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        !label.is_empty() && label.chars().all(inner) && !label.starts_with('-') && !label.ends_with('-')
-    };
-    match bare.len() < 255 && bare.split('.').all(is_label) {
-        true => Ok(bare.to_owned()),
-        false => Err(invalid()),
+    let has_letter = domain.contains(|c: char| c.is_ascii_alphabetic());
+    if !has_letter || bare.len() >= 255 || !bare.split('.').all(is_dns_label) {
+        return Err(AddressError::Domain { domain: domain.to_owned() });
     }
+    Ok(bare.to_owned())
+}
+
+fn is_dns_label(label: &str) -> bool {
+    // Docker's validation accepts leading colons.
+    let label = label.trim_start_matches(':');
+    let inner = |c: char| c.is_ascii_alphanumeric() || c == '-';
+    !label.is_empty() && label.chars().all(inner) && !label.starts_with('-') && !label.ends_with('-')
 }
 
 /// Parses `--link CONTAINER[:ALIAS]` into the container name and the alias.
-pub fn link(text: &str) -> Parse<(String, String)> {
+pub(crate) fn parse_link(text: &str) -> Result<(String, String), AddressError> {
     match text.split(':').collect::<Vec<_>>()[..] {
-        [""] => Err("empty string specified for links".into()),
+        [""] => Err(AddressError::EmptyLink),
         [only] => Ok((only.into(), only.into())),
         [container, alias] => Ok((container.into(), alias.into())),
-        _ => Err(format!("bad format for links: {text}")),
+        _ => Err(AddressError::LinkFormat { text: text.to_owned() }),
     }
 }
 
@@ -82,59 +116,74 @@ pub fn is_mac(text: &str) -> bool {
 
 /// Parses a subnet in the form `ADDRESS/BITS`, as strictly as Go does. The host bits of the address are kept, so
 /// `10.0.0.5/24` doesn't become `10.0.0.0/24`. An IPv4-mapped IPv6 address is converted to IPv4.
-pub fn subnet(text: &str) -> Parse<IpNet> {
-    let read = || {
-        let (address, bits) = text.split_once('/')?;
-        let address: IpAddr = address.parse().ok()?;
-        let bits = bits.parse().ok().filter(|_| bits.len() < 5 && bits.bytes().all(|b| b.is_ascii_digit()))?;
-        let subnet = IpNet::new(address, bits).ok()?;
-        match address.to_canonical() {
-            canonical if canonical == address => Some(subnet),
-            ipv4 => IpNet::new(ipv4, bits.saturating_sub(96)).ok(),
-        }
-    };
-    read().ok_or_else(|| format!("invalid CIDR address: {text}"))
+pub(crate) fn parse_subnet(text: &str) -> Result<IpNet, AddressError> {
+    strict_subnet(text).ok_or_else(|| AddressError::Cidr { text: text.to_owned() })
+}
+
+fn strict_subnet(text: &str) -> Option<IpNet> {
+    let (address, bits) = text.split_once('/')?;
+    let address: IpAddr = address.parse().ok()?;
+    if bits.len() >= 5 || !bits.bytes().all(|b| b.is_ascii_digit()) {
+        return None;
+    }
+    let bits = bits.parse().ok()?;
+
+    let subnet = IpNet::new(address, bits).ok()?;
+    match address.to_canonical() {
+        canonical if canonical == address => Some(subnet),
+        ipv4 => IpNet::new(ipv4, bits.saturating_sub(96)).ok(),
+    }
 }
 
 /// Parses `--listen-addr HOST[:PORT]`. The host defaults to 0.0.0.0 and the port to 2377.
-pub fn listen_address(text: &str) -> Parse<String> {
+pub(crate) fn parse_listen_address(text: &str) -> Result<String, AddressError> {
     const DEFAULT: &str = "0.0.0.0:2377";
     let address = text.strip_prefix("tcp://").unwrap_or(text);
     if address.is_empty() {
         return Ok(DEFAULT.into());
     }
     if address.contains("://") {
-        return Err(format!("invalid proto, expected tcp: {text}"));
+        return Err(AddressError::Protocol { text: text.to_owned() });
     }
+
+    let url = || format!("tcp://{address}");
     let end = address.find(['/', '?', '#']).unwrap_or(address.len());
     let (authority, tail) = address.split_at(end);
     let path = tail.split(['?', '#']).next().unwrap_or("");
-    let failure = |what: String| Err(format!("parse {:?}: {what}", format!("tcp://{address}")));
     if let Some(bad) = authority.chars().find(|c| " \\^`{|}".contains(*c)) {
-        return failure(format!("invalid character {:?} in host name", bad.to_string()));
+        return Err(AddressError::HostCharacter { url: url(), character: bad.to_string() });
     }
-    let (host, port) = match authority.strip_prefix('[').map(|rest| rest.split_once(']')) {
-        Some(None) => return failure("missing ']' in host".into()),
-        // Like Docker, reject a bracketed IPv6 address that has no port. Docker adds a second pair of brackets to such
-        // an address, which makes the address invalid.
-        Some(Some((_, ""))) => return Err(format!("invalid bind address format: {text}")),
-        Some(Some((host, port))) => (host, port),
-        // More than one colon means an IPv6 address without a port.
-        None => match authority.rfind(':') {
-            Some(at) if !authority[..at].contains(':') => authority.split_at(at),
-            Some(at) if authority[at + 1..].bytes().all(|b| b.is_ascii_digit()) => (authority, ""),
-            Some(at) => ("", &authority[at..]),
-            None => (authority, ""),
+
+    // The port keeps its leading colon.
+    let (host, port) = match authority.strip_prefix('[') {
+        Some(bracketed) => match bracketed.split_once(']') {
+            None => return Err(AddressError::UnclosedBracket { url: url() }),
+            // Docker adds a second pair of brackets to an IPv6 address without a port, which makes it invalid.
+            Some((_, "")) => return Err(AddressError::BindFormat { text: text.to_owned() }),
+            Some(parts) => parts,
         },
+        None => split_before_port(authority),
     };
     let digits = match port.strip_prefix(':') {
         Some(digits) if digits.bytes().all(|b| b.is_ascii_digit()) => digits,
         None if port.is_empty() => "",
-        _ => return failure(format!("invalid port {port:?} after host")),
+        _ => return Err(AddressError::Port { url: url(), port: port.to_owned() }),
     };
+
     let host = if host.is_empty() { "0.0.0.0" } else { host };
     let port = if digits.is_empty() { "2377" } else { digits };
     Ok(host_and_port(host, port) + path)
+}
+
+/// Splits an address without brackets into `HOST` and `:PORT`. Either may be empty.
+fn split_before_port(authority: &str) -> (&str, &str) {
+    match authority.rfind(':') {
+        Some(at) if !authority[..at].contains(':') => authority.split_at(at),
+        // More than one colon means an IPv6 address without a port.
+        Some(at) if authority[at + 1..].bytes().all(|b| b.is_ascii_digit()) => (authority, ""),
+        Some(at) => ("", &authority[at..]),
+        None => (authority, ""),
+    }
 }
 
 /// Joins a host and a port, putting an IPv6 address in brackets.
@@ -143,14 +192,15 @@ pub fn host_and_port(host: &str, port: &str) -> String {
 }
 
 /// Parses the comma-separated subnets of `--default-addr-pool`, and clears the address bits after each subnet's prefix.
-pub fn pools(text: &str) -> Parse<Vec<String>> {
-    let invalid = |cidr: &str| format!("invalid string being converted to CIDR: {cidr}");
+pub(crate) fn parse_pools(text: &str) -> Result<Vec<String>, AddressError> {
     // Docker's flag parser, `pflag`, strips all quote characters from the value.
     let bare = text.replace(['"', '\'', '`'], "");
-    crate::flags::csv(&bare)?
-        .iter()
-        .map(|cidr| subnet(cidr.trim()).map(|subnet| subnet.trunc().to_string()).map_err(|_| invalid(cidr)))
-        .collect()
+    let mut pools = Vec::new();
+    for cidr in parse_csv(&bare)? {
+        let pool = strict_subnet(cidr.trim()).ok_or(AddressError::Pool { cidr })?;
+        pools.push(pool.trunc().to_string());
+    }
+    Ok(pools)
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! Parses `--external-ca` values: `protocol=cfssl,url=https://...[,cacert=FILE]`.
 
-use crate::flags::csv;
+use crate::flags::{CsvError, parse_csv};
 use serde_json::{Map, Value, json};
+
+pub use crate::compat::external_ca;
 
 /// An external certificate authority from the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,7 +18,7 @@ pub struct Authority {
 
 impl Authority {
     /// Returns the CA in Engine API format, using `read` to load its certificate.
-    pub fn with_certificate(&self, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Value, String> {
+    pub(crate) fn load_certificate<E>(&self, read: impl Fn(&str) -> Result<String, E>) -> Result<Value, E> {
         let mut spec = self.spec.clone();
         for path in &self.certificates {
             spec["CACert"] = read(path)?.into();
@@ -25,26 +27,45 @@ impl Authority {
     }
 }
 
+/// An invalid `--external-ca` value.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AuthorityError {
+    #[error("invalid field '{field}' must be a key=value pair")]
+    NotAPair { field: String },
+    #[error("unrecognized external CA protocol {value}")]
+    UnknownProtocol { value: String },
+    #[error("the external-ca option needs a protocol= parameter")]
+    MissingProtocol,
+    #[error("the external-ca option needs a url= parameter")]
+    MissingUrl,
+    #[error(transparent)]
+    Csv(#[from] CsvError),
+}
+
 /// Parses an `--external-ca` value.
-pub fn external_ca(text: &str) -> Result<Authority, String> {
-    let (mut protocol, mut url, mut certificates) = (false, None, Vec::new());
+pub(crate) fn parse_external_ca(text: &str) -> Result<Authority, AuthorityError> {
+    let mut has_protocol = false;
+    let mut url = None;
+    let mut certificates = Vec::new();
     let mut options = Map::new();
-    for field in csv(text)? {
+    for field in parse_csv(text)? {
         let Some((key, value)) = field.split_once('=') else {
-            return Err(format!("invalid field '{field}' must be a key=value pair"));
+            return Err(AuthorityError::NotAPair { field });
         };
         match key {
-            "protocol" if value.eq_ignore_ascii_case("cfssl") => protocol = true,
-            "protocol" => return Err(format!("unrecognized external CA protocol {value}")),
+            "protocol" if value.eq_ignore_ascii_case("cfssl") => has_protocol = true,
+            "protocol" => return Err(AuthorityError::UnknownProtocol { value: value.to_owned() }),
             "url" => url = Some(value.to_owned()),
             "cacert" => certificates.push(value.to_owned()),
             _ => drop(options.insert(key.to_owned(), json!(value))),
         }
     }
-    if !protocol {
-        return Err("the external-ca option needs a protocol= parameter".into());
+
+    if !has_protocol {
+        return Err(AuthorityError::MissingProtocol);
     }
-    let url = url.ok_or("the external-ca option needs a url= parameter")?;
+    let url = url.ok_or(AuthorityError::MissingUrl)?;
+
     let mut spec = json!({"Protocol": "cfssl", "URL": url, "CACert": ""});
     if !options.is_empty() {
         spec["Options"] = Value::Object(options);

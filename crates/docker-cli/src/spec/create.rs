@@ -1,10 +1,29 @@
 //! Builds a service spec from the flags of `docker service create`.
 
-use super::health::health_flags;
-use super::json::{object_mut, set, set_given};
+use super::health::{HealthError, health_flags};
+use super::json::{set, set_given};
 use super::service_flags::{NewServiceFlags, ServiceFlags};
 use super::values;
 use serde_json::{Value, json};
+
+pub use crate::compat::{check, service_spec};
+
+/// Flags of `docker service create` that don't fit together.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NewServiceError {
+    #[error("update and rollback configuration is not supported for jobs")]
+    JobRollout,
+    #[error("max-concurrent can only be used with replicated-job mode")]
+    MaxConcurrent,
+    #[error("Unknown mode: {other}, only replicated and global supported")]
+    UnknownMode { other: String },
+    #[error("replicas can only be used with replicated or replicated-job mode")]
+    GlobalReplicas,
+    #[error("replicas-max-per-node can only be used with replicated or replicated-job mode")]
+    GlobalMaxPerNode,
+    #[error(transparent)]
+    Health(#[from] HealthError),
+}
 
 /// Flag values that the caller resolved by querying the engine or reading files.
 #[derive(Debug, Clone, Default)]
@@ -20,28 +39,77 @@ pub struct Resolved {
 }
 
 /// Runs the checks that Docker performs before it contacts the engine.
-pub fn check(flags: &NewServiceFlags) -> Result<(), String> {
+pub(crate) fn check_flags(flags: &NewServiceFlags) -> Result<(), NewServiceError> {
     health_flags!(flags.shared).check()?;
+
     let mode = mode(flags)?;
     let is_job = mode.get("ReplicatedJob").is_some() || mode.get("GlobalJob").is_some();
     let is_updated =
         [flags.shared.update(), flags.shared.rollback()].into_iter().any(|fields| rollout(fields).is_some());
-    match is_job && is_updated {
-        true => Err("update and rollback configuration is not supported for jobs".into()),
-        false => Ok(()),
+    if is_job && is_updated {
+        return Err(NewServiceError::JobRollout);
     }
+    Ok(())
 }
 
 /// Builds the service spec. `args` is the image followed by optional arguments.
-pub fn service_spec(flags: &NewServiceFlags, args: &[String], resolved: Resolved) -> Result<Value, String> {
-    check(flags)?;
+pub(crate) fn build_service_spec(
+    flags: &NewServiceFlags,
+    args: &[String],
+    resolved: Resolved,
+) -> Result<Value, NewServiceError> {
+    check_flags(flags)?;
+    let shared = &flags.shared;
+    let task = task_template(flags, args, resolved)?;
+
+    let mut endpoint = json!({ "Mode": flags.endpoint_mode.to_lowercase() });
+    set(&mut endpoint, "Ports", json!(flags.publish));
+
+    let mut spec =
+        json!({ "Labels": flags.label, "TaskTemplate": task, "Mode": mode(flags)?, "EndpointSpec": endpoint });
+    set(&mut spec, "Name", json!(flags.name));
+    set(&mut spec, "UpdateConfig", json!(rollout(shared.update())));
+    set(&mut spec, "RollbackConfig", json!(rollout(shared.rollback())));
+    Ok(spec)
+}
+
+fn task_template(flags: &NewServiceFlags, args: &[String], resolved: Resolved) -> Result<Value, NewServiceError> {
+    let shared = &flags.shared;
+    let container = container_spec(flags, args, &resolved)?;
+
+    let mut placement = json!({});
+    set(&mut placement, "Constraints", json!(flags.constraint));
+    set(&mut placement, "Preferences", json!(flags.placement_pref));
+    set(&mut placement, "MaxReplicas", json!(shared.replicas_max_per_node));
+    let mut task = json!({
+        "ContainerSpec": container, "Resources": resources(flags), "Placement": placement, "ForceUpdate": 0,
+    });
+
+    let mut policy = default_restart_policy();
+    if change_restart_policy(shared, &mut policy) {
+        set(&mut task, "RestartPolicy", policy);
+    }
+
+    let mut networks = resolved.networks;
+    networks.sort_by(|a, b| super::json::text(a, "Target").cmp(super::json::text(b, "Target")));
+    set(&mut task, "Networks", json!(networks));
+
+    if let Some(name) = shared.log_driver.as_ref().filter(|name| !name.is_empty()) {
+        set(&mut task, "LogDriver", log_driver(shared, name));
+    }
+    Ok(task)
+}
+
+fn container_spec(flags: &NewServiceFlags, args: &[String], resolved: &Resolved) -> Result<Value, NewServiceError> {
     let shared = &flags.shared;
     let (add, drop) = effective_capabilities(&shared.cap_add, &shared.cap_drop);
     let hosts: Vec<String> = flags.host.iter().map(|(name, ip)| format!("{ip} {name}")).collect();
+
     let mut dns = json!({});
     set(&mut dns, "Nameservers", json!(flags.dns));
     set(&mut dns, "Search", json!(flags.dns_search));
     set(&mut dns, "Options", json!(flags.dns_option));
+
     let mut container = json!({ "Init": shared.init.unwrap_or_default(), "DNSConfig": dns });
     for (key, value) in [
         ("Image", json!(image_reference::familiar(args.first().map_or("", String::as_str)))),
@@ -72,33 +140,7 @@ pub fn service_spec(flags: &NewServiceFlags, args: &[String], resolved: Resolved
         set(&mut container, key, value);
     }
     set_given(&mut container, [("StopGracePeriod", json!(shared.stop_grace_period))]);
-
-    let mut placement = json!({});
-    set(&mut placement, "Constraints", json!(flags.constraint));
-    set(&mut placement, "Preferences", json!(flags.placement_pref));
-    set(&mut placement, "MaxReplicas", json!(shared.replicas_max_per_node));
-    let mut task = json!({
-        "ContainerSpec": container, "Resources": resources(flags), "Placement": placement, "ForceUpdate": 0,
-    });
-    let mut policy = default_restart_policy();
-    if change_restart_policy(shared, &mut policy) {
-        set(&mut task, "RestartPolicy", policy);
-    }
-    let mut networks = resolved.networks;
-    networks.sort_by(|a, b| super::json::text(a, "Target").cmp(super::json::text(b, "Target")));
-    set(&mut task, "Networks", json!(networks));
-    if let Some(name) = shared.log_driver.as_ref().filter(|name| !name.is_empty()) {
-        set(&mut task, "LogDriver", log_driver(shared, name));
-    }
-
-    let mut endpoint = json!({ "Mode": flags.endpoint_mode.to_lowercase() });
-    set(&mut endpoint, "Ports", json!(flags.publish));
-    let mut spec =
-        json!({ "Labels": flags.label, "TaskTemplate": task, "Mode": mode(flags)?, "EndpointSpec": endpoint });
-    set(&mut spec, "Name", json!(flags.name));
-    set(&mut spec, "UpdateConfig", json!(rollout(shared.update())));
-    set(&mut spec, "RollbackConfig", json!(rollout(shared.rollback())));
-    Ok(spec)
+    Ok(container)
 }
 
 /// Builds `LogDriver`, omitting `Options` if there are none.
@@ -122,7 +164,8 @@ fn without_overridden(env: &[String]) -> Vec<String> {
 /// Normalizes the lists of Linux capabilities to add and to drop. A capability that appears in both lists is added
 /// rather than dropped.
 pub(crate) fn effective_capabilities(add: &[String], drop: &[String]) -> (Vec<String>, Vec<String>) {
-    let (mut add, mut drop) = (values::capabilities(add), values::capabilities(drop));
+    let mut add = values::capabilities(add);
+    let mut drop = values::capabilities(drop);
     if drop.iter().any(|cap| cap == "ALL") {
         drop = vec!["ALL".into()];
     }
@@ -133,43 +176,46 @@ pub(crate) fn effective_capabilities(add: &[String], drop: &[String]) -> (Vec<St
     (add, drop)
 }
 
-fn mode(flags: &NewServiceFlags) -> Result<Value, String> {
-    let ServiceFlags { replicas, max_concurrent: concurrent, replicas_max_per_node: per_node, .. } = flags.shared;
-    let only_for_jobs = || match concurrent {
-        Some(_) => Err("max-concurrent can only be used with replicated-job mode".to_owned()),
-        None => Ok(()),
-    };
-    let check_global_flags = || {
-        if replicas.is_some() {
-            return Err("replicas can only be used with replicated or replicated-job mode".to_owned());
-        }
-        if per_node.is_some_and(|per_node| per_node > 0) {
-            return Err("replicas-max-per-node can only be used with replicated or replicated-job mode".to_owned());
-        }
-        only_for_jobs()
-    };
+fn mode(flags: &NewServiceFlags) -> Result<Value, NewServiceError> {
+    let ServiceFlags { replicas, max_concurrent: concurrent, .. } = flags.shared;
     match flags.mode.as_str() {
-        "global" => check_global_flags().map(|()| json!({ "Global": {} })),
-        "global-job" => check_global_flags().map(|()| json!({ "GlobalJob": {} })),
+        "global" => {
+            check_global_flags(&flags.shared)?;
+            Ok(json!({ "Global": {} }))
+        }
+        "global-job" => {
+            check_global_flags(&flags.shared)?;
+            Ok(json!({ "GlobalJob": {} }))
+        }
+
+        "replicated" if concurrent.is_some() => Err(NewServiceError::MaxConcurrent),
         "replicated" => {
-            only_for_jobs()?;
-            Ok(match replicas {
-                Some(n) => json!({ "Replicated": { "Replicas": n } }),
-                None => json!({ "Replicated": {} }),
-            })
+            let mut replicated = json!({});
+            set_given(&mut replicated, [("Replicas", json!(replicas))]);
+            Ok(json!({ "Replicated": replicated }))
         }
         "replicated-job" => {
             let mut job = json!({});
-            if let Some(n) = concurrent.or(replicas) {
-                object_mut(&mut job).insert("MaxConcurrent".into(), json!(n));
-            }
-            if let Some(n) = replicas {
-                object_mut(&mut job).insert("TotalCompletions".into(), json!(n));
-            }
+            let concurrent = concurrent.or(replicas);
+            set_given(&mut job, [("MaxConcurrent", json!(concurrent)), ("TotalCompletions", json!(replicas))]);
             Ok(json!({ "ReplicatedJob": job }))
         }
-        other => Err(format!("Unknown mode: {other}, only replicated and global supported")),
+        other => Err(NewServiceError::UnknownMode { other: other.to_owned() }),
     }
+}
+
+/// Rejects the flags that make no sense with one task on every node.
+fn check_global_flags(flags: &ServiceFlags) -> Result<(), NewServiceError> {
+    if flags.replicas.is_some() {
+        return Err(NewServiceError::GlobalReplicas);
+    }
+    if flags.replicas_max_per_node.is_some_and(|per_node| per_node > 0) {
+        return Err(NewServiceError::GlobalMaxPerNode);
+    }
+    if flags.max_concurrent.is_some() {
+        return Err(NewServiceError::MaxConcurrent);
+    }
+    Ok(())
 }
 
 fn resources(flags: &NewServiceFlags) -> Value {
@@ -177,10 +223,12 @@ fn resources(flags: &NewServiceFlags) -> Value {
     set(&mut limits, "NanoCPUs", json!(flags.shared.limit_cpu));
     set(&mut limits, "MemoryBytes", json!(flags.shared.limit_memory));
     set(&mut limits, "Pids", json!(flags.shared.limit_pids));
+
     let mut reservations = json!({});
     set(&mut reservations, "NanoCPUs", json!(flags.shared.reserve_cpu));
     set(&mut reservations, "MemoryBytes", json!(flags.shared.reserve_memory));
     set(&mut reservations, "GenericResources", json!(flags.generic_resource));
+
     json!({ "Limits": limits, "Reservations": reservations })
 }
 

@@ -3,6 +3,15 @@
 use super::json::set;
 use serde_json::{Value, json};
 
+/// Invalid health check flags.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HealthError {
+    #[error("--no-healthcheck conflicts with --health-* options")]
+    Conflict,
+    #[error("--health-retries cannot be negative")]
+    NegativeRetries,
+}
+
 /// The values of the health check flags.
 pub(super) struct HealthFlags<'a> {
     pub command: Option<&'a str>,
@@ -33,21 +42,24 @@ pub(super) use health_flags;
 
 impl HealthFlags<'_> {
     /// Returns the health check in Engine API format, or `None` if no flag configures one.
-    pub fn check(&self) -> Result<Option<Value>, String> {
-        let (command, retries) = (self.command.unwrap_or_default(), self.retries.unwrap_or_default());
+    pub fn check(&self) -> Result<Option<Value>, HealthError> {
+        let command = self.command.unwrap_or_default();
+        let retries = self.retries.unwrap_or_default();
         let given = !command.is_empty() || retries != 0 || self.times.iter().any(|(_, time)| time.is_some());
+
         if self.off == Some(true) {
-            return match given {
-                true => Err("--no-healthcheck conflicts with --health-* options".into()),
-                false => Ok(Some(json!({ "Test": ["NONE"] }))),
-            };
+            if given {
+                return Err(HealthError::Conflict);
+            }
+            return Ok(Some(json!({ "Test": ["NONE"] })));
         }
         if !given {
             return Ok(None);
         }
         if retries < 0 {
-            return Err("--health-retries cannot be negative".into());
+            return Err(HealthError::NegativeRetries);
         }
+
         let mut health = json!({});
         if !command.is_empty() {
             set(&mut health, "Test", json!(["CMD-SHELL", command]));

@@ -16,9 +16,14 @@ pub fn set(object: &mut Value, key: &str, value: Value) {
 /// Copies each of the given values into `object`, except for nulls, which stand for flags that weren't given. Returns
 /// `true` if any field was set.
 pub fn set_given<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) -> bool {
-    let given = fields.into_iter().filter(|(_, value)| !value.is_null());
-    let count = given.map(|(key, value)| object_mut(object).insert(key.to_owned(), value)).count();
-    count > 0
+    let mut any_given = false;
+    for (key, value) in fields {
+        if !value.is_null() {
+            object_mut(object).insert(key.to_owned(), value);
+            any_given = true;
+        }
+    }
+    any_given
 }
 
 /// Returns `value` as a JSON object. If `value` has any other type, it is first replaced with an empty object.

@@ -2,7 +2,7 @@
 //! [`crate::flags`].
 
 use super::authority::{self, Authority};
-use super::network_request::{self, NetworkRequest};
+use super::network_request::{NetworkRequest, parse_network};
 use super::{addresses, ports, values};
 use crate::flags::{Pairs, pair};
 use image_reference::ImageReference;
@@ -36,7 +36,9 @@ crate::kinds! {
     /// Service ports in Engine API format.
     many Port: Vec<Value>, "port", ports::service_ports;
     /// Networks to join.
-    many Network: Vec<NetworkRequest>, "network", |text| Ok([network_request::network(text)?]);
+    many Network: Vec<NetworkRequest>, "network", |text| {
+        Ok([parse_network(text).map_err(|error| error.to_string())?])
+    };
     /// Ulimits in Engine API format.
     many Ulimit: Vec<Value>, "ulimit", |text| Ok([values::ulimit(text)?]);
     /// Secrets, as pairs of name and Engine API reference. The secret's ID is added to the reference later.

@@ -1,7 +1,7 @@
 //! Parses `--network` for containers and services.
 
-use super::values::{Parse, is_long_form};
-use crate::flags::csv;
+use super::values::is_long_form;
+use crate::flags::{CsvError, NumberError, parse_csv};
 use std::collections::BTreeMap;
 
 /// A parsed `--network` value.
@@ -27,18 +27,40 @@ pub struct NetworkRequest {
     pub gateway_priority: i64,
 }
 
+/// An invalid `--network` value.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NetworkRequestError {
+    #[error("invalid field {field}")]
+    NotAPair { field: String },
+    #[error("invalid key value pair format in driver options")]
+    DriverOption,
+    #[error("invalid gw-priority ({value}): {reason}")]
+    GatewayPriority {
+        value: String,
+        #[source]
+        reason: NumberError,
+    },
+    #[error("invalid field key {other}")]
+    UnknownKey { other: String },
+    #[error("network name/id is not specified")]
+    MissingName,
+    #[error(transparent)]
+    Csv(#[from] CsvError),
+}
+
 /// Parses `--network`: either a name or the long form `name=...,alias=...`. Like Docker, this converts the long form to
 /// lowercase.
-pub fn network(text: &str) -> Parse<NetworkRequest> {
+pub(crate) fn parse_network(text: &str) -> Result<NetworkRequest, NetworkRequestError> {
     let mut request = NetworkRequest::default();
     if !is_long_form(text) {
         request.target = text.to_owned();
         return Ok(request);
     }
-    for field in csv(text)? {
+
+    for field in parse_csv(text)? {
         let lower = field.to_lowercase();
         let Some((key, value)) = lower.split_once('=').filter(|(key, _)| !key.is_empty()) else {
-            return Err(format!("invalid field {field}"));
+            return Err(NetworkRequestError::NotAPair { field });
         };
         let value = value.trim();
         match key.trim() {
@@ -50,28 +72,28 @@ pub fn network(text: &str) -> Parse<NetworkRequest> {
             "link-local-ip" => request.link_local.push(value.into()),
             "driver-opt" => {
                 let pair = value.split_once('=').filter(|(key, _)| !key.is_empty());
-                let (key, value) = pair.ok_or("invalid key value pair format in driver options")?;
+                let (key, value) = pair.ok_or(NetworkRequestError::DriverOption)?;
                 request.driver_opts.insert(key.trim().into(), value.trim().into());
             }
             "gw-priority" => {
-                request.gateway_priority = crate::flags::parse_int(value).map_err(|error| {
-                    let reason = error.rsplit(": ").next().unwrap_or("");
-                    format!("invalid gw-priority ({value}): {reason}")
+                request.gateway_priority = value.parse::<i64>().map_err(|error| {
+                    NetworkRequestError::GatewayPriority { value: value.to_owned(), reason: error.into() }
                 })?;
             }
-            other => return Err(format!("invalid field key {other}")),
+            other => return Err(NetworkRequestError::UnknownKey { other: other.to_owned() }),
         }
     }
-    match request.target.is_empty() {
-        true => Err("network name/id is not specified".into()),
-        false => Ok(request),
+
+    if request.target.is_empty() {
+        return Err(NetworkRequestError::MissingName);
     }
+    Ok(request)
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use super::*;
+    use crate::spec::networks::network;
     use proptest::prelude::*;
 
     #[test]

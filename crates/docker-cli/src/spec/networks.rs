@@ -4,10 +4,30 @@
 use super::addresses::is_mac;
 use super::container_flags::ContainerFlags;
 use super::json::{child, object_mut, set};
-use super::values::Parse;
 use serde_json::{Value, json};
 
-pub use super::network_request::{NetworkRequest, network};
+pub use super::network_request::NetworkRequest;
+pub(crate) use super::network_request::parse_network;
+pub use crate::compat::{check_mac, endpoints, network};
+
+/// Invalid network flags of a container.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EndpointError {
+    #[error("network {name:?} is specified multiple times")]
+    Duplicate { name: String },
+    #[error("conflicting options: cannot attach both user-defined and non-user-defined network-modes")]
+    MixedModes,
+    #[error("conflicting options: cannot specify both --{flag} and per-network {what}")]
+    Conflict { flag: &'static str, what: &'static str },
+    #[error("no name set for network")]
+    MissingName,
+    #[error("network-scoped aliases are only supported for user-defined networks")]
+    AliasOnBuiltin,
+    #[error("links are only supported for user-defined networks")]
+    LinkOnBuiltin,
+    #[error("{text} is not a valid mac address")]
+    Mac { text: String },
+}
 
 /// Returns `true` unless `name` is a predefined network or `container:NAME`.
 pub(crate) fn is_user_defined(name: &str) -> bool {
@@ -15,49 +35,47 @@ pub(crate) fn is_user_defined(name: &str) -> bool {
 }
 
 /// Returns a container's `NetworkMode` and `EndpointsConfig`.
-pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
+pub(crate) fn build_endpoints(flags: &ContainerFlags) -> Result<(String, Value), EndpointError> {
     let mut requests = flags.network.clone();
-    let named = !requests.is_empty();
-    if !named {
+    if requests.is_empty() {
         requests.push(NetworkRequest { target: "default".into(), ..NetworkRequest::default() });
     }
     let mode = requests[0].target.clone();
-    let single = requests.len() == 1;
-    let (mut user_defined, mut builtin) = (false, false);
+    let has_user_defined = requests.iter().any(|request| is_user_defined(&request.target));
+    let has_builtin = requests.iter().any(|request| !is_user_defined(&request.target));
+
     let mut out = json!({});
     for (index, mut request) in requests.into_iter().enumerate() {
-        match is_user_defined(&request.target) {
-            true => user_defined = true,
-            false => builtin = true,
-        }
         if index == 0 {
             add_flags(flags, &mut request)?;
         }
         let endpoint = endpoint(&request)?;
         let map = object_mut(&mut out);
         if map.contains_key(&request.target) {
-            return Err(format!("network {:?} is specified multiple times", request.target));
+            return Err(EndpointError::Duplicate { name: request.target });
         }
+
         // If the container has only one network and no options for that network, leave the endpoint out of the request.
         // The engine creates the endpoint automatically.
         let is_plain = endpoint.as_object().is_some_and(|map| map.is_empty());
-        if !(is_plain && named && single) {
+        let is_implied = is_plain && flags.network.len() == 1;
+        if !is_implied {
             map.insert(request.target, endpoint);
         }
     }
-    match user_defined && builtin {
-        true => Err("conflicting options: cannot attach both user-defined and non-user-defined network-modes".into()),
-        false => Ok((mode, out)),
+
+    if has_user_defined && has_builtin {
+        return Err(EndpointError::MixedModes);
     }
+    Ok((mode, out))
 }
 
 /// Applies `--network-alias`, `--link`, `--ip` and similar flags to the container's first network. Fails if that
 /// network's `--network` value already sets the same option.
-fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Parse<()> {
-    let conflict = |flag: &str, what: &str| {
-        Err(format!("conflicting options: cannot specify both --{flag} and per-network {what}"))
-    };
-    let (aliases, links) = (&flags.network_alias, &flags.link);
+fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Result<(), EndpointError> {
+    let conflict = |flag, what| Err(EndpointError::Conflict { flag, what });
+    let aliases = &flags.network_alias;
+    let links = &flags.link;
     if !request.aliases.is_empty() && !aliases.is_empty() {
         return conflict("network-alias", "alias");
     }
@@ -74,6 +92,7 @@ fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Parse<()> 
     if !request.link_local.is_empty() && !link_local.is_empty() {
         return conflict("link-local-ip", "link-local IP addresses");
     }
+
     for (field, given) in [(&mut request.aliases, aliases), (&mut request.link_local, link_local)] {
         if !given.is_empty() {
             *field = given.to_vec();
@@ -92,42 +111,45 @@ fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Parse<()> 
     Ok(())
 }
 
-fn endpoint(request: &NetworkRequest) -> Parse<Value> {
+fn endpoint(request: &NetworkRequest) -> Result<Value, EndpointError> {
     if request.target.trim().is_empty() {
-        return Err("no name set for network".into());
+        return Err(EndpointError::MissingName);
     }
     if !is_user_defined(&request.target) {
         if !request.aliases.is_empty() {
-            return Err("network-scoped aliases are only supported for user-defined networks".into());
+            return Err(EndpointError::AliasOnBuiltin);
         }
         if !request.links.is_empty() {
-            return Err("links are only supported for user-defined networks".into());
+            return Err(EndpointError::LinkOnBuiltin);
         }
     }
+
     let mut out = json!({});
     set(&mut out, "Aliases", json!(request.aliases));
     set(&mut out, "DriverOpts", json!(request.driver_opts));
     set(&mut out, "Links", json!(request.links));
     set(&mut out, "GwPriority", json!(request.gateway_priority));
+
     if !request.ipv4.is_empty() || !request.ipv6.is_empty() || !request.link_local.is_empty() {
         let config = child(&mut out, "IPAMConfig");
         set(config, "IPv4Address", json!(request.ipv4));
         set(config, "IPv6Address", json!(request.ipv6));
         set(config, "LinkLocalIPs", json!(request.link_local));
     }
+
     if !request.mac.is_empty() {
-        check_mac(&request.mac)?;
+        validate_mac(&request.mac)?;
         set(&mut out, "MacAddress", json!(request.mac));
     }
     Ok(out)
 }
 
 /// Rejects an invalid MAC address.
-pub fn check_mac(text: &str) -> Parse<()> {
-    match is_mac(text) {
-        true => Ok(()),
-        false => Err(format!("{text} is not a valid mac address")),
+pub(crate) fn validate_mac(text: &str) -> Result<(), EndpointError> {
+    if !is_mac(text) {
+        return Err(EndpointError::Mac { text: text.to_owned() });
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -135,7 +157,7 @@ pub fn check_mac(text: &str) -> Parse<()> {
 mod tests {
     use super::*;
 
-    fn container(line: &str) -> Parse<(String, Value)> {
+    fn container(line: &str) -> Result<(String, Value), String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         endpoints(&crate::flags::parse::<ContainerFlags>(&args, false).unwrap().flags)
     }

@@ -1,12 +1,13 @@
 //! Builds the requests for `docker network create` and `docker network connect`.
 
-use super::addresses;
+use super::addresses::{AddressError, parse_subnet};
 use super::json::{child, object_mut, set, set_given};
 use super::kinds::Link;
-use super::values::Parse;
 use crate::flags::{Commas, Label, Map};
 use serde_json::{Value, json};
 use std::net::IpAddr;
+
+pub use crate::compat::{connect_request, network_spec};
 
 crate::flags! {
     /// Flags of `docker network create`.
@@ -42,8 +43,32 @@ crate::flags! {
     link_local_ip: Commas, "Link-local address";
 }
 
+/// Invalid flags of `docker network create` or `docker network connect`.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NetworkError {
+    #[error("every ip-range or gateway must have a corresponding subnet")]
+    TooFewSubnets,
+    #[error("multiple overlapping subnet configuration is not supported")]
+    OverlappingSubnets,
+    #[error("cannot configure multiple ranges ({range}, {earlier}) on the same subnet ({subnet})")]
+    SecondRange { range: String, earlier: String, subnet: String },
+    #[error("cannot configure multiple gateways ({gateway}, {earlier}) for the same subnet ({subnet})")]
+    SecondGateway { gateway: String, earlier: String, subnet: String },
+    #[error("no matching subnet for {what} {text}")]
+    NoMatchingSubnet { what: &'static str, text: String },
+    #[error("invalid subnet: {reason}")]
+    InvalidSubnet {
+        #[source]
+        reason: AddressError,
+    },
+    #[error("invalid key/value pair format in driver options")]
+    DriverOption,
+    #[error(transparent)]
+    Address(#[from] AddressError),
+}
+
 /// Builds the body of `POST /networks/create`.
-pub fn network_spec(name: &str, flags: &NewNetwork) -> Parse<Value> {
+pub(crate) fn build_network_spec(name: &str, flags: &NewNetwork) -> Result<Value, NetworkError> {
     let mut spec = json!({
         "Name": name,
         "Driver": flags.driver,
@@ -56,6 +81,7 @@ pub fn network_spec(name: &str, flags: &NewNetwork) -> Parse<Value> {
         "Options": flags.opt,
         "Labels": flags.label,
     });
+
     set_given(&mut spec, [("EnableIPv4", json!(flags.ipv4)), ("EnableIPv6", json!(flags.ipv6))]);
     if !flags.config_from.is_empty() {
         set(&mut spec, "ConfigFrom", json!({ "Network": flags.config_from }));
@@ -64,59 +90,33 @@ pub fn network_spec(name: &str, flags: &NewNetwork) -> Parse<Value> {
 }
 
 /// Builds the IPAM configuration, assigning each range, gateway and auxiliary address to the subnet that contains it.
-fn ipam(flags: &NewNetwork) -> Parse<Value> {
-    let (subnets, ranges, gateways) = (&flags.subnet, &flags.ip_range, &flags.gateway);
-    if subnets.len() < ranges.len() || subnets.len() < gateways.len() {
-        return Err("every ip-range or gateway must have a corresponding subnet".into());
+fn ipam(flags: &NewNetwork) -> Result<Value, NetworkError> {
+    if flags.subnet.len() < flags.ip_range.len() || flags.subnet.len() < flags.gateway.len() {
+        return Err(NetworkError::TooFewSubnets);
     }
-    let mut configs: Vec<(&str, Value)> = Vec::new();
-    for text in subnets {
-        for (other, _) in &configs {
-            if subnet_contains(text, other)? || subnet_contains(other, text)? {
-                return Err("multiple overlapping subnet configuration is not supported".into());
+
+    let mut pools: Vec<Pool> = Vec::new();
+    for subnet in &flags.subnet {
+        for other in &pools {
+            if subnet_contains(subnet, other.subnet)? || subnet_contains(other.subnet, subnet)? {
+                return Err(NetworkError::OverlappingSubnets);
             }
         }
-        configs.push((text, json!({ "Subnet": text })));
+        pools.push(Pool { subnet, config: json!({ "Subnet": subnet }) });
     }
-    for (given, key, what, several) in [
-        (ranges, "IPRange", "range", "ranges (%) on the same subnet"),
-        (gateways, "Gateway", "gateway", "gateways (%) for the same subnet"),
-    ] {
-        for text in given {
-            let mut matched = false;
-            for (subnet, config) in &mut configs {
-                if key == "IPRange" {
-                    addresses::subnet(text)?;
-                }
-                if !subnet_contains(subnet, text)? {
-                    continue;
-                }
-                if let Some(before) = config.get(key).and_then(Value::as_str) {
-                    let both = several.replace('%', &format!("{text}, {before}"));
-                    return Err(format!("cannot configure multiple {both} ({subnet})"));
-                }
-                set(config, key, json!(text));
-                matched = true;
-            }
-            if !matched {
-                return Err(format!("no matching subnet for {what} {text}"));
-            }
-        }
+
+    for range in &flags.ip_range {
+        add_range(&mut pools, range)?;
+    }
+    for gateway in &flags.gateway {
+        add_gateway(&mut pools, gateway)?;
     }
     for (name, address) in &flags.aux_address {
-        let text = address.as_str().unwrap_or("");
-        let mut matched = false;
-        for (subnet, config) in &mut configs {
-            if subnet_contains(subnet, text)? {
-                object_mut(child(config, "AuxiliaryAddresses")).insert(name.clone(), address.clone());
-                matched = true;
-            }
-        }
-        if !matched {
-            return Err(format!("no matching subnet for aux-address {text}"));
-        }
+        let pool = find_pool(&mut pools, "aux-address", address.as_str().unwrap_or(""))?;
+        object_mut(child(&mut pool.config, "AuxiliaryAddresses")).insert(name.clone(), address.clone());
     }
-    let configs: Vec<Value> = configs.into_iter().map(|(_, config)| config).collect();
+
+    let configs: Vec<Value> = pools.into_iter().map(|pool| pool.config).collect();
     Ok(json!({
         "Driver": flags.ipam_driver,
         "Options": flags.ipam_opt,
@@ -124,25 +124,72 @@ fn ipam(flags: &NewNetwork) -> Parse<Value> {
     }))
 }
 
+/// A subnet and its entry in the IPAM configuration.
+struct Pool<'a> {
+    subnet: &'a str,
+    config: Value,
+}
+
+fn add_range(pools: &mut [Pool], range: &str) -> Result<(), NetworkError> {
+    parse_subnet(range)?;
+    let pool = find_pool(pools, "range", range)?;
+    if let Some(earlier) = pool.config["IPRange"].as_str() {
+        return Err(NetworkError::SecondRange {
+            range: range.to_owned(),
+            earlier: earlier.to_owned(),
+            subnet: pool.subnet.to_owned(),
+        });
+    }
+    set(&mut pool.config, "IPRange", json!(range));
+    Ok(())
+}
+
+fn add_gateway(pools: &mut [Pool], gateway: &str) -> Result<(), NetworkError> {
+    let pool = find_pool(pools, "gateway", gateway)?;
+    if let Some(earlier) = pool.config["Gateway"].as_str() {
+        return Err(NetworkError::SecondGateway {
+            gateway: gateway.to_owned(),
+            earlier: earlier.to_owned(),
+            subnet: pool.subnet.to_owned(),
+        });
+    }
+    set(&mut pool.config, "Gateway", json!(gateway));
+    Ok(())
+}
+
+/// Finds the pool that contains the address or range in `text`. There is at most one, because pools don't overlap.
+fn find_pool<'p, 'a>(
+    pools: &'p mut [Pool<'a>],
+    what: &'static str,
+    text: &str,
+) -> Result<&'p mut Pool<'a>, NetworkError> {
+    for pool in pools {
+        if subnet_contains(pool.subnet, text)? {
+            return Ok(pool);
+        }
+    }
+    Err(NetworkError::NoMatchingSubnet { what, text: text.to_owned() })
+}
+
 /// Returns `true` if `subnet` contains `text`, which is an address or a subnet.
-fn subnet_contains(subnet: &str, text: &str) -> Parse<bool> {
-    let subnet = addresses::subnet(subnet).map_err(|reason| format!("invalid subnet: {reason}"))?;
+fn subnet_contains(subnet: &str, text: &str) -> Result<bool, NetworkError> {
+    let subnet = parse_subnet(subnet).map_err(|reason| NetworkError::InvalidSubnet { reason })?;
     if text.contains('/') {
-        return Ok(subnet.contains(&addresses::subnet(text)?.addr()));
+        return Ok(subnet.contains(&parse_subnet(text)?.addr()));
     }
     // An invalid address isn't in any subnet.
     Ok(text.parse::<IpAddr>().is_ok_and(|ip| subnet.contains(&ip.to_canonical())))
 }
 
 /// Builds the body of `POST /networks/NAME/connect`.
-pub fn connect_request(container: &str, flags: &Connection) -> Parse<Value> {
+pub(crate) fn build_connect_request(container: &str, flags: &Connection) -> Result<Value, NetworkError> {
     let mut options = json!({});
     for text in &flags.driver_opt {
         let pair = text.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
-        let (key, value) =
-            pair.filter(|(key, _)| !key.is_empty()).ok_or("invalid key/value pair format in driver options")?;
+        let (key, value) = pair.filter(|(key, _)| !key.is_empty()).ok_or(NetworkError::DriverOption)?;
         object_mut(&mut options).insert(key.into(), json!(value));
     }
+
     let mut endpoint = json!({ "IPAMConfig": {} });
     let config = child(&mut endpoint, "IPAMConfig");
     set(config, "IPv4Address", json!(flags.ip));
@@ -161,7 +208,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn created(line: &str) -> Parse<Value> {
+    fn created(line: &str) -> Result<Value, String> {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let parsed = crate::flags::parse::<NewNetwork>(&args, true).unwrap();
         network_spec(&parsed.args[0], &parsed.flags)

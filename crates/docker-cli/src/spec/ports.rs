@@ -5,10 +5,12 @@
 //! port from the range, whereas a service publishes the whole range.
 
 use super::json::set;
-use super::values::{Parse, is_long_form};
-use crate::flags::csv;
+use super::values::is_long_form;
+use crate::flags::{CsvError, NumberError, parse_csv};
 use serde_json::{Value, json};
 use std::net::IpAddr;
+
+pub use crate::compat::{bindings, exposed, service_ports, short_form};
 
 /// A single container port from a `-p` value, and the host address and port on which it is published.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,52 +43,130 @@ impl PortBinding {
     }
 }
 
+/// An invalid port or port mapping.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PortError {
+    #[error("invalid IP address: {ip}")]
+    Ip { ip: String },
+    #[error("no port specified: {text}<empty>")]
+    MissingPort { text: String },
+    #[error("invalid containerPort: {container}")]
+    ContainerPort { container: String },
+    #[error("invalid hostPort: {host}")]
+    HostPort { host: String },
+    #[error("invalid ranges specified for container and host Ports: {container} and {host}")]
+    UnequalRanges { container: String, host: String },
+    #[error("invalid proto: {protocol}")]
+    Protocol { protocol: String },
+    #[error("invalid publish opts format (should be name=value but got '{field}')")]
+    PublishOption { field: String },
+    #[error("invalid port format for --expose: {text}")]
+    ExposeFormat { text: String },
+    #[error("invalid range format for --expose: {text}, error: {reason}")]
+    ExposeRange {
+        text: String,
+        #[source]
+        reason: Box<PortError>,
+    },
+    #[error("hostip is not supported")]
+    ServiceHostIp,
+    #[error("invalid field: {field}")]
+    NotAPair { field: String },
+    #[error("invalid protocol value '{value}'")]
+    ProtocolField { value: String },
+    #[error("invalid publish mode value ({value}): must be either 'ingress' or 'host'")]
+    ModeField { value: String },
+    #[error("invalid field key: {key}")]
+    UnknownKey { key: String },
+    #[error("missing mandatory field 'target'")]
+    MissingTarget,
+    #[error("invalid {what} port ({value}): value must be an integer: {reason}")]
+    PortField {
+        what: &'static str,
+        value: String,
+        #[source]
+        reason: NumberError,
+    },
+    #[error("invalid IP address {ip}: address {ip}:: {reason}")]
+    Brackets { ip: String, reason: &'static str },
+    #[error("empty string specified for ports")]
+    EmptyRange,
+    #[error("strconv.ParseUint: parsing {text:?}: {reason}")]
+    Number {
+        text: String,
+        #[source]
+        reason: NumberError,
+    },
+    #[error("invalid range specified for port: {text}")]
+    ReversedRange { text: String },
+    #[error(transparent)]
+    Csv(#[from] CsvError),
+}
+
 /// Parses `[[IP:]HOST:]CONTAINER[/PROTOCOL]`. Each port may be a range.
-pub fn bindings(text: &str) -> Parse<Vec<PortBinding>> {
+pub(crate) fn parse_bindings(text: &str) -> Result<Vec<PortBinding>, PortError> {
     let (ip, host, container) = split(text);
     let (protocol, container) = protocol_and_port(container);
-    let ip = match ip.starts_with('[') {
-        true => unbracketed(ip).map_err(|reason| format!("invalid IP address {ip}: {reason}"))?,
-        false => ip,
-    };
-    if !ip.is_empty() && ip.parse::<IpAddr>().is_err() {
-        return Err(format!("invalid IP address: {ip}"));
-    }
+    let ip = host_ip(ip)?;
+
     if container.is_empty() {
-        return Err(format!("no port specified: {text}<empty>"));
+        return Err(PortError::MissingPort { text: text.to_owned() });
     }
-    let (start, end) = range(container).map_err(|_| format!("invalid containerPort: {container}"))?;
+    let (start, end) = range(container).map_err(|_| PortError::ContainerPort { container: container.to_owned() })?;
     let host_range = match host {
         "" => None,
-        host => Some(range(host).map_err(|_| format!("invalid hostPort: {host}"))?),
+        host => Some(range(host).map_err(|_| PortError::HostPort { host: host.to_owned() })?),
     };
     if let Some((host_start, host_end)) = host_range
         && host_end - host_start != end - start
         && start != end
     {
-        return Err(format!("invalid ranges specified for container and host Ports: {container} and {host}"));
+        return Err(PortError::UnequalRanges { container: container.to_owned(), host: host.to_owned() });
     }
+
     let lower = protocol.to_lowercase();
     if !matches!(lower.as_str(), "tcp" | "udp" | "sctp") {
-        return Err(format!("invalid proto: {protocol}"));
+        return Err(PortError::Protocol { protocol: protocol.to_owned() });
     }
-    let binding_at = |offset: u16| PortBinding {
-        host_ip: ip.to_owned(),
-        host: host_range.map(|(first, _)| first + offset),
-        host_end: host_range.filter(|(first, last)| start == end && first != last).map(|(_, last)| last),
-        container: start + offset,
-        protocol: lower.clone(),
+
+    // Given a range of host ports for a single container port, the engine chooses one of them.
+    let host_end = match host_range {
+        Some((first, last)) if start == end && first != last => Some(last),
+        _ => None,
     };
-    Ok((0..=end - start).map(binding_at).collect())
+
+    let mut bindings = Vec::new();
+    for offset in 0..=end - start {
+        bindings.push(PortBinding {
+            host_ip: ip.to_owned(),
+            host: host_range.map(|(first, _)| first + offset),
+            host_end,
+            container: start + offset,
+            protocol: lower.clone(),
+        });
+    }
+    Ok(bindings)
+}
+
+/// Validates the address of a binding, which may be empty, and strips its brackets.
+fn host_ip(ip: &str) -> Result<&str, PortError> {
+    let ip = if ip.starts_with('[') { unbracketed(ip)? } else { ip };
+    if !ip.is_empty() && ip.parse::<IpAddr>().is_err() {
+        return Err(PortError::Ip { ip: ip.to_owned() });
+    }
+    Ok(ip)
 }
 
 /// Converts a container's `-p` value from the long form (`published=8080,target=80,protocol=udp`) to the short form
 /// (`8080:80/udp`). A value in the short form is returned unchanged.
-pub fn short_form(text: &str) -> Parse<String> {
+pub(crate) fn to_short_form(text: &str) -> Result<String, PortError> {
     if !text.contains('=') {
         return Ok(text.to_owned());
     }
-    let (mut published, mut target, mut protocol) = ("", "", "tcp");
+
+    let mut published = "";
+    let mut target = "";
+    let mut protocol = "tcp";
     for field in text.split(',') {
         match field.split_once('=').filter(|(key, _)| !key.is_empty()) {
             Some(("published", value)) => published = value,
@@ -95,7 +175,7 @@ pub fn short_form(text: &str) -> Parse<String> {
             // Docker ignores unknown keys.
             Some(_) => {}
             None => {
-                return Err(format!("invalid publish opts format (should be name=value but got '{field}')"));
+                return Err(PortError::PublishOption { field: field.to_owned() });
             }
         }
     }
@@ -103,24 +183,24 @@ pub fn short_form(text: &str) -> Parse<String> {
 }
 
 /// Expands an `--expose` port or range to entries such as `80/tcp`. Like Docker, this doesn't validate the protocol.
-pub fn exposed(text: &str) -> Parse<Vec<String>> {
+pub(crate) fn parse_exposed(text: &str) -> Result<Vec<String>, PortError> {
     if text.contains(':') {
-        return Err(format!("invalid port format for --expose: {text}"));
+        return Err(PortError::ExposeFormat { text: text.to_owned() });
     }
     let (protocol, port) = protocol_and_port(text);
     let (start, end) =
-        range(port).map_err(|reason| format!("invalid range format for --expose: {text}, error: {reason}"))?;
+        range(port).map_err(|reason| PortError::ExposeRange { text: text.to_owned(), reason: Box::new(reason) })?;
     Ok((start..=end).map(|port| format!("{port}/{protocol}")).collect())
 }
 
 /// Parses a service's `--publish` value into one port configuration per published port.
-pub fn service_ports(text: &str) -> Parse<Vec<Value>> {
+pub(crate) fn parse_service_ports(text: &str) -> Result<Vec<Value>, PortError> {
     if is_long_form(text) {
         return long_form(text).map(|port| vec![port]);
     }
-    let bindings = bindings(text)?;
+    let bindings = parse_bindings(text)?;
     if bindings.iter().any(|binding| !binding.host_ip.is_empty()) {
-        return Err("hostip is not supported".into());
+        return Err(PortError::ServiceHostIp);
     }
     Ok(configurations(bindings))
 }
@@ -138,32 +218,39 @@ pub fn configurations(bindings: Vec<PortBinding>) -> Vec<Value> {
     out
 }
 
-fn long_form(text: &str) -> Parse<Value> {
-    let (mut protocol, mut mode, mut target, mut published) = ("tcp".to_owned(), "ingress".to_owned(), 0u16, 0u16);
-    for field in csv(text)? {
+/// Parses a service port such as `published=8080,target=80`.
+fn long_form(text: &str) -> Result<Value, PortError> {
+    let mut protocol = "tcp".to_owned();
+    let mut mode = "ingress".to_owned();
+    let mut target = 0u16;
+    let mut published = 0u16;
+
+    for field in parse_csv(text)? {
         let lower = field.to_lowercase();
         let Some((key, value)) = lower.split_once('=').filter(|(key, _)| !key.is_empty()) else {
-            return Err(format!("invalid field: {field}"));
-        };
-        let port = |what: &str| {
-            number(value).map_err(|e| format!("invalid {what} port ({value}): value must be an integer: {e}"))
+            return Err(PortError::NotAPair { field });
         };
         match key {
             "protocol" if matches!(value, "tcp" | "udp" | "sctp") => protocol = value.into(),
-            "protocol" => return Err(format!("invalid protocol value '{value}'")),
+            "protocol" => return Err(PortError::ProtocolField { value: value.to_owned() }),
             "mode" if matches!(value, "ingress" | "host") => mode = value.into(),
             "mode" => {
-                return Err(format!("invalid publish mode value ({value}): must be either 'ingress' or 'host'"));
+                return Err(PortError::ModeField { value: value.to_owned() });
             }
-            "target" => target = port("target")?,
-            "published" => published = port("published")?,
-            _ => return Err(format!("invalid field key: {key}")),
+            "target" => target = port_field("target", value)?,
+            "published" => published = port_field("published", value)?,
+            _ => return Err(PortError::UnknownKey { key: key.to_owned() }),
         }
     }
+
     match target {
-        0 => Err("missing mandatory field 'target'".into()),
+        0 => Err(PortError::MissingTarget),
         target => Ok(config(&protocol, target, published, &mode)),
     }
+}
+
+fn port_field(what: &'static str, value: &str) -> Result<u16, PortError> {
+    number(value).map_err(|reason| PortError::PortField { what, value: value.to_owned(), reason })
 }
 
 /// Builds a service port in Engine API format. Ports that are 0 are omitted.
@@ -195,10 +282,11 @@ pub fn protocol_and_port(text: &str) -> (&str, &str) {
 }
 
 /// Strips the brackets from an address such as `[::1]`. Errors match Go's `SplitHostPort`.
-fn unbracketed(ip: &str) -> Parse<&str> {
-    let error = |what: &str| Err(format!("address {ip}:: {what}"));
+fn unbracketed(ip: &str) -> Result<&str, PortError> {
+    let error = |reason| Err(PortError::Brackets { ip: ip.to_owned(), reason });
     let Some(end) = ip.find(']') else { return error("missing ']' in address") };
-    let (host, rest) = (&ip[1..end], &ip[end + 1..]);
+    let host = &ip[1..end];
+    let rest = &ip[end + 1..];
     match rest {
         "" if host.contains('[') => error("unexpected '[' in address"),
         "" => Ok(host),
@@ -208,26 +296,30 @@ fn unbracketed(ip: &str) -> Parse<&str> {
 }
 
 /// Parses a port or a port range.
-fn range(text: &str) -> Parse<(u16, u16)> {
+fn range(text: &str) -> Result<(u16, u16), PortError> {
     if text.is_empty() {
-        return Err("empty string specified for ports".into());
+        return Err(PortError::EmptyRange);
     }
-    let port = |text: &str| number(text).map_err(|e| format!("strconv.ParseUint: parsing {text:?}: {e}"));
+
+    let port = |text: &str| number(text).map_err(|reason| PortError::Number { text: text.to_owned(), reason });
     let mut parts = text.split('-');
     let start = port(parts.next().unwrap_or(""))?;
-    let end = parts.next().map(port).transpose()?.unwrap_or(start);
-    match end < start {
-        true => Err(format!("invalid range specified for port: {text}")),
-        false => Ok((start, end)),
+    let end = match parts.next() {
+        Some(end) => port(end)?,
+        None => start,
+    };
+    if end < start {
+        return Err(PortError::ReversedRange { text: text.to_owned() });
     }
+    Ok((start, end))
 }
 
 /// Parses a 16-bit unsigned integer. As in Go, only digits are allowed.
-fn number(text: &str) -> Result<u16, &'static str> {
+fn number(text: &str) -> Result<u16, NumberError> {
     if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
-        return Err("invalid syntax");
+        return Err(NumberError::Syntax);
     }
-    text.parse().map_err(|_| "value out of range")
+    Ok(text.parse()?)
 }
 
 #[cfg(test)]

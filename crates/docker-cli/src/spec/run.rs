@@ -1,12 +1,15 @@
 //! Builds the body of `POST /containers/create` from the flags of `docker run` and `docker create`.
 
 use super::container_flags::{ContainerFlags, LimitFlags};
-use super::health::health_flags;
+use super::health::{HealthError, health_flags};
 use super::json::{child, object_mut, set, set_given};
-use super::networks::{check_mac, endpoints};
-use super::{ports, values};
+use super::networks::{EndpointError, build_endpoints, validate_mac};
+use super::ports::{self, PortError};
+use super::{mount, values};
 use crate::flags::Pairs;
 use serde_json::{Value, json};
+
+pub use crate::compat::{container_request, limits};
 
 /// A request to create a container.
 #[derive(Debug, Clone)]
@@ -17,21 +20,49 @@ pub struct ContainerRequest {
     pub attach: [bool; 3],
 }
 
+/// Flags that don't describe a valid container.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ContainerError {
+    #[error("conflicting options: cannot specify both --restart and --rm")]
+    RestartWithRm,
+    #[error("invalid logging opts for driver none")]
+    LogOptionsWithoutDriver,
+    #[error("invalid restart policy format: no policy provided before colon")]
+    MissingRestartPolicy,
+    #[error("invalid restart policy format: maximum retry count must be an integer")]
+    RetryCount,
+    #[error("invalid empty volume spec")]
+    EmptyVolume,
+    #[error("invalid volume specification: '{text}'")]
+    EmptyVolumeSource { text: String },
+    #[error("invalid spec: {text}: too many colons")]
+    VolumeColons { text: String },
+    #[error(transparent)]
+    Health(#[from] HealthError),
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
+    #[error(transparent)]
+    Port(#[from] PortError),
+}
+
 /// Builds the request for an image and an optional command. `env` and `labels` must already include the values from
 /// `--env-file` and `--label-file`.
-pub fn container_request(
+pub(crate) fn build_container_request(
     flags: &ContainerFlags,
     image: &str,
     command: &[String],
     env: Vec<String>,
     labels: Pairs,
-) -> Result<ContainerRequest, String> {
+) -> Result<ContainerRequest, ContainerError> {
     if !flags.mac_address.is_empty() {
-        check_mac(&flags.mac_address)?;
+        validate_mac(&flags.mac_address)?;
     }
+
+    // Without `--attach`, both output streams are attached.
     let interactive = flags.interactive;
     let [stdin, stdout, stderr] = if flags.attach == [false; 3] { [false, true, true] } else { flags.attach };
     let attach = [stdin || interactive, stdout, stderr];
+
     let mut body = json!({
         "Hostname": flags.hostname,
         "Domainname": flags.domainname,
@@ -52,19 +83,20 @@ pub fn container_request(
         "Entrypoint": flags.entrypoint.as_ref().map(|entrypoint| [entrypoint]),
         "Labels": labels,
     });
-    let b = &mut body;
-    set(b, "StopSignal", json!(flags.stop_signal));
-    set_given(b, [("StopTimeout", json!(flags.stop_timeout))]);
-    set(b, "Healthcheck", json!(health_flags!(flags).check()?));
+    set(&mut body, "StopSignal", json!(flags.stop_signal));
+    set_given(&mut body, [("StopTimeout", json!(flags.stop_timeout))]);
+    set(&mut body, "Healthcheck", json!(health_flags!(flags).check()?));
+
     let mut host = host_config(flags)?;
-    volumes(flags, b, &mut host)?;
-    ports(flags, b, &mut host)?;
-    let (mode, endpoints) = endpoints(flags)?;
+    set_volumes(flags, &mut body, &mut host)?;
+    set_ports(flags, &mut body, &mut host)?;
+    let (mode, endpoints) = build_endpoints(flags)?;
     set(&mut host, "NetworkMode", json!(mode));
     if flags.rm && !matches!(super::json::text(&host, "RestartPolicy.Name"), "" | "no") {
-        return Err("conflicting options: cannot specify both --restart and --rm".into());
+        return Err(ContainerError::RestartWithRm);
     }
-    set_given(b, [("NetworkingConfig", json!({ "EndpointsConfig": endpoints })), ("HostConfig", host)]);
+
+    set_given(&mut body, [("NetworkingConfig", json!({ "EndpointsConfig": endpoints })), ("HostConfig", host)]);
     Ok(ContainerRequest { body, attach })
 }
 
@@ -91,7 +123,7 @@ macro_rules! set_limits {
 }
 
 /// Builds the body for `docker update`: the limits that were given and the restart policy.
-pub fn limits(flags: &LimitFlags) -> Result<Value, String> {
+pub(crate) fn build_limits(flags: &LimitFlags) -> Result<Value, ContainerError> {
     let mut limits = json!({});
     set_limits!(&mut limits, flags);
     set(&mut limits, "CpuRealtimePeriod", json!(flags.cpu_rt_period));
@@ -101,15 +133,17 @@ pub fn limits(flags: &LimitFlags) -> Result<Value, String> {
     Ok(limits)
 }
 
-fn host_config(flags: &ContainerFlags) -> Result<Value, String> {
+fn host_config(flags: &ContainerFlags) -> Result<Value, ContainerError> {
     let mut host = json!({});
-    let h = &mut host;
-    set_limits!(h, flags);
+    set_limits!(&mut host, flags);
+
     let hosts: Vec<String> = flags.add_host.iter().map(|(name, ip)| format!("{name}:{ip}")).collect();
-    let tmpfs = flags.tmpfs.iter().map(|text| {
+    let mut tmpfs = Pairs::new();
+    for text in &flags.tmpfs {
         let (path, options) = text.split_once(':').unwrap_or((text, ""));
-        (path.to_owned(), json!(options))
-    });
+        tmpfs.insert(path.to_owned(), json!(options));
+    }
+
     for (key, value) in [
         ("OomScoreAdj", json!(flags.oom_score_adj)),
         ("ShmSize", json!(flags.shm_size)),
@@ -141,17 +175,18 @@ fn host_config(flags: &ContainerFlags) -> Result<Value, String> {
         ("Ulimits", json!(flags.ulimit)),
         ("Mounts", json!(flags.mount)),
         ("ExtraHosts", json!(hosts)),
-        ("Tmpfs", Value::Object(tmpfs.collect())),
+        ("Tmpfs", Value::Object(tmpfs)),
         ("Devices", flags.device.iter().map(|text| device(text)).collect()),
     ] {
-        set(h, key, value);
+        set(&mut host, key, value);
     }
+
     let restart = restart_policy(&flags.restart)?;
     if flags.log_driver == "none" && !flags.log_opt.is_empty() {
-        return Err("invalid logging opts for driver none".into());
+        return Err(ContainerError::LogOptionsWithoutDriver);
     }
     let log = json!({ "Type": flags.log_driver, "Config": flags.log_opt });
-    set_given(h, [("Init", json!(flags.init)), ("RestartPolicy", restart), ("LogConfig", log)]);
+    set_given(&mut host, [("Init", json!(flags.init)), ("RestartPolicy", restart), ("LogConfig", log)]);
     Ok(host)
 }
 
@@ -165,15 +200,13 @@ fn device(text: &str) -> Value {
     json!({ "PathOnHost": source, "PathInContainer": target, "CgroupPermissions": mode })
 }
 
-fn restart_policy(text: &str) -> Result<Value, String> {
+fn restart_policy(text: &str) -> Result<Value, ContainerError> {
     let (name, count) = match text.split_once(':') {
         Some(("", _)) => {
-            return Err("invalid restart policy format: no policy provided before colon".into());
+            return Err(ContainerError::MissingRestartPolicy);
         }
         Some((name, count)) => {
-            let count = count
-                .parse::<u32>()
-                .map_err(|_| "invalid restart policy format: maximum retry count must be an integer")?;
+            let count = count.parse::<u32>().map_err(|_| ContainerError::RetryCount)?;
             (name, count)
         }
         None => (text, 0),
@@ -183,36 +216,36 @@ fn restart_policy(text: &str) -> Result<Value, String> {
 
 /// Applies the `-v` flags. `SOURCE:TARGET` is a bind mount or a named volume, and `TARGET` alone is an anonymous
 /// volume.
-fn volumes(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), String> {
+fn set_volumes(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), ContainerError> {
     let mut binds = Vec::new();
     for text in &flags.volume {
         let parts: Vec<&str> = text.split(':').collect();
         match parts.as_slice() {
-            [""] => return Err("invalid empty volume spec".into()),
-            ["", ..] => return Err(format!("invalid volume specification: '{text}'")),
+            [""] => return Err(ContainerError::EmptyVolume),
+            ["", ..] => return Err(ContainerError::EmptyVolumeSource { text: text.to_owned() }),
             [target] => {
                 object_mut(child(body, "Volumes")).insert((*target).to_owned(), json!({}));
             }
             [_, _] | [_, _, _] => {
                 let (source, rest) = text.split_once(':').unwrap_or((text, ""));
-                let source = match source.starts_with('.') {
-                    true => std::path::absolute(source).map_or(source.to_owned(), |path| path.display().to_string()),
-                    false => source.to_owned(),
-                };
-                binds.push(format!("{source}:{rest}"));
+                binds.push(format!("{}:{rest}", mount::absolute(source)));
             }
-            _ => return Err(format!("invalid spec: {text}: too many colons")),
+            _ => return Err(ContainerError::VolumeColons { text: text.to_owned() }),
         }
     }
+
     set(host, "Binds", json!(binds));
     Ok(())
 }
 
-fn ports(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), String> {
+/// Applies `-p` and `--expose`. A published port is exposed too.
+fn set_ports(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), ContainerError> {
+    let published: Vec<String> =
+        flags.publish.iter().map(|text| ports::to_short_form(text)).collect::<Result<_, _>>()?;
+    let published: Vec<_> = published.iter().map(|text| ports::parse_bindings(text)).collect::<Result<_, _>>()?;
+
     let mut exposed = json!({});
     let mut bindings = json!({});
-    let published: Vec<String> = flags.publish.iter().map(|text| ports::short_form(text)).collect::<Result<_, _>>()?;
-    let published: Vec<_> = published.iter().map(|text| ports::bindings(text)).collect::<Result<_, _>>()?;
     for port in published.concat() {
         object_mut(&mut exposed).insert(port.key(), json!({}));
         let list = object_mut(&mut bindings).entry(port.key()).or_insert_with(|| json!([]));
@@ -221,8 +254,9 @@ fn ports(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(
         }
     }
     for text in &flags.expose {
-        object_mut(&mut exposed).extend(ports::exposed(text)?.into_iter().map(|port| (port, json!({}))));
+        object_mut(&mut exposed).extend(ports::parse_exposed(text)?.into_iter().map(|port| (port, json!({}))));
     }
+
     set(body, "ExposedPorts", exposed);
     object_mut(host).insert("PortBindings".into(), bindings);
     Ok(())

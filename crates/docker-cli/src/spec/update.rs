@@ -1,39 +1,70 @@
 //! Applies the flags of `docker service update` to an existing service spec.
 
 use super::create::{self, Resolved};
-use super::health::health_flags;
+use super::health::{HealthError, health_flags};
 use super::json::{array, at, child, object_mut, set, set_given, strings, text};
 use super::service_flags::ServiceChanges;
 use crate::flags::Pairs;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
+pub use crate::compat::apply;
+
+/// A change that can't be applied to the service.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UpdateError {
+    #[error("duplicate mount target")]
+    DuplicateMount,
+    #[error("could not find generic-resource `{name}` to remove it")]
+    UnknownResource { name: String },
+    #[error("service is already attached to network {name}")]
+    AlreadyAttached { name: String },
+    #[error("max-concurrent can only be used with replicated-job mode")]
+    NotAJob,
+    #[error("replicas can only be used with replicated mode")]
+    NotReplicated,
+    #[error(transparent)]
+    Health(#[from] HealthError),
+}
+
 /// Applies the flags to `spec`. `resolved` holds the objects for `--network-add`, `--secret-add` and `--config-add`,
 /// and `removed_networks` holds the IDs for `--network-rm`.
-pub fn apply(
+pub(crate) fn apply_changes(
     flags: &ServiceChanges,
     spec: &mut Value,
     resolved: Resolved,
     removed_networks: &[String],
-) -> Result<(), String> {
+) -> Result<(), UpdateError> {
     let shared = &flags.shared;
     change_map(spec, "Labels", &flags.label_add, &flags.label_rm);
-    replicas(flags, spec)?;
+    change_replicas(flags, spec)?;
     for (key, fields) in [("UpdateConfig", shared.update()), ("RollbackConfig", shared.rollback())] {
         let mut config = at(spec, key).cloned().unwrap_or_else(create::default_rollout);
         if set_given(&mut config, fields) {
             set(spec, key, config);
         }
     }
-    endpoint(flags, spec);
-    let task = child(spec, "TaskTemplate");
-    resources(flags, task)?;
+    change_endpoint(flags, spec);
+
+    change_task(flags, child(spec, "TaskTemplate"), resolved, removed_networks)
+}
+
+fn change_task(
+    flags: &ServiceChanges,
+    task: &mut Value,
+    resolved: Resolved,
+    removed_networks: &[String],
+) -> Result<(), UpdateError> {
+    let shared = &flags.shared;
+    change_resources(flags, task)?;
+
     let mut policy = at(task, "RestartPolicy").cloned().unwrap_or_else(create::default_restart_policy);
     if create::change_restart_policy(shared, &mut policy) {
         set(task, "RestartPolicy", policy);
     }
-    placement(flags, task);
-    networks(flags, task, resolved.networks.clone(), removed_networks)?;
+
+    change_placement(flags, task);
+    change_networks(flags, task, resolved.networks.clone(), removed_networks)?;
     if let Some(name) = &shared.log_driver {
         set(task, "LogDriver", create::log_driver(shared, name));
     }
@@ -41,12 +72,15 @@ pub fn apply(
         let force = super::json::int(task, "ForceUpdate") + 1;
         set(task, "ForceUpdate", json!(force));
     }
-    container(flags, child(task, "ContainerSpec"), resolved)
+
+    change_container(flags, child(task, "ContainerSpec"), resolved)
 }
 
-fn container(flags: &ServiceChanges, c: &mut Value, resolved: Resolved) -> Result<(), String> {
+fn change_container(flags: &ServiceChanges, container: &mut Value, resolved: Resolved) -> Result<(), UpdateError> {
     let shared = &flags.shared;
-    change_map(c, "Labels", &flags.container_label_add, &flags.container_label_rm);
+    change_map(container, "Labels", &flags.container_label_add, &flags.container_label_rm);
+
+    // Settings that a flag replaces.
     for (key, value) in [
         ("Image", json!(flags.image)),
         ("Dir", json!(shared.workdir)),
@@ -61,25 +95,27 @@ fn container(flags: &ServiceChanges, c: &mut Value, resolved: Resolved) -> Resul
         ("OomScoreAdj", json!(shared.oom_score_adj)),
     ] {
         if !value.is_null() {
-            set(c, key, value);
+            set(container, key, value);
         }
     }
-    set_given(c, [("Init", json!(shared.init)), ("StopGracePeriod", json!(shared.stop_grace_period))]);
-    let image = image_reference::familiar(text(c, "Image"));
-    set(c, "Image", json!(image));
-    environment(flags, c, &resolved.env);
-    mounts(flags, c)?;
-    change_map(c, "Sysctls", &flags.sysctl_add, &flags.sysctl_rm);
-    ulimits(flags, c);
-    change_list(c, "Groups", &flags.group_add, &flags.group_rm);
-    dns(flags, c);
-    hosts(flags, c);
-    health(flags, c)?;
-    capabilities(flags, c);
-    references(c, ("Secrets", "SecretName"), &flags.secret_rm, resolved.secrets);
-    references(c, ("Configs", "ConfigName"), &flags.config_rm, resolved.configs);
+    set_given(container, [("Init", json!(shared.init)), ("StopGracePeriod", json!(shared.stop_grace_period))]);
+    let image = image_reference::familiar(text(container, "Image"));
+    set(container, "Image", json!(image));
+
+    // Settings that are merged with their current values.
+    change_environment(flags, container, &resolved.env);
+    change_mounts(flags, container)?;
+    change_map(container, "Sysctls", &flags.sysctl_add, &flags.sysctl_rm);
+    change_ulimits(flags, container);
+    change_list(container, "Groups", &flags.group_add, &flags.group_rm);
+    change_dns(flags, container);
+    change_hosts(flags, container);
+    change_health(flags, container)?;
+    change_capabilities(flags, container);
+    change_references(container, "Secrets", "SecretName", &flags.secret_rm, resolved.secrets);
+    change_references(container, "Configs", "ConfigName", &flags.config_rm, resolved.configs);
     if let Some(spec) = &shared.credential_spec {
-        set(child(c, "Privileges"), "CredentialSpec", spec.clone());
+        set(child(container, "Privileges"), "CredentialSpec", spec.clone());
     }
     Ok(())
 }
@@ -108,12 +144,13 @@ fn change_list(object: &mut Value, key: &str, add: &[String], remove: &[String])
     set(object, key, json!(texts));
 }
 
-fn environment(flags: &ServiceChanges, c: &mut Value, added: &[String]) {
+fn change_environment(flags: &ServiceChanges, container: &mut Value, added: &[String]) {
     if flags.env_add.is_empty() && flags.env_rm.is_empty() {
         return;
     }
+
     let name = |text: &str| text.split('=').next().unwrap_or("").to_owned();
-    let mut env = strings(c, "Env");
+    let mut env = strings(container, "Env");
     env.retain(|text| !flags.env_rm.contains(&name(text)));
     for text in added {
         match env.iter_mut().find(|other| name(other) == name(text)) {
@@ -121,64 +158,68 @@ fn environment(flags: &ServiceChanges, c: &mut Value, added: &[String]) {
             None => env.push(text.clone()),
         }
     }
-    set(c, "Env", json!(env));
+    set(container, "Env", json!(env));
 }
 
-fn mounts(flags: &ServiceChanges, c: &mut Value) -> Result<(), String> {
+fn change_mounts(flags: &ServiceChanges, container: &mut Value) -> Result<(), UpdateError> {
     let mut by_target: BTreeMap<String, Value> = BTreeMap::new();
     for mount in &flags.mount_add {
         if by_target.insert(text(mount, "Target").to_owned(), mount.clone()).is_some() {
-            return Err("duplicate mount target".into());
+            return Err(UpdateError::DuplicateMount);
         }
     }
     if flags.mount_add.is_empty() && flags.mount_rm.is_empty() {
         return Ok(());
     }
-    for mount in array(c, "Mounts") {
+
+    for mount in array(container, "Mounts") {
         by_target.entry(text(mount, "Target").to_owned()).or_insert_with(|| mount.clone());
     }
     by_target.retain(|target, _| !flags.mount_rm.contains(target));
+
     let mut mounts: Vec<Value> = by_target.into_values().collect();
     mounts.sort_by(|a, b| (text(a, "Source"), text(a, "Target")).cmp(&(text(b, "Source"), text(b, "Target"))));
-    set(c, "Mounts", json!(mounts));
+    set(container, "Mounts", json!(mounts));
     Ok(())
 }
 
-fn ulimits(flags: &ServiceChanges, c: &mut Value) {
+fn change_ulimits(flags: &ServiceChanges, container: &mut Value) {
     if flags.ulimit_add.is_empty() && flags.ulimit_rm.is_empty() {
         return;
     }
-    let by_name = |all: &[Value]| -> BTreeMap<String, Value> {
-        all.iter().map(|ulimit| (text(ulimit, "Name").to_owned(), ulimit.clone())).collect()
-    };
-    let mut ulimits = by_name(array(c, "Ulimits"));
+
+    let mut ulimits = by_name(array(container, "Ulimits"));
     for name in &flags.ulimit_rm {
         ulimits.remove(name.split('=').next().unwrap_or(""));
     }
     ulimits.extend(by_name(&flags.ulimit_add));
-    set(c, "Ulimits", ulimits.into_values().collect());
+    set(container, "Ulimits", ulimits.into_values().collect());
+}
+
+fn by_name(ulimits: &[Value]) -> BTreeMap<String, Value> {
+    ulimits.iter().map(|ulimit| (text(ulimit, "Name").to_owned(), ulimit.clone())).collect()
 }
 
 /// Updates a service's secret or config references: removes entries by name, then appends the references in `add`,
 /// whose IDs are already resolved.
-fn references(c: &mut Value, (key, name): (&str, &str), remove: &[String], add: Vec<Value>) {
+fn change_references(container: &mut Value, key: &str, name: &str, remove: &[String], add: Vec<Value>) {
     if remove.is_empty() && add.is_empty() {
         return;
     }
-    let mut all: Vec<Value> = array(c, key).to_vec();
+    let mut all: Vec<Value> = array(container, key).to_vec();
     all.retain(|item| item.get("Runtime").is_some() || !remove.iter().any(|removed| removed == text(item, name)));
     all.extend(add);
-    set(c, key, json!(all));
+    set(container, key, json!(all));
 }
 
-fn dns(flags: &ServiceChanges, c: &mut Value) {
+fn change_dns(flags: &ServiceChanges, container: &mut Value) {
     for (key, add, remove) in [
         ("Nameservers", &flags.dns_add, &flags.dns_rm),
         ("Search", &flags.dns_search_add, &flags.dns_search_rm),
         ("Options", &flags.dns_option_add, &flags.dns_option_rm),
     ] {
         if !add.is_empty() || !remove.is_empty() {
-            let config = child(c, "DNSConfig");
+            let config = child(container, "DNSConfig");
             change_list(config, key, add, remove);
             let mut entries = strings(config, key);
             entries.dedup();
@@ -188,30 +229,29 @@ fn dns(flags: &ServiceChanges, c: &mut Value) {
 }
 
 /// Applies `--host-add` and `--host-rm`. The API stores hosts as `/etc/hosts` lines, with the address first.
-fn hosts(flags: &ServiceChanges, c: &mut Value) {
+fn change_hosts(flags: &ServiceChanges, container: &mut Value) {
     if flags.host_add.is_empty() && flags.host_rm.is_empty() {
         return;
     }
+
     let mut hosts: Vec<String> = Vec::new();
-    for line in strings(c, "Hosts") {
-        let mut words: Vec<&str> = line.split_whitespace().collect();
-        if words.is_empty() {
-            continue;
-        }
+    for line in strings(container, "Hosts") {
+        let mut words = line.split_whitespace();
+        let Some(address) = words.next() else { continue };
+        let mut names: Vec<&str> = words.collect();
         for removed in &flags.host_rm {
             let (name, ip) = removed.split_once(':').unwrap_or((removed, ""));
-            if ip.is_empty() || ip == words[0] {
-                let address = words.remove(0);
-                words.retain(|word| *word != name);
-                words.insert(0, address);
+            if ip.is_empty() || ip == address {
+                names.retain(|other| *other != name);
             }
         }
-        if words.len() > 1 {
-            hosts.push(words.join(" "));
+        if !names.is_empty() {
+            hosts.push(format!("{address} {}", names.join(" ")));
         }
     }
+
     hosts.extend(flags.host_add.iter().map(|(name, ip)| format!("{ip} {name}")));
-    set(c, "Hosts", json!(deduplicate(hosts)));
+    set(container, "Hosts", json!(deduplicate(hosts)));
 }
 
 /// Removes duplicates, keeping the first occurrence.
@@ -225,15 +265,16 @@ fn deduplicate(all: Vec<String>) -> Vec<String> {
     out
 }
 
-fn health(flags: &ServiceChanges, c: &mut Value) -> Result<(), String> {
+fn change_health(flags: &ServiceChanges, container: &mut Value) -> Result<(), UpdateError> {
     let Some(mut new) = health_flags!(flags.shared).check()? else {
         return Ok(());
     };
     if flags.shared.no_healthcheck == Some(true) {
-        set(c, "Healthcheck", new);
+        set(container, "Healthcheck", new);
         return Ok(());
     }
-    let health = child(c, "Healthcheck");
+
+    let health = child(container, "Healthcheck");
     // The test command `NONE` disables the health check. Remove `NONE`, so that the image's health check command
     // applies again.
     if array(health, "Test").first().and_then(Value::as_str) == Some("NONE") {
@@ -243,39 +284,42 @@ fn health(flags: &ServiceChanges, c: &mut Value) -> Result<(), String> {
     Ok(())
 }
 
-fn capabilities(flags: &ServiceChanges, c: &mut Value) {
-    let (add, drop) = (&flags.shared.cap_add, &flags.shared.cap_drop);
+fn change_capabilities(flags: &ServiceChanges, container: &mut Value) {
+    let add = &flags.shared.cap_add;
+    let drop = &flags.shared.cap_drop;
     if add.is_empty() && drop.is_empty() {
         return;
     }
     let (add, drop) = create::effective_capabilities(add, drop);
-    let (mut has_add, mut has_drop) = (strings(c, "CapabilityAdd"), strings(c, "CapabilityDrop"));
+    let mut add_list = strings(container, "CapabilityAdd");
+    let mut drop_list = strings(container, "CapabilityDrop");
+
     // `--cap-add` for a capability in the drop list removes it from that list, without putting it in the add list.
     // `--cap-drop` treats a capability in the add list the same way.
     for cap in add {
-        match has_drop.iter().position(|other| *other == cap) {
-            Some(at) => drop_at(&mut has_drop, at),
-            None => has_add.push(cap),
-        }
+        cancel_or_push(cap, &mut drop_list, &mut add_list);
     }
     for cap in drop {
-        match has_add.iter().position(|other| *other == cap) {
-            Some(at) => drop_at(&mut has_add, at),
-            None => has_drop.push(cap),
-        }
+        cancel_or_push(cap, &mut add_list, &mut drop_list);
     }
-    for (key, mut caps) in [("CapabilityAdd", has_add), ("CapabilityDrop", has_drop)] {
+
+    for (key, mut caps) in [("CapabilityAdd", add_list), ("CapabilityDrop", drop_list)] {
         caps.sort();
         caps.dedup();
-        set(c, key, json!(caps));
+        set(container, key, json!(caps));
     }
 }
 
-fn drop_at(list: &mut Vec<String>, at: usize) {
-    list.remove(at);
+/// Removes `capability` from `opposite` if it is there, and otherwise adds it to `list`.
+fn cancel_or_push(capability: String, opposite: &mut Vec<String>, list: &mut Vec<String>) {
+    if let Some(at) = opposite.iter().position(|other| *other == capability) {
+        opposite.remove(at);
+    } else {
+        list.push(capability);
+    }
 }
 
-fn resources(flags: &ServiceChanges, task: &mut Value) -> Result<(), String> {
+fn change_resources(flags: &ServiceChanges, task: &mut Value) -> Result<(), UpdateError> {
     for (section, key, value) in [
         ("Limits", "NanoCPUs", json!(flags.shared.limit_cpu)),
         ("Limits", "MemoryBytes", json!(flags.shared.limit_memory)),
@@ -287,27 +331,39 @@ fn resources(flags: &ServiceChanges, task: &mut Value) -> Result<(), String> {
             set(child(child(task, "Resources"), section), key, value);
         }
     }
-    let (add, remove) = (&flags.generic_resource_add, &flags.generic_resource_rm);
-    if !add.is_empty() || !remove.is_empty() {
-        let by_kind = |item: &Value| (text(item, "DiscreteResourceSpec.Kind").to_owned(), item.clone());
-        let reservations = child(child(task, "Resources"), "Reservations");
-        let mut resources: BTreeMap<String, Value> =
-            array(reservations, "GenericResources").iter().chain(add).map(by_kind).collect();
-        for name in remove {
-            if resources.remove(name).is_none() {
-                return Err(format!("could not find generic-resource `{name}` to remove it"));
-            }
-        }
-        set(reservations, "GenericResources", resources.into_values().collect());
+
+    change_generic_resources(flags, task)
+}
+
+fn change_generic_resources(flags: &ServiceChanges, task: &mut Value) -> Result<(), UpdateError> {
+    let add = &flags.generic_resource_add;
+    let remove = &flags.generic_resource_rm;
+    if add.is_empty() && remove.is_empty() {
+        return Ok(());
     }
+
+    // An added resource replaces the one of the same kind.
+    let by_kind = |item: &Value| (text(item, "DiscreteResourceSpec.Kind").to_owned(), item.clone());
+    let reservations = child(child(task, "Resources"), "Reservations");
+    let mut resources: BTreeMap<String, Value> =
+        array(reservations, "GenericResources").iter().chain(add).map(by_kind).collect();
+
+    for name in remove {
+        if resources.remove(name).is_none() {
+            return Err(UpdateError::UnknownResource { name: name.to_owned() });
+        }
+    }
+    set(reservations, "GenericResources", resources.into_values().collect());
     Ok(())
 }
 
-fn placement(flags: &ServiceChanges, task: &mut Value) {
+fn change_placement(flags: &ServiceChanges, task: &mut Value) {
     if !flags.constraint_add.is_empty() || !flags.constraint_rm.is_empty() {
         change_list(child(task, "Placement"), "Constraints", &flags.constraint_add, &flags.constraint_rm);
     }
-    let (add, remove) = (&flags.placement_pref_add, &flags.placement_pref_rm);
+
+    let add = &flags.placement_pref_add;
+    let remove = &flags.placement_pref_rm;
     if !add.is_empty() || !remove.is_empty() {
         let placement = child(task, "Placement");
         let mut all = array(placement, "Preferences").to_vec();
@@ -315,55 +371,68 @@ fn placement(flags: &ServiceChanges, task: &mut Value) {
         all.extend_from_slice(add);
         set(placement, "Preferences", json!(all));
     }
+
     if let Some(max) = flags.shared.replicas_max_per_node {
         set(child(task, "Placement"), "MaxReplicas", json!(max));
     }
 }
 
 /// Applies `--network-add` and `--network-rm`. `add` holds the resolved attachments in flag order.
-fn networks(flags: &ServiceChanges, task: &mut Value, add: Vec<Value>, remove: &[String]) -> Result<(), String> {
+fn change_networks(
+    flags: &ServiceChanges,
+    task: &mut Value,
+    add: Vec<Value>,
+    remove: &[String],
+) -> Result<(), UpdateError> {
     if flags.network_add.is_empty() && flags.network_rm.is_empty() {
         return Ok(());
     }
+
     let mut all = array(task, "Networks").to_vec();
     all.retain(|network| !remove.iter().any(|id| id == text(network, "Target")));
     for (network, named) in add.into_iter().zip(&flags.network_add) {
         if all.iter().any(|other| text(other, "Target") == text(&network, "Target")) {
-            return Err(format!("service is already attached to network {}", named.target));
+            return Err(UpdateError::AlreadyAttached { name: named.target.clone() });
         }
         all.push(network);
     }
+
     all.sort_by(|a, b| text(a, "Target").cmp(text(b, "Target")));
     set(task, "Networks", json!(all));
     Ok(())
 }
 
-fn replicas(flags: &ServiceChanges, spec: &mut Value) -> Result<(), String> {
+fn change_replicas(flags: &ServiceChanges, spec: &mut Value) -> Result<(), UpdateError> {
     if let Some(n) = flags.shared.max_concurrent {
         if at(spec, "Mode.ReplicatedJob").is_none() {
-            return Err("max-concurrent can only be used with replicated-job mode".into());
+            return Err(UpdateError::NotAJob);
         }
         // This CLI applies `--max-concurrent` when it updates a service. The Docker CLI accepts the flag there but
         // ignores it.
         let job = child(child(spec, "Mode"), "ReplicatedJob");
         object_mut(job).insert("MaxConcurrent".into(), json!(n));
     }
+
     let Some(n) = flags.shared.replicas else { return Ok(()) };
     if at(spec, "Mode.Replicated").is_none() {
-        return Err("replicas can only be used with replicated mode".into());
+        return Err(UpdateError::NotReplicated);
     }
     object_mut(child(child(spec, "Mode"), "Replicated")).insert("Replicas".into(), json!(n));
     Ok(())
 }
 
-fn endpoint(flags: &ServiceChanges, spec: &mut Value) {
+fn change_endpoint(flags: &ServiceChanges, spec: &mut Value) {
     if let Some(mode) = &flags.endpoint_mode {
         set(child(spec, "EndpointSpec"), "Mode", json!(mode));
     }
-    let (add, remove) = (&flags.publish_add, &flags.publish_rm);
+
+    let add = &flags.publish_add;
+    let remove = &flags.publish_rm;
     if add.is_empty() && remove.is_empty() {
         return;
     }
+
+    // Keep each existing port once, unless it is removed.
     let endpoint = child(spec, "EndpointSpec");
     let before = array(endpoint, "Ports").to_vec();
     let mut all: BTreeMap<String, Value> = BTreeMap::new();
@@ -372,6 +441,7 @@ fn endpoint(flags: &ServiceChanges, spec: &mut Value) {
     }
     all.retain(|_, port| !remove.iter().any(|other| removal_key(other) == removal_key(port)));
     let mut all: Vec<Value> = all.into_values().collect();
+
     // Ignore `--publish-add` for a port that was already published before this update, even if the same command also
     // removes that port.
     let is_new = |port: &&Value| !before.iter().any(|other| port_text(other) == port_text(port));

@@ -1,15 +1,62 @@
-//! Parsers for structured flag values such as mounts, ulimits, secrets and command lines. Ports, networks and addresses
+//! Parsers for structured flag values such as ulimits, secrets and command lines. Mounts, ports, networks and addresses
 //! have their own modules.
 
-use super::json::{object_mut, set};
-use crate::flags::csv;
+use crate::flags::{CsvError, parse_csv};
 use serde_json::{Value, json};
+use std::str::Chars;
 
-/// The result of parsing a flag value. On failure, it holds the error message that Docker would print.
-pub(super) type Parse<T> = Result<T, String>;
+pub use crate::compat::mount;
+pub use crate::compat::{
+    credential_spec, env_file, file_reference, generic_resource, preference, split_words, sysctl, ulimit,
+};
+
+/// An invalid value of one of this module's flags.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OptionError {
+    #[error("EOF found after escape character")]
+    TrailingEscape,
+    #[error("EOF found when expecting closing quote")]
+    UnclosedQuote,
+    #[error("invalid field '{field}' must be a key=value pair")]
+    NotAPair { field: String },
+    #[error("invalid field in {what} request: {key}")]
+    UnknownKey { what: String, key: String },
+    #[error("source is required")]
+    MissingSource,
+    #[error("invalid mode specified: strconv.ParseUint: parsing {value:?}: invalid syntax")]
+    FileMode { value: String },
+    #[error("invalid ulimit argument: {text}")]
+    UlimitFormat { text: String },
+    #[error("invalid ulimit type: {name}")]
+    UnknownUlimit { name: String },
+    #[error("strconv.ParseInt: parsing {text:?}: invalid syntax")]
+    UlimitNumber { text: String },
+    #[error("ulimit soft limit must be less than or equal to hard limit: {soft} > {hard}")]
+    SoftAboveHard { soft: i64, hard: i64 },
+    #[error("placement preference must be of the format \"<strategy>=<arg>\"")]
+    PreferenceFormat,
+    #[error("unsupported placement preference {other} (only spread is supported)")]
+    UnknownPreference { other: String },
+    #[error("invalid credential spec: value must be prefixed with \"config://\", \"file://\", or \"registry://\"")]
+    CredentialSpec,
+    #[error("invalid generic-resource format `{text}` expected `name=value`")]
+    ResourceFormat { text: String },
+    #[error(
+        "invalid generic-resource request `{kind}={value}`, Named Generic Resources is not supported for service create or update"
+    )]
+    NamedResource { kind: String, value: String },
+    #[error("sysctl '{text}' is not allowed")]
+    ForbiddenSysctl { text: String },
+    #[error("variable '{name}' contains whitespaces")]
+    WhitespaceInName { name: String },
+    #[error("no variable name on line '{line}'")]
+    MissingName { line: String },
+    #[error(transparent)]
+    Csv(#[from] CsvError),
+}
 
 /// Splits a command line into words as a shell does, without expansions.
-pub fn split_words(text: &str) -> Parse<Vec<String>> {
+pub(crate) fn parse_words(text: &str) -> Result<Vec<String>, OptionError> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut chars = text.chars();
@@ -18,157 +65,26 @@ pub fn split_words(text: &str) -> Parse<Vec<String>> {
             ' ' | '\t' | '\r' | '\n' => words.extend(word.take()),
             '#' if word.is_none() => break,
             '\\' => {
-                let next = chars.next().ok_or("EOF found after escape character")?;
+                let next = chars.next().ok_or(OptionError::TrailingEscape)?;
                 word.get_or_insert_default().push(next);
             }
-            '\'' => loop {
-                match chars.next().ok_or("EOF found when expecting closing quote")? {
-                    '\'' => {
-                        word.get_or_insert_default();
-                        break;
-                    }
-                    other => word.get_or_insert_default().push(other),
-                }
-            },
-            '"' => loop {
-                match chars.next().ok_or("EOF found when expecting closing quote")? {
-                    '"' => {
-                        word.get_or_insert_default();
-                        break;
-                    }
-                    '\\' => {
-                        let next = chars.next().ok_or("EOF found after escape character")?;
-                        word.get_or_insert_default().push(next);
-                    }
-                    other => word.get_or_insert_default().push(other),
-                }
-            },
+            '\'' | '"' => read_quoted(&mut chars, c, word.get_or_insert_default())?,
             other => word.get_or_insert_default().push(other),
         }
     }
+
     words.extend(word);
     Ok(words)
 }
 
-/// Parses a `--mount` value into an Engine API mount.
-pub fn mount(text: &str) -> Parse<Value> {
-    let mut kind = "volume".to_owned();
-    let mut out = json!({});
-    let (mut volume, mut bind, mut tmpfs, mut image) = (None, None, None, None);
-    for field in csv(text)? {
-        let (key, value) = match field.split_once('=') {
-            Some((key, value)) => (key.to_lowercase(), Some(value)),
-            None => (field.to_lowercase(), None),
-        };
-        let Some(value) = value else {
-            match key.as_str() {
-                "readonly" | "ro" => set(&mut out, "ReadOnly", json!(true)),
-                "volume-nocopy" => set(volume.get_or_insert(json!({})), "NoCopy", json!(true)),
-                "bind-nonrecursive" => set(bind.get_or_insert(json!({})), "NonRecursive", json!(true)),
-                _ => return Err(format!("invalid field '{field}' must be a key=value pair")),
-            }
-            continue;
-        };
-        let truth = || match value {
-            "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
-            "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-            _ => Err(format!("invalid value for {key}: {value}")),
-        };
-        match key.as_str() {
-            "type" => kind = value.to_lowercase(),
-            "source" | "src" => set(&mut out, "Source", json!(absolute(value))),
-            "target" | "dst" | "destination" => set(&mut out, "Target", json!(value)),
-            "readonly" | "ro" => set(&mut out, "ReadOnly", json!(truth()?)),
-            "consistency" => set(&mut out, "Consistency", json!(value.to_lowercase())),
-            "bind-propagation" => set(bind.get_or_insert(json!({})), "Propagation", json!(value.to_lowercase())),
-            "bind-nonrecursive" => set(bind.get_or_insert(json!({})), "NonRecursive", json!(truth()?)),
-            "bind-recursive" => {
-                let bind = bind.get_or_insert(json!({}));
-                match value {
-                    "enabled" => {}
-                    "disabled" => set(bind, "NonRecursive", json!(true)),
-                    "writable" => set(bind, "ReadOnlyNonRecursive", json!(true)),
-                    "readonly" => set(bind, "ReadOnlyForceRecursive", json!(true)),
-                    _ => {
-                        return Err(format!(
-                            "invalid value for {key}: {value} (must be \"enabled\", \"disabled\", \"writable\", or \"readonly\")"
-                        ));
-                    }
-                }
-            }
-            "volume-subpath" => set(volume.get_or_insert(json!({})), "Subpath", json!(value)),
-            "volume-nocopy" => set(volume.get_or_insert(json!({})), "NoCopy", json!(truth()?)),
-            "volume-label" => add_pair(volume.get_or_insert(json!({})), &["Labels"], value),
-            "volume-driver" => {
-                let config = super::json::child(volume.get_or_insert(json!({})), "DriverConfig");
-                set(config, "Name", json!(value));
-            }
-            "volume-opt" => add_pair(volume.get_or_insert(json!({})), &["DriverConfig", "Options"], value),
-            "image-subpath" => set(image.get_or_insert(json!({})), "Subpath", json!(value)),
-            "tmpfs-size" => {
-                let size = crate::flags::parse_bytes(value).map_err(|_| format!("invalid value for {key}: {value}"))?;
-                set(tmpfs.get_or_insert(json!({})), "SizeBytes", json!(size));
-            }
-            "tmpfs-mode" => {
-                let mode = u32::from_str_radix(value, 8).map_err(|_| format!("invalid value for {key}: {value}"))?;
-                set(tmpfs.get_or_insert(json!({})), "Mode", json!(mode));
-            }
-            _ => return Err(format!("unexpected key '{key}' in '{field}'")),
+/// Appends everything up to the closing `quote` to `word`. A backslash escapes only in double quotes.
+fn read_quoted(chars: &mut Chars<'_>, quote: char, word: &mut String) -> Result<(), OptionError> {
+    loop {
+        match chars.next().ok_or(OptionError::UnclosedQuote)? {
+            c if c == quote => return Ok(()),
+            '\\' if quote == '"' => word.push(chars.next().ok_or(OptionError::TrailingEscape)?),
+            other => word.push(other),
         }
-    }
-    if kind.is_empty() {
-        return Err("type is required".into());
-    }
-    if out.get("Target").is_none() {
-        return Err("target is required".into());
-    }
-    let read_only = super::json::truth(&out, "ReadOnly");
-    if let Some(bind) = &bind {
-        if super::json::truth(bind, "ReadOnlyNonRecursive") && !read_only {
-            return Err("option 'bind-recursive=writable' requires 'readonly' to be specified in conjunction".into());
-        }
-        if super::json::truth(bind, "ReadOnlyForceRecursive") && !read_only {
-            return Err("option 'bind-recursive=readonly' requires 'readonly' to be specified in conjunction".into());
-        }
-    }
-    for (name, options, field) in [
-        ("volume", volume, "VolumeOptions"),
-        ("image", image, "ImageOptions"),
-        ("bind", bind, "BindOptions"),
-        ("tmpfs", tmpfs, "TmpfsOptions"),
-    ] {
-        if let Some(mut options) = options {
-            if name == "volume" {
-                // The Docker CLI always sends a `DriverConfig`.
-                super::json::child(&mut options, "DriverConfig");
-            }
-            if kind != name {
-                return Err(format!("cannot mix '{name}-*' options with mount type '{kind}'"));
-            }
-            object_mut(&mut out).insert(field.to_owned(), options);
-        }
-    }
-    let mut mount = json!({ "Type": kind });
-    object_mut(&mut mount).extend(object_mut(&mut out).clone());
-    Ok(mount)
-}
-
-fn add_pair(object: &mut Value, path: &[&str], pair: &str) {
-    let target = path.iter().fold(object, |object, key| super::json::child(object, key));
-    let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-    if !key.is_empty() {
-        object_mut(target).insert(key.to_owned(), json!(value));
-    }
-}
-
-/// Makes a mount's source path absolute if the path starts with a dot. The base is the working directory.
-fn absolute(path: &str) -> String {
-    if !path.starts_with('.') {
-        return path.to_owned();
-    }
-    match std::path::absolute(path) {
-        Ok(path) => path.display().to_string(),
-        Err(_) => path.to_owned(),
     }
 }
 
@@ -180,39 +96,36 @@ pub(super) fn is_long_form(text: &str) -> bool {
 
 /// Parses a `--secret` or `--config` value. Returns the name of the secret or config, and its Engine API reference. The
 /// caller adds the ID to the reference later.
-pub fn file_reference(text: &str, what: &str) -> Parse<(String, Value)> {
-    let fields = csv(text)?;
-    let (mut name, mut target, mut uid, mut gid, mut mode) =
-        (String::new(), String::new(), "0".to_owned(), "0".to_owned(), 0o444u32);
+pub(crate) fn parse_file_reference(text: &str, what: &str) -> Result<(String, Value), OptionError> {
+    let fields = parse_csv(text)?;
+    let mut name = String::new();
+    let mut target = String::new();
+    let mut uid = "0".to_owned();
+    let mut gid = "0".to_owned();
+    let mut mode = 0o444u32;
+
     if let [only] = fields.as_slice()
         && !only.contains('=')
     {
-        (name, target) = (only.clone(), only.clone());
+        name.clone_from(only);
     } else {
         for field in &fields {
             let Some((key, value)) = field.split_once('=').filter(|(key, _)| !key.is_empty()) else {
-                return Err(format!("invalid field '{field}' must be a key=value pair"));
+                return Err(OptionError::NotAPair { field: field.to_owned() });
             };
             match key.to_lowercase().as_str() {
                 "source" | "src" => name = value.into(),
                 "target" => target = value.into(),
                 "uid" => uid = value.into(),
                 "gid" => gid = value.into(),
-                "mode" => {
-                    let parsed = match value.strip_prefix("0o").or(value.strip_prefix('0')) {
-                        Some(octal) if !octal.is_empty() => u32::from_str_radix(octal, 8),
-                        _ => value.parse(),
-                    };
-                    mode = parsed.map_err(|_| {
-                        format!("invalid mode specified: strconv.ParseUint: parsing {value:?}: invalid syntax")
-                    })?;
-                }
-                _ => return Err(format!("invalid field in {what} request: {key}")),
+                "mode" => mode = file_mode(value)?,
+                _ => return Err(OptionError::UnknownKey { what: what.to_owned(), key: key.to_owned() }),
             }
         }
     }
+
     if name.is_empty() {
-        return Err("source is required".into());
+        return Err(OptionError::MissingSource);
     }
     if target.is_empty() {
         target.clone_from(&name);
@@ -221,8 +134,17 @@ pub fn file_reference(text: &str, what: &str) -> Parse<(String, Value)> {
     Ok((name, json!({ "File": file })))
 }
 
+/// Parses file permissions, which are octal if they start with `0` or `0o`.
+fn file_mode(value: &str) -> Result<u32, OptionError> {
+    let parsed = match value.strip_prefix("0o").or(value.strip_prefix('0')) {
+        Some(octal) if !octal.is_empty() => u32::from_str_radix(octal, 8),
+        _ => value.parse(),
+    };
+    parsed.map_err(|_| OptionError::FileMode { value: value.to_owned() })
+}
+
 /// Parses `--ulimit NAME=SOFT[:HARD]`.
-pub fn ulimit(text: &str) -> Parse<Value> {
+pub(crate) fn parse_ulimit(text: &str) -> Result<Value, OptionError> {
     const NAMES: &[&str] = &[
         "core",
         "cpu",
@@ -240,31 +162,33 @@ pub fn ulimit(text: &str) -> Parse<Value> {
         "sigpending",
         "stack",
     ];
-    let (name, limits) = text.split_once('=').ok_or_else(|| format!("invalid ulimit argument: {text}"))?;
+
+    let (name, limits) = text.split_once('=').ok_or_else(|| OptionError::UlimitFormat { text: text.to_owned() })?;
     if !NAMES.contains(&name) {
-        return Err(format!("invalid ulimit type: {name}"));
+        return Err(OptionError::UnknownUlimit { name: name.to_owned() });
     }
+
     let (soft, hard) = limits.split_once(':').unwrap_or((limits, limits));
-    let number =
-        |text: &str| text.parse::<i64>().map_err(|_| format!("strconv.ParseInt: parsing {text:?}: invalid syntax"));
-    let (soft, hard) = (number(soft)?, number(hard)?);
+    let number = |text: &str| text.parse::<i64>().map_err(|_| OptionError::UlimitNumber { text: text.to_owned() });
+    let soft = number(soft)?;
+    let hard = number(hard)?;
     if hard >= 0 && (soft > hard || soft == -1) {
-        return Err(format!("ulimit soft limit must be less than or equal to hard limit: {soft} > {hard}"));
+        return Err(OptionError::SoftAboveHard { soft, hard });
     }
     Ok(json!({ "Name": name, "Hard": hard, "Soft": soft }))
 }
 
 /// Parses `--placement-pref spread=...`.
-pub fn preference(text: &str) -> Parse<Value> {
+pub(crate) fn parse_preference(text: &str) -> Result<Value, OptionError> {
     match text.split_once('=') {
-        None | Some(("", _)) => Err("placement preference must be of the format \"<strategy>=<arg>\"".into()),
+        None | Some(("", _)) => Err(OptionError::PreferenceFormat),
         Some(("spread", descriptor)) => Ok(json!({ "Spread": { "SpreadDescriptor": descriptor } })),
-        Some((other, _)) => Err(format!("unsupported placement preference {other} (only spread is supported)")),
+        Some((other, _)) => Err(OptionError::UnknownPreference { other: other.to_owned() }),
     }
 }
 
 /// Parses a `--credential-spec` value.
-pub fn credential_spec(text: &str) -> Parse<Value> {
+pub(crate) fn parse_credential_spec(text: &str) -> Result<Value, OptionError> {
     for (prefix, key) in [("config://", "Config"), ("file://", "File"), ("registry://", "Registry")] {
         if let Some(value) = text.strip_prefix(prefix) {
             return Ok(json!({ key: value }));
@@ -272,75 +196,74 @@ pub fn credential_spec(text: &str) -> Parse<Value> {
     }
     match text {
         "" => Ok(json!({})),
-        _ => Err("invalid credential spec: value must be prefixed with \"config://\", \"file://\", or \"registry://\""
-            .into()),
+        _ => Err(OptionError::CredentialSpec),
     }
 }
 
 /// Parses `--generic-resource KIND=COUNT`.
-pub fn generic_resource(text: &str) -> Parse<Value> {
+pub(crate) fn parse_generic_resource(text: &str) -> Result<Value, OptionError> {
     let Some((kind, value)) = text.split_once('=') else {
-        return Err(format!("invalid generic-resource format `{text}` expected `name=value`"));
+        return Err(OptionError::ResourceFormat { text: text.to_owned() });
     };
     match value.parse::<i64>() {
         Ok(count) => Ok(json!({ "DiscreteResourceSpec": { "Kind": kind, "Value": count } })),
-        Err(_) => Err(format!(
-            "invalid generic-resource request `{kind}={value}`, Named Generic Resources is not supported for service create or update"
-        )),
+        Err(_) => Err(OptionError::NamedResource { kind: kind.to_owned(), value: value.to_owned() }),
     }
 }
 
 /// Checks a container's `--sysctl` value. Only kernel parameters that can be set per namespace are allowed.
-pub fn sysctl(text: &str) -> Parse<()> {
+pub(crate) fn check_sysctl(text: &str) -> Result<(), OptionError> {
     const NAMES: &[&str] = &["msgmax", "msgmnb", "msgmni", "sem", "shmall", "shmmax", "shmmni", "shm_rmid_forced"];
     let allowed = text.split_once('=').is_some_and(|(key, _)| {
         key.starts_with("net.")
             || key.starts_with("fs.mqueue.")
             || key.strip_prefix("kernel.").is_some_and(|name| NAMES.contains(&name))
     });
-    match allowed {
-        true => Ok(()),
-        false => Err(format!("sysctl '{text}' is not allowed")),
+    if !allowed {
+        return Err(OptionError::ForbiddenSysctl { text: text.to_owned() });
     }
+    Ok(())
 }
 
 /// Normalizes capabilities for the engine: uppercase, prefixed with `CAP_`, sorted and deduplicated.
 pub fn capabilities(texts: &[String]) -> Vec<String> {
-    let mut out: Vec<String> = texts
-        .iter()
-        .map(|text| {
-            let upper = text.trim().to_uppercase();
-            match upper.as_str() {
-                "ALL" | "RESET" => upper,
-                _ if upper.starts_with("CAP_") => upper,
-                _ => format!("CAP_{upper}"),
-            }
-        })
-        .collect();
+    let mut out: Vec<String> = texts.iter().map(|text| capability(text)).collect();
     out.sort();
     out.dedup();
     out
 }
 
+fn capability(text: &str) -> String {
+    let upper = text.trim().to_uppercase();
+    match upper.as_str() {
+        "ALL" | "RESET" => upper,
+        _ if upper.starts_with("CAP_") => upper,
+        _ => format!("CAP_{upper}"),
+    }
+}
+
 /// Parses an `--env-file`. Comments and blank lines are skipped, and a name without `=VALUE` takes its value from
 /// `lookup`.
-pub fn env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Parse<Vec<String>> {
+pub(crate) fn parse_env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Vec<String>, OptionError> {
     let mut out = Vec::new();
     for line in text.trim_start_matches('\u{feff}').lines() {
         let line = line.trim_start();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
+
         let name = line.split_once('=').map_or(line, |(name, _)| name);
         if name.contains(char::is_whitespace) {
-            return Err(format!("variable '{name}' contains whitespaces"));
+            return Err(OptionError::WhitespaceInName { name: name.to_owned() });
         }
         if name.is_empty() {
-            return Err(format!("no variable name on line '{line}'"));
+            return Err(OptionError::MissingName { line: line.to_owned() });
         }
-        match line.contains('=') {
-            true => out.push(line.to_owned()),
-            false => out.extend(lookup(name).map(|value| format!("{name}={value}"))),
+
+        if line.contains('=') {
+            out.push(line.to_owned());
+        } else if let Some(value) = lookup(name) {
+            out.push(format!("{name}={value}"));
         }
     }
     Ok(out)
@@ -349,11 +272,17 @@ pub fn env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Parse<Ve
 /// Resolves `-e` values. A name without `=VALUE` takes its value from `lookup`, or is left unchanged if the variable is
 /// unset.
 pub fn env_values(texts: &[String], lookup: &dyn Fn(&str) -> Option<String>) -> Vec<String> {
-    let fill = |text: &String| match text.contains('=') {
-        true => text.clone(),
-        false => lookup(text).map_or_else(|| text.clone(), |value| format!("{text}={value}")),
-    };
-    texts.iter().map(fill).collect()
+    let mut out = Vec::new();
+    for text in texts {
+        if !text.contains('=')
+            && let Some(value) = lookup(text)
+        {
+            out.push(format!("{text}={value}"));
+        } else {
+            out.push(text.clone());
+        }
+    }
+    out
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! A fake engine that records each request and answers it from a table of canned responses.
 
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::{Arc, Mutex};
 
@@ -54,9 +54,7 @@ impl Engine {
     /// Records a request and returns the response status and body. `target` includes the version prefix and the query.
     pub fn answer(&self, requests: &Requests, method: &str, target: &str, body: Option<Value>) -> (u16, Value) {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let path = path.strip_prefix(&format!("/v{API}")).unwrap_or(path);
-        let path = docker_api::query::Query::parse(&format!("x={}", path.replace('+', "%2B").replace('&', "%26")));
-        let path = path.ok().and_then(|query| query.get("x").map(str::to_owned)).unwrap_or_default();
+        let path = decode_path(path);
         if path == "/_ping" {
             return (200, json!("OK"));
         }
@@ -68,17 +66,11 @@ impl Engine {
         if path.starts_with("/distribution/") {
             return (404, json!({ "message": "no registry" }));
         }
+
         let mut request = json!({ "request": format!("{method} {path}") });
+        let query = normalize_query(query);
         if !query.is_empty() {
-            let query = docker_api::query::Query::parse(query).unwrap_or_default();
-            let mut pairs: Vec<&str> = Vec::new();
-            let text = query.encode();
-            // The engine treats false and empty parameters as absent, so drop them.
-            pairs.extend(text.split('&').filter(|pair| !pair.ends_with("=false") && !pair.ends_with('=')));
-            pairs.sort_unstable();
-            if !pairs.is_empty() {
-                request["query"] = json!(pairs.join("&").replace("=true", "=1"));
-            }
+            request["query"] = json!(query);
         }
         if let Some(body) = body {
             request["body"] = body;
@@ -90,24 +82,31 @@ impl Engine {
             }
             Err(_) => String::new(),
         };
-        let for_variant = self.0.get(&format!("{variant}{method} {path}"));
-        let found = for_variant.or_else(|| self.0.get(&format!("{method} {path}"))).or_else(|| {
-            let (parent, _) = path.rsplit_once('/')?;
-            self.0.get(&format!("{method} {parent}/*"))
-        });
-        match found {
+
+        match self.canned_response(&variant, method, &path) {
             Some(answer) => (answer["status"].as_u64().unwrap_or(200) as u16, answer["body"].clone()),
             None => (404, json!({ "message": format!("{path} not found") })),
         }
     }
 
+    /// Looks for the variant's entry, then the general one, then one that ends with `/*`.
+    fn canned_response(&self, variant: &str, method: &str, path: &str) -> Option<&Value> {
+        let for_variant = self.0.get(&format!("{variant}{method} {path}"));
+        for_variant.or_else(|| self.0.get(&format!("{method} {path}"))).or_else(|| {
+            let (parent, _) = path.rsplit_once('/')?;
+            self.0.get(&format!("{method} {parent}/*"))
+        })
+    }
+
     /// Serves requests on a Unix socket from background threads until the process exits.
     pub fn listen(&self, socket: &std::path::Path, requests: &Requests) -> Result<(), String> {
         let listener = UnixListener::bind(socket).map_err(|e| e.to_string())?;
-        let (engine, requests) = (self.clone(), requests.clone());
+        let engine = self.clone();
+        let requests = requests.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (engine, requests) = (engine.clone(), requests.clone());
+                let engine = engine.clone();
+                let requests = requests.clone();
                 std::thread::spawn(move || engine.serve(stream, &requests));
             }
         });
@@ -123,21 +122,10 @@ impl Engine {
                 return None;
             }
             let mut words = line.split_whitespace();
-            let (method, target) = (words.next()?.to_owned(), words.next()?.to_owned());
-            let mut length = 0;
-            loop {
-                let mut header = String::new();
-                reader.read_line(&mut header).ok()?;
-                let (name, value) = header.split_once(':').unwrap_or((header.trim(), ""));
-                match name.to_lowercase().as_str() {
-                    "" => break,
-                    "content-length" => length = value.trim().parse().ok()?,
-                    "transfer-encoding" => panic!("the fake engine does not support chunked request bodies"),
-                    _ => {}
-                }
-            }
-            let mut body = vec![0; length];
-            reader.read_exact(&mut body).ok()?;
+            let method = words.next()?.to_owned();
+            let target = words.next()?.to_owned();
+            let body = read_body(&mut reader)?;
+
             let (status, answer) = self.answer(requests, &method, &target, serde_json::from_slice(&body).ok());
             let text = match (method.as_str(), status) {
                 ("HEAD", _) | (_, 204) => String::new(),
@@ -152,4 +140,41 @@ impl Engine {
             .ok()?;
         }
     }
+}
+
+/// Strips the version prefix from a path, and decodes the rest.
+fn decode_path(path: &str) -> String {
+    let path = path.strip_prefix(&format!("/v{API}")).unwrap_or(path);
+    let path = docker_api::query::Query::parse(&format!("x={}", path.replace('+', "%2B").replace('&', "%26")));
+    path.ok().and_then(|query| query.get("x").map(str::to_owned)).unwrap_or_default()
+}
+
+fn normalize_query(query: &str) -> String {
+    let query = docker_api::query::Query::parse(query).unwrap_or_default();
+    let mut pairs: Vec<&str> = Vec::new();
+    let text = query.encode();
+    // The engine treats false and empty parameters as absent, so drop them.
+    pairs.extend(text.split('&').filter(|pair| !pair.ends_with("=false") && !pair.ends_with('=')));
+    pairs.sort_unstable();
+    pairs.join("&").replace("=true", "=1")
+}
+
+/// Reads a request's headers, and returns its body.
+fn read_body(reader: &mut impl BufRead) -> Option<Vec<u8>> {
+    let mut length = 0;
+    loop {
+        let mut header = String::new();
+        reader.read_line(&mut header).ok()?;
+        let (name, value) = header.split_once(':').unwrap_or((header.trim(), ""));
+        match name.to_lowercase().as_str() {
+            "" => break,
+            "content-length" => length = value.trim().parse().ok()?,
+            "transfer-encoding" => panic!("the fake engine does not support chunked request bodies"),
+            _ => {}
+        }
+    }
+
+    let mut body = vec![0; length];
+    reader.read_exact(&mut body).ok()?;
+    Some(body)
 }

@@ -31,39 +31,41 @@ pub fn containers(count: usize) -> Value {
     let address = select(vec!["", "", "0.0.0.0", "::", "127.0.0.1", "10.0.0.5", "fd00::5"]);
     let port = (address, 78u16..84, 78u16..84, select(vec!["tcp", "tcp", "udp", "sctp"]));
     let ports = proptest::collection::vec(port, 0..9);
-    let container = |(at, ports): (usize, Vec<(&str, u16, u16, &str)>)| {
-        let ports = ports.into_iter().map(|(ip, private, public, protocol)| match ip {
-            "" => json!({"PrivatePort": private, "Type": protocol}),
-            ip => json!({"IP": ip, "PrivatePort": private, "PublicPort": public, "Type": protocol}),
-        });
-        let id = format!("{at:064}");
-        json!({
-            "Id": id, "Names": [format!("/c{at}")], "Image": "img:1", "Command": "x", "Created": 1714557600, "State": "running",
-            "Status": "Up 3 hours", "Ports": ports.collect::<Vec<_>>(), "NetworkSettings": {"Networks": {}},
-        })
-    };
     samples(ports, count).into_iter().enumerate().map(container).collect()
+}
+
+fn container((at, ports): (usize, Vec<(&str, u16, u16, &str)>)) -> Value {
+    let ports = ports.into_iter().map(|(ip, private, public, protocol)| match ip {
+        "" => json!({"PrivatePort": private, "Type": protocol}),
+        ip => json!({"IP": ip, "PrivatePort": private, "PublicPort": public, "Type": protocol}),
+    });
+    let id = format!("{at:064}");
+    json!({
+        "Id": id, "Names": [format!("/c{at}")], "Image": "img:1", "Command": "x", "Created": 1714557600, "State": "running",
+        "Status": "Up 3 hours", "Ports": ports.collect::<Vec<_>>(), "NetworkSettings": {"Networks": {}},
+    })
 }
 
 /// Generates `count` services with published ports.
 pub fn services(count: usize) -> Value {
     let port = (0u16..8, 78u16..84, select(vec!["tcp", "tcp", "udp"]), select(vec!["ingress", "ingress", "host"]));
     let ports = proptest::collection::vec(port, 0..9);
-    let service = |(at, ports): (usize, Vec<(u16, u16, &str, &str)>)| {
-        // Use each combination of published port and protocol only once. Two entries with the same combination would be
-        // printed in an undefined order.
-        let mut taken = std::collections::BTreeSet::new();
-        let ports = ports.into_iter().filter(|(published, _, protocol, _)| taken.insert((*published, *protocol)));
-        let ports = ports.map(|(published, target, protocol, mode)| {
-            json!({"Protocol": protocol, "TargetPort": target, "PublishedPort": published, "PublishMode": mode})
-        });
-        let ports: Vec<Value> = ports.collect();
-        json!({
-            "ID": format!("{at:025}"), "Version": {"Index": 1}, "Spec": {"Name": format!("s{at}"), "Mode": {"Global": {}}},
-            "Endpoint": {"Ports": ports}, "ServiceStatus": {"RunningTasks": 1, "DesiredTasks": 1},
-        })
-    };
     samples(ports, count).into_iter().enumerate().map(service).collect()
+}
+
+fn service((at, ports): (usize, Vec<(u16, u16, &str, &str)>)) -> Value {
+    // Use each combination of published port and protocol only once. Two entries with the same combination would be
+    // printed in an undefined order.
+    let mut taken = std::collections::BTreeSet::new();
+    let ports = ports.into_iter().filter(|(published, _, protocol, _)| taken.insert((*published, *protocol)));
+    let ports = ports.map(|(published, target, protocol, mode)| {
+        json!({"Protocol": protocol, "TargetPort": target, "PublishedPort": published, "PublishMode": mode})
+    });
+    let ports: Vec<Value> = ports.collect();
+    json!({
+        "ID": format!("{at:025}"), "Version": {"Index": 1}, "Spec": {"Name": format!("s{at}"), "Mode": {"Global": {}}},
+        "Endpoint": {"Ports": ports}, "ServiceStatus": {"RunningTasks": 1, "DesiredTasks": 1},
+    })
 }
 
 fn samples<S: Strategy>(strategy: S, count: usize) -> Vec<S::Value> {
@@ -200,6 +202,7 @@ fn addresses() -> impl Strategy<Value = String> {
         prop_oneof![4 => ip(), 1 => words(&["host-gateway", " 1.2.3.4", "x"])],
     )
         .prop_map(|(name, separator, ip)| format!("{name}{separator}{ip}"));
+
     prop_oneof![
         ip().prop_map(|ip| format!("create --dns {} img", quoted(&ip))),
         domain.clone().prop_map(|d| format!("create --dns-search {} img", quoted(&d))),
@@ -215,39 +218,6 @@ fn addresses() -> impl Strategy<Value = String> {
 
 /// Generates `network create` and `swarm init` commands with subnets.
 fn subnets() -> impl Strategy<Value = String> {
-    let subnet = || {
-        words(&[
-            "10.1.0.0/16",
-            "10.1.2.0/24",
-            "10.2.0.0/16",
-            "172.30.0.0/24",
-            "fd00::/64",
-            "fd00:1::/64",
-            "::ffff:10.3.0.0/112",
-            "10.1.2.3/16",
-            "10.0.0.0/33",
-            "10.0.0.0",
-            "x",
-            "",
-            "10.1.0.0/016",
-            "10.1.0.0/-1",
-            "10.1.0.0/16,fd00::/64",
-            "0.0.0.0/0",
-        ])
-    };
-    let address = || {
-        words(&[
-            "10.1.0.1",
-            "10.1.2.5",
-            "10.2.0.1",
-            "fd00::1",
-            "172.30.0.200",
-            "x",
-            "",
-            "10.1.0.1/16",
-            "::ffff:10.1.0.9",
-        ])
-    };
     let flag = prop_oneof![
         2 => address().prop_map(|a| format!("--gateway {}", quoted(&a))),
         2 => subnet().prop_map(|s| format!("--ip-range {}", quoted(&s))),
@@ -259,6 +229,7 @@ fn subnets() -> impl Strategy<Value = String> {
             let subnets: String = s.iter().map(|s| format!("--subnet {} ", quoted(s))).collect();
             format!("network create {subnets}{} net", f.join(" "))
         });
+
     let pool = (
         subnet(),
         words(&[
@@ -270,5 +241,31 @@ fn subnets() -> impl Strategy<Value = String> {
         ]),
     )
         .prop_map(|(s, more)| format!("swarm init --default-addr-pool {} {more}", quoted(&s)));
+
     prop_oneof![4 => create, 1 => pool]
+}
+
+fn subnet() -> impl Strategy<Value = String> {
+    words(&[
+        "10.1.0.0/16",
+        "10.1.2.0/24",
+        "10.2.0.0/16",
+        "172.30.0.0/24",
+        "fd00::/64",
+        "fd00:1::/64",
+        "::ffff:10.3.0.0/112",
+        "10.1.2.3/16",
+        "10.0.0.0/33",
+        "10.0.0.0",
+        "x",
+        "",
+        "10.1.0.0/016",
+        "10.1.0.0/-1",
+        "10.1.0.0/16,fd00::/64",
+        "0.0.0.0/0",
+    ])
+}
+
+fn address() -> impl Strategy<Value = String> {
+    words(&["10.1.0.1", "10.1.2.5", "10.2.0.1", "fd00::1", "172.30.0.200", "x", "", "10.1.0.1/16", "::ffff:10.1.0.9"])
 }

@@ -72,14 +72,12 @@ pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
             Ok((_, Action::Print(page))) => page,
             _ => return Err(format!("docker {command} --help prints no page")),
         };
-        let (official, ours) = (facts(&docker.help(command)?), facts(&page));
-        let sides = [("docker", &official, &ours), ("ours", &ours, &official)];
-        let lines: Vec<String> = sides
-            .iter()
-            .flat_map(|(side, left, right)| {
-                left.iter().filter(|fact| !right.contains(fact)).map(move |fact| format!("  {side}: {fact}\n"))
-            })
-            .collect();
+
+        let official = facts(&docker.help(command)?);
+        let ours = facts(&page);
+        let mut lines = Vec::new();
+        lines.extend(official.iter().filter(|fact| !ours.contains(fact)).map(|fact| format!("  docker: {fact}\n")));
+        lines.extend(ours.iter().filter(|fact| !official.contains(fact)).map(|fact| format!("  ours: {fact}\n")));
         if !lines.is_empty() {
             differences.push_str(&format!("== docker {command} --help\n{}", lines.concat()));
         }
@@ -99,10 +97,12 @@ fn facts(page: &str) -> Vec<String> {
             }
             continue;
         }
+
         let text = line.trim();
         match section {
             "Aliases:" => facts.push(text.to_owned()),
             "Commands:" => facts.extend(text.split_whitespace().next().map(str::to_owned)),
+            // A line that is indented further continues a description.
             "Options:"
                 if text.starts_with('-') && line.starts_with("  ") && line.find('-').is_some_and(|at| at <= 6) =>
             {

@@ -47,6 +47,7 @@ fn compare() -> Result<String, String> {
         let recorded = docker.run_all(&engine, &lines)?;
         return write_record(&lines, &recorded).map(|()| format!("{} lines recorded", lines.len()));
     }
+
     let record = read_record()?;
     let mut differences = String::new();
     for line in &lines {
@@ -55,6 +56,7 @@ fn compare() -> Result<String, String> {
             None => differences.push_str(&format!("== {line}\nnot in official.jsonl: record it with RECORD=1\n")),
         }
     }
+
     let summary = match docker {
         None => format!("{} recorded lines agree", lines.len()),
         Some(docker) => {
@@ -64,29 +66,40 @@ fn compare() -> Result<String, String> {
                         .push_str(&format!("== {line}\nofficial.jsonl is out of date: record it with RECORD=1\n"));
                 }
             }
-            let generated = generate::lines(GENERATED_PER_KIND);
-            let generated: Vec<&str> = generated.iter().map(String::as_str).collect();
-            for (line, official) in generated.iter().zip(docker.run_all(&engine, &generated)?) {
-                differences.push_str(&Outcome::difference(line, &official, &ours::run(&engine, line)?));
-            }
-            let lists = engine
-                .with("GET /containers/json", generate::containers(GENERATED_PER_KIND))
-                .with("GET /services", generate::services(GENERATED_PER_KIND));
-            let shown = ["ps --format '{{.Names}}: {{.Ports}}'", "service ls --format '{{.Name}}: {{.Ports}}'"];
-            for (line, official) in shown.iter().zip(docker.run_all(&lists, &shown)?) {
-                differences.push_str(&Outcome::difference(line, &official, &ours::run(&lists, line)?));
-            }
-            let (pages, texts) = help::compare(&docker)?;
-            differences.push_str(&texts);
-            format!(
-                "{} written lines, {} generated lines, {} generated port lists and {pages} help pages agree",
-                lines.len(),
-                generated.len(),
-                2 * GENERATED_PER_KIND
-            )
+            let generated = compare_generated(&docker, &engine, &mut differences)?;
+            format!("{} written lines, {generated} agree", lines.len())
         }
     };
     if differences.is_empty() { Ok(summary) } else { Err(differences) }
+}
+
+/// Runs the comparisons that have no recording, and returns a summary of what was compared.
+fn compare_generated(
+    docker: &official::Docker,
+    engine: &fake::Engine,
+    differences: &mut String,
+) -> Result<String, String> {
+    let generated = generate::lines(GENERATED_PER_KIND);
+    let generated: Vec<&str> = generated.iter().map(String::as_str).collect();
+    for (line, official) in generated.iter().zip(docker.run_all(engine, &generated)?) {
+        differences.push_str(&Outcome::difference(line, &official, &ours::run(engine, line)?));
+    }
+
+    let lists = engine
+        .with("GET /containers/json", generate::containers(GENERATED_PER_KIND))
+        .with("GET /services", generate::services(GENERATED_PER_KIND));
+    let shown = ["ps --format '{{.Names}}: {{.Ports}}'", "service ls --format '{{.Name}}: {{.Ports}}'"];
+    for (line, official) in shown.iter().zip(docker.run_all(&lists, &shown)?) {
+        differences.push_str(&Outcome::difference(line, &official, &ours::run(&lists, line)?));
+    }
+
+    let (pages, texts) = help::compare(docker)?;
+    differences.push_str(&texts);
+    Ok(format!(
+        "{} generated lines, {} generated port lists and {pages} help pages",
+        generated.len(),
+        2 * GENERATED_PER_KIND
+    ))
 }
 
 fn record_path() -> PathBuf {
@@ -106,11 +119,12 @@ fn write_record(lines: &[&str], outcomes: &[Outcome]) -> Result<(), String> {
 
 fn read_record() -> Result<BTreeMap<String, Outcome>, String> {
     let text = std::fs::read_to_string(record_path()).map_err(|e| format!("{}: {e}", record_path().display()))?;
-    let entry = |line: &str| {
+    let mut record = BTreeMap::new();
+    for line in text.lines() {
         let value: Value = serde_json::from_str(line).map_err(|e| format!("official.jsonl: {e}: {line}"))?;
-        Ok((value["line"].as_str().unwrap_or("").to_owned(), Outcome::from_json(&value)))
-    };
-    text.lines().map(entry).collect()
+        record.insert(value["line"].as_str().unwrap_or("").to_owned(), Outcome::from_json(&value));
+    }
+    Ok(record)
 }
 
 /// A parsed test command line.

@@ -60,23 +60,8 @@ fn prune(value: &Value) -> Value {
             keys.sort();
             let mut out = Map::new();
             for key in keys {
-                let mut value = prune(&map[key]);
-                if MAPS.contains(&key.as_str())
-                    && let Value::Object(entries) = &map[key]
-                {
-                    let entries: BTreeMap<&String, Value> = entries.iter().map(|(k, v)| (k, prune(v))).collect();
-                    value = Value::Object(entries.into_iter().map(|(k, v)| (k.clone(), v)).collect());
-                }
-                if SETS.contains(&key.as_str())
-                    && let Value::Array(items) = &mut value
-                {
-                    items.sort_by_key(Value::to_string);
-                }
-                // The Docker CLI sends -1 for a `MemorySwappiness` that isn't set.
-                let is_default = key == "MemorySwappiness" && value == -1;
-                // `ConsoleSize` is dropped because it depends on the terminal that runs the tests.
-                let counts = !is_zero(&value) || POINTERS.contains(&key.as_str()) && !value.is_null();
-                if counts && key != "ConsoleSize" && !is_default {
+                let value = prune_field(key, &map[key]);
+                if is_significant(key, &value) {
                     out.insert(key.clone(), value);
                 }
             }
@@ -84,6 +69,34 @@ fn prune(value: &Value) -> Value {
         }
         Value::Array(items) => Value::Array(items.iter().map(prune).collect()),
         other => other.clone(),
+    }
+}
+
+fn prune_field(key: &str, value: &Value) -> Value {
+    if MAPS.contains(&key)
+        && let Value::Object(entries) = value
+    {
+        let entries: BTreeMap<&String, Value> = entries.iter().map(|(k, v)| (k, prune(v))).collect();
+        return Value::Object(entries.into_iter().map(|(k, v)| (k.clone(), v)).collect());
+    }
+
+    let mut value = prune(value);
+    if SETS.contains(&key)
+        && let Value::Array(items) = &mut value
+    {
+        items.sort_by_key(Value::to_string);
+    }
+    value
+}
+
+fn is_significant(key: &str, value: &Value) -> bool {
+    match key {
+        // The Docker CLI sends -1 for a `MemorySwappiness` that isn't set.
+        "MemorySwappiness" if *value == -1 => false,
+        // `ConsoleSize` is dropped because it depends on the terminal that runs the tests.
+        "ConsoleSize" => false,
+        _ if POINTERS.contains(&key) => !value.is_null(),
+        _ => !is_zero(value),
     }
 }
 

@@ -27,22 +27,26 @@ impl Docker {
     pub fn run_all(&self, engine: &Engine, lines: &[&str]) -> Result<Vec<Outcome>, String> {
         let folder = tempfile::Builder::new().prefix("swarmlab-requests-").tempdir().map_err(|e| e.to_string())?;
         let part = lines.len().div_ceil(CONCURRENCY).max(1);
-        let run = |(at, lines): (usize, &[&str])| -> Result<Vec<Outcome>, String> {
-            let requests = Requests::default();
-            let socket = folder.path().join(format!("socket-{at}"));
-            engine.listen(&socket, &requests)?;
-            lines.iter().map(|line| self.run(line, &socket, &requests)).collect()
-        };
-        let results: Vec<_> = std::thread::scope(|scope| {
-            let run = &run;
-            let threads: Vec<_> = lines.chunks(part).enumerate().map(|chunk| scope.spawn(move || run(chunk))).collect();
-            threads.into_iter().map(|thread| thread.join().map_err(|_| "a client panicked".to_owned())).collect()
-        });
-        let mut out = Vec::new();
-        for result in results {
-            out.extend(result??);
-        }
-        Ok(out)
+
+        std::thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for (at, lines) in lines.chunks(part).enumerate() {
+                let socket = folder.path().join(format!("socket-{at}"));
+                threads.push(scope.spawn(move || self.run_in_order(engine, lines, &socket)));
+            }
+
+            let mut out = Vec::new();
+            for thread in threads {
+                out.extend(thread.join().map_err(|_| "a client panicked")??);
+            }
+            Ok(out)
+        })
+    }
+
+    fn run_in_order(&self, engine: &Engine, lines: &[&str], socket: &Path) -> Result<Vec<Outcome>, String> {
+        let requests = Requests::default();
+        engine.listen(socket, &requests)?;
+        lines.iter().map(|line| self.run(line, socket, &requests)).collect()
     }
 
     /// Returns the help page of a command.
@@ -59,6 +63,7 @@ impl Docker {
         let failed = |e: std::io::Error| format!("docker {line}: {e}");
         let line = Line::parse(line)?;
         requests.take(&line.variant);
+
         let mut child = Command::new(&self.0)
             .args(&line.words)
             .env_clear()
@@ -73,6 +78,7 @@ impl Docker {
             // Ignore write errors, because a client that doesn't read its input may have exited already.
             let _ = stdin.write_all(line.input.as_bytes());
         }
+
         let output = child.wait_with_output().map_err(failed)?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let code = output.status.code().map_or(-1, i64::from);

@@ -23,6 +23,7 @@ pub fn run(engine: &Engine, line: &str) -> Result<Outcome, String> {
         input: line.input.clone(),
         output: output.clone(),
     };
+
     let result = match read(&docker_cli::commands::root(), &line.words) {
         Err(error) => Err(error),
         Ok((_, Action::Print(page))) => {
@@ -39,6 +40,7 @@ pub fn run(engine: &Engine, line: &str) -> Result<Outcome, String> {
             runtime.map_err(|e| e.to_string())?.block_on(job(&context))
         }
     };
+
     let (out, mut err) = output.borrow().clone();
     let code = match result {
         Ok(()) => 0,

@@ -44,6 +44,7 @@ impl Outcome {
         if official == ours {
             return String::new();
         }
+
         let mut report = format!("== docker {line}\n");
         let mut show = |what: &str, official: String, ours: String| {
             if official != ours {

@@ -64,24 +64,35 @@ fn fields(value: &Value, file: &str, found: &mut Vec<(String, String)>) {
     }
 }
 
+/// A linear congruential generator, which gives the same cases on every machine.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, bound: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % bound
+    }
+}
+
+/// Returns the contents of the files of each case.
 fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
     let mut all = Vec::new();
     fields(&serde_saphyr::from_str(include_str!("full.yml")).unwrap(), "@", &mut all);
     let values: Vec<&str> = VALUES.split('|').map(str::trim).collect();
-    let mut state = 1u64;
-    let mut below = |bound: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (state >> 33) as usize % bound
-    };
+
+    // The fixed cases: whole files, both byte orders of UTF-16, and Latin-1.
     let mut cases: Vec<Vec<Vec<u8>>> = FILES.iter().map(|file| vec![file.as_bytes().to_vec()]).collect();
     let marked = "\u{feff}services: {a: {image: a, user: 한}}".encode_utf16();
     cases.extend([u16::to_le_bytes, u16::to_be_bytes].map(|encode| vec![marked.clone().flat_map(encode).collect()]));
     cases.push(vec![b"services: {a: {image: a, user: \xe9}}".to_vec()]);
+
+    // The others vary one field: in another version, overridden by a second file, or with another value.
+    let mut random = Random(1);
     while cases.len() < count {
-        let (file, valid) = &all[below(all.len())];
-        let [valid, other] = [valid, values[below(values.len())]].map(|value| file.replace('@', value));
-        let files = match below(8) {
-            0 => vec![valid.replacen('{', &format!("{{version: '3.{}', ", below(15)), 1)],
+        let (file, valid) = &all[random.below(all.len())];
+        let [valid, other] = [valid, values[random.below(values.len())]].map(|value| file.replace('@', value));
+        let files = match random.below(8) {
+            0 => vec![valid.replacen('{', &format!("{{version: '3.{}', ", random.below(15)), 1)],
             1 => vec![valid.clone(), valid],
             2 | 3 => vec![valid, other],
             4 => vec![other, valid],
@@ -94,28 +105,30 @@ fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
 
 /// Parses a printed configuration, without the extension fields and the empty values that only Docker prints.
 fn configuration(text: &str) -> Value {
-    fn tidy(value: &mut Value) {
-        match value {
-            Value::Object(map) => {
-                map.values_mut().for_each(tidy);
-                let is_zero = |value: &Value| [json!(0.0), json!(""), json!("0"), json!("0s")].contains(value);
-                map.retain(|name, value| !(ZERO_IS_ABSENT.split(' ').any(|field| field == name) && is_zero(value)));
-                map.retain(|name, value| !name.starts_with("x-") && *value != json!({}) && *value != json!([]));
-            }
-            Value::Array(items) => items.iter_mut().for_each(tidy),
-            Value::Number(number) => *value = number.as_f64().into(),
-            // Docker garbles a number that stands where a host's address should be. The engine refuses both forms.
-            Value::String(text) if text.contains(":%!s(") => {
-                let (host, number) = (text.split(':').next().unwrap(), text.rsplit('=').next().unwrap());
-                *text = format!("{host}:{}", number.trim_end_matches(')'));
-            }
-            _ => {}
-        }
-    }
     let options = serde_saphyr::options! { strict_booleans: true };
     let mut value = serde_saphyr::from_str_with_options(text, options).unwrap_or_else(|_| Value::from(text));
     tidy(&mut value);
     value
+}
+
+fn tidy(value: &mut Value) {
+    match value {
+        Value::Object(map) => {
+            map.values_mut().for_each(tidy);
+            let is_zero = |value: &Value| [json!(0.0), json!(""), json!("0"), json!("0s")].contains(value);
+            map.retain(|name, value| !(ZERO_IS_ABSENT.split(' ').any(|field| field == name) && is_zero(value)));
+            map.retain(|name, value| !name.starts_with("x-") && *value != json!({}) && *value != json!([]));
+        }
+        Value::Array(items) => items.iter_mut().for_each(tidy),
+        Value::Number(number) => *value = number.as_f64().into(),
+        // Docker garbles a number that stands where a host's address should be. The engine refuses both forms.
+        Value::String(text) if text.contains(":%!s(") => {
+            let host = text.split(':').next().unwrap();
+            let number = text.rsplit('=').next().unwrap();
+            *text = format!("{host}:{}", number.trim_end_matches(')'));
+        }
+        _ => {}
+    }
 }
 
 fn docker(files: &[Vec<u8>], dir: &Path) -> Result<Value, String> {
@@ -148,8 +161,11 @@ fn both_clients_refuse_the_same_files_and_read_the_others_alike() {
     if !test_skip::require_docker_cli() {
         return;
     }
+
     let count = std::env::var("STACK_FILES").map_or(400, |count| count.parse().unwrap());
-    let (dir, mut differences, mut accepted) = (tempfile::tempdir().unwrap(), Vec::new(), 0);
+    let dir = tempfile::tempdir().unwrap();
+    let mut differences = Vec::new();
+    let mut accepted = 0;
     for files in cases(count) {
         match (docker(&files, dir.path()), ours(&files, dir.path())) {
             (Err(_), Err(_)) => {}
@@ -162,6 +178,7 @@ fn both_clients_refuse_the_same_files_and_read_the_others_alike() {
             }
         }
     }
+
     assert!(differences.is_empty(), "{} of {count} cases differ:\n{}", differences.len(), differences.join("\n"));
     assert!((count / 5..count * 4 / 5).contains(&accepted), "both verdicts must be common: {accepted} of {count}");
 }

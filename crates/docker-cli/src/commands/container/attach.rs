@@ -1,13 +1,11 @@
 //! `docker attach`
 
 use super::get;
-use super::session::{Exit, attach, exit_code, send_wait_request};
-use crate::client::path;
+use super::session::{Exit, attach, attach_options, check_terminal, exit_code, output_query, send_wait_request};
 use crate::command::{Arity, Command};
-use crate::context::{AttachOptions, Context};
+use crate::context::Context;
 use crate::error::{CliError, Result};
 use crate::spec::json::{text, truth};
-use docker_api::query::AttachContainer;
 
 crate::flags! { struct Flags;
     detach_keys: String, "Key sequence for detaching from the container";
@@ -37,34 +35,21 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if truth(&container, "State.Restarting") {
         return Err(CliError::new("You cannot attach to a restarting container, wait until it is running"));
     }
+
     let tty = truth(&container, "Config.Tty");
     let stdin = !flags.no_stdin && truth(&container, "Config.OpenStdin");
-    if stdin && tty && !context.host().stdin_is_terminal() {
-        return Err(CliError::new("the input device is not a TTY"));
-    }
+    check_terminal(context, stdin, tty)?;
+
     let id = text(&container, "Id");
-    let keys = flags.detach_keys;
-    let query = AttachContainer {
-        stream: true,
-        stdin,
-        stdout: true,
-        stderr: true,
-        detach_keys: keys.clone(),
-        ..Default::default()
-    };
     let mut exit = Exit::new(context, id, "");
     send_wait_request(context, &mut exit).await;
+
+    let query = output_query(stdin, flags.detach_keys);
     let forward_signals = flags.sig_proxy && !tty;
     let conversation = attach(context, id, &query, forward_signals).await?;
-    let options = AttachOptions {
-        stdin,
-        tty,
-        detach_keys: keys,
-        resize: tty.then(|| path("/containers", id, "/resize")),
-        signals: forward_signals.then(|| path("/containers", id, "/kill")),
-    };
-    match conversation.run(&context.client, options).await? {
-        true => Err(CliError::new("read escape sequence")),
-        false => exit_code(exit.code().await?),
+    let detached = conversation.run(&context.client, attach_options(id, query, tty, forward_signals)).await?;
+    if detached {
+        return Err(CliError::new("read escape sequence"));
     }
+    exit_code(exit.code().await?)
 }

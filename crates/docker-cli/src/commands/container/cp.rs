@@ -1,6 +1,6 @@
 //! `docker cp`. As with `cp -r`, the name of the copy depends on what already exists at the destination.
 
-use crate::client::{Body, ClientError, path};
+use crate::client::{Body, ByteStream, ClientError, path};
 use crate::command::{Arity, Command};
 use crate::context::{Context, FileKind, Packing, Renamed};
 use crate::error::{CliError, Result};
@@ -37,23 +37,32 @@ fn split(argument: &str) -> (&str, &str) {
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
-    let (from, to) = (&args[0], &args[1]);
+    let from = &args[0];
+    let to = &args[1];
     for (argument, what) in [(from, "source"), (to, "destination")] {
         if argument.is_empty() {
             return Err(CliError::new(format!("{what} can not be empty")));
         }
     }
+
     let quiet = flags.quiet.unwrap_or_else(|| !context.host().stdout_is_terminal());
-    let (bytes, shown) = match (split(from), split(to)) {
+    let copied = match (split(from), split(to)) {
         (("", _), ("", _)) => return Err(CliError::new("must specify at least one container source")),
-        (("", from), to) => copy_to_container(context, &flags, from, to).await?,
-        (from, ("", to)) => copy_from_container(context, &flags, from, to).await?,
+        (("", from), (container, to)) => Some(copy_to_container(context, &flags, from, container, to).await?),
+        ((container, from), ("", to)) => copy_from_container(context, &flags, container, from, to).await?,
         _ => return Err(CliError::new("copying between containers is not supported")),
     };
-    if !quiet && !shown.is_empty() {
-        context.warn(format_args!("Successfully copied {} to {shown}", human_size(bytes as f64, 3)));
+
+    if !quiet && let Some(Copied { bytes, destination }) = copied {
+        context.warn(format_args!("Successfully copied {} to {destination}", human_size(bytes as f64, 3)));
     }
     Ok(())
+}
+
+/// What the success message reports.
+struct Copied {
+    bytes: u64,
+    destination: String,
 }
 
 /// A path on this machine or in a container. If a file exists at the path, `kind` holds the file's type.
@@ -142,7 +151,7 @@ async fn stat_path(
 }
 
 /// Wraps a stream to count the bytes that pass through it.
-fn count_bytes(stream: crate::client::ByteStream) -> (crate::client::ByteStream, Arc<AtomicU64>) {
+fn count_bytes(stream: ByteStream) -> (ByteStream, Arc<AtomicU64>) {
     let count = Arc::new(AtomicU64::new(0));
     let add = count.clone();
     let stream = stream.inspect(move |piece| {
@@ -152,9 +161,8 @@ fn count_bytes(stream: crate::client::ByteStream) -> (crate::client::ByteStream,
     (Box::pin(stream), count)
 }
 
-async fn copy_to_container(context: &Context, flags: &Flags, from: &str, to: (&str, &str)) -> Result<(u64, String)> {
-    let (container, wanted) = to;
-    let host = context.host();
+/// Looks up a destination in a container, following a symlink.
+async fn locate(context: &Context, container: &str, wanted: &str) -> Location {
     let mut to = Location { path: wanted.to_owned(), kind: None };
     if let Ok(mut stat) = stat_path(context, container, wanted).await {
         if file_kind(&stat) == FileKind::Link {
@@ -163,30 +171,50 @@ async fn copy_to_container(context: &Context, flags: &Flags, from: &str, to: (&s
         }
         to.kind = (!stat.is_null()).then(|| file_kind(&stat));
     }
+    to
+}
+
+/// Archives a local path for a copy to `to`. Returns the directory to extract it in, and the archive.
+fn pack_source(context: &Context, flags: &Flags, from: &str, to: &Location) -> Result<(String, ByteStream)> {
+    let host = context.host();
+    let source = absolute(context, from);
+    let follow = flags.follow_link || source.ends_with('/') || source.ends_with("/.");
+    let kind = host.look(&source, follow).map_err(|error| CliError::new(format!("lstat {source}: {error}")))?;
+
+    let name = Location { path: source.clone(), kind: None }.name().to_owned();
+    let (folder, renamed) = destination(kind == FileKind::Folder, to)?;
+    let name = renamed.unwrap_or(name);
+    let packing = Packing { path: source, name, follow, chooser: None, roots: false };
+    Ok((folder, host.pack(packing).map_err(CliError::new)?))
+}
+
+async fn copy_to_container(
+    context: &Context,
+    flags: &Flags,
+    from: &str,
+    container: &str,
+    wanted: &str,
+) -> Result<Copied> {
+    let to = locate(context, container, wanted).await;
     if to.kind == Some(FileKind::Other) {
         let reason = "must be a directory or a regular file: got a device";
         return Err(CliError::new(format!("destination \"{container}:{wanted}\" {reason}")));
     }
+
     let (folder, archive) = if from == "-" {
         if !to.is_folder() {
             return Err(CliError::new(format!("destination \"{container}:{wanted}\" must be a directory")));
         }
-        (to.path.clone(), host.open_input(None).map_err(CliError::new)?)
+        (to.path.clone(), context.host().open_input(None).map_err(CliError::new)?)
     } else {
-        let source = absolute(context, from);
-        let follow = flags.follow_link || source.ends_with('/') || source.ends_with("/.");
-        let kind = host.look(&source, follow).map_err(|error| CliError::new(format!("lstat {source}: {error}")))?;
-        let name = Location { path: source.clone(), kind: None }.name().to_owned();
-        let (folder, renamed) = destination(kind == FileKind::Folder, &to)?;
-        let name = renamed.unwrap_or(name);
-        let packing = Packing { path: source, name, follow, chooser: None, roots: false };
-        (folder, host.pack(packing).map_err(CliError::new)?)
+        pack_source(context, flags, from, &to)?
     };
+
     let (archive, count) = count_bytes(archive);
     let query = ContainerPath { path: folder, same_kind: true, users: flags.archive }.to_query();
     let target = path("/containers", container, "/archive");
     context.client.send("PUT", &target, &query, Body::Stream(TAR, archive)).await?;
-    Ok((count.load(Ordering::Relaxed), format!("{container}:{}", to.path)))
+    Ok(Copied { bytes: count.load(Ordering::Relaxed), destination: format!("{container}:{}", to.path) })
 }
 
 /// Rejects an output path that is a device or whose parent directory doesn't exist.
@@ -203,39 +231,50 @@ fn check_output(context: &Context, path: &str) -> Result {
     }
 }
 
-async fn copy_from_container(context: &Context, flags: &Flags, from: (&str, &str), to: &str) -> Result<(u64, String)> {
-    let (container, mut source) = (from.0, from.1.to_owned());
+/// Returns `None` if the archive went to standard output.
+async fn copy_from_container(
+    context: &Context,
+    flags: &Flags,
+    container: &str,
+    from: &str,
+    to: &str,
+) -> Result<Option<Copied>> {
     let host = context.host();
-    let shown = if to == "-" { String::new() } else { absolute(context, to) };
-    if to != "-" {
-        check_output(context, &shown)?;
+    let local_path = if to == "-" { None } else { Some(absolute(context, to)) };
+    if let Some(local_path) = &local_path {
+        check_output(context, local_path)?;
     }
-    let mut own_name = None;
+
+    // The copy of a symlink's target is named after the link.
+    let mut source = from.to_owned();
+    let mut link_name = None;
     if flags.follow_link
         && let Ok(stat) = stat_path(context, container, &source).await
         && file_kind(&stat) == FileKind::Link
     {
-        own_name = Some(Location { path: source, kind: None }.name().to_owned());
+        link_name = Some(Location { path: source, kind: None }.name().to_owned());
         source = text(&stat, "linkTarget").to_owned();
     }
+
     let query = ContainerPath { path: source.clone(), ..Default::default() }.to_query();
     let answer = context.client.send("GET", &path("/containers", container, "/archive"), &query, Body::Empty).await?;
     let stat = read_stat(answer.header("x-docker-container-path-stat")).unwrap_or_default();
     let (archive, count) = count_bytes(answer.body);
-    if to == "-" {
+    let Some(local_path) = local_path else {
         context.print_all(archive).await?;
-        return Ok((0, shown));
-    }
-    let target = Location { kind: host.look(&shown, true).ok(), path: shown.clone() };
+        return Ok(None);
+    };
+
+    let target = Location { kind: host.look(&local_path, true).ok(), path: local_path };
     let (folder, renamed) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
-    let renamed = match renamed.or(own_name) {
+    let renamed = match renamed.or(link_name) {
         // To rename the copy, strip the original name from the start of each path in the archive. If the source path
         // ends in `/.`, the archive holds only the directory's contents, so there is no name to strip.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },
         None => Renamed::default(),
     };
     host.unpack(archive, &folder, renamed).await.map_err(CliError::new)?;
-    Ok((count.load(Ordering::Relaxed), shown))
+    Ok(Some(Copied { bytes: count.load(Ordering::Relaxed), destination: target.path }))
 }
 
 #[cfg(test)]

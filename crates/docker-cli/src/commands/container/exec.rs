@@ -1,7 +1,7 @@
 //! `docker exec`
 
 use super::get;
-use super::session::exit_code;
+use super::session::{check_terminal, exit_code};
 use crate::client::{Body, path};
 use crate::command::{Arity, Command};
 use crate::commands::resolve;
@@ -40,10 +40,9 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let env = resolve::environment(context.host(), &flags.env_file, &flags.env)?;
     // Look up the container first, so that a mistyped name produces a "No such container" error.
     get(context, &args[0]).await?;
-    let (tty, stdin, detach) = (flags.tty, flags.interactive, flags.detach);
-    if !detach && stdin && tty && !context.host().stdin_is_terminal() {
-        return Err(CliError::new("the input device is not a TTY"));
-    }
+    let Flags { tty, interactive: stdin, detach, .. } = flags;
+    check_terminal(context, stdin && !detach, tty)?;
+
     let keys = &flags.detach_keys;
     let mut config = json!({
         "User": flags.user,
@@ -60,17 +59,20 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if tty && let Some((rows, columns)) = context.host().terminal_size() {
         config["ConsoleSize"] = json!([rows, columns]);
     }
+
     let client = &context.client;
     let answer = client.post(&path("/containers", &args[0], "/exec"), "", Some(config)).await?;
     let id = text(&answer, "Id");
     if id.is_empty() {
         return Err(CliError::new("exec ID empty"));
     }
+
     let start = path("/exec", id, "/start");
     if detach {
         client.post(&start, "", Some(json!({ "Detach": true, "Tty": tty }))).await?;
         return Ok(());
     }
+
     let conversation = client.converse(&start, "", Body::Json(json!({ "Detach": false, "Tty": tty }))).await?;
     let options = AttachOptions {
         stdin,
@@ -82,6 +84,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if conversation.run(client, options).await? {
         return Err(CliError::new("read escape sequence"));
     }
+
     let result = client.get(&path("/exec", id, "/json")).await?;
     exit_code(int(&result, "ExitCode"))
 }

@@ -19,10 +19,12 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if output.is_empty() && context.host().stdout_is_terminal() {
         return Err(CliError::new("cowardly refusing to save to a terminal. Use the -o flag or redirect"));
     }
+
     let parent = output.rsplit_once('/').map_or(".", |(parent, _)| if parent.is_empty() { "/" } else { parent });
     if let Err(error) = context.host().look(parent, true) {
         return Err(CliError::new(format!("failed to export container: invalid output path: stat {parent}: {error}")));
     }
+
     let target = path("/containers", &args[0], "/export");
     let archive = context.client.send("GET", &target, "", Body::Empty).await?.body;
     if !output.is_empty() {

@@ -89,7 +89,8 @@ async fn unpause(context: &Context, _: (), args: Vec<String>) -> Result {
 }
 
 async fn rename(context: &Context, _: (), args: Vec<String>) -> Result {
-    let (old, new) = (args[0].trim(), args[1].trim());
+    let old = args[0].trim();
+    let new = args[1].trim();
     if old.is_empty() || new.is_empty() {
         return Err(CliError::new("Error: Neither old nor new names may be empty"));
     }
@@ -102,32 +103,34 @@ async fn port(context: &Context, _: (), args: Vec<String>) -> Result {
     let container = get(context, &args[0]).await?;
     let none = serde_json::Map::new();
     let ports = at(&container, "NetworkSettings.Ports").and_then(Value::as_object).unwrap_or(&none);
-    let addresses = |bindings: &Value| -> Vec<String> {
-        let bindings = bindings.as_array().map_or(&[][..], Vec::as_slice);
-        bindings.iter().map(|b| host_and_port(text(b, "HostIp"), text(b, "HostPort"))).collect()
-    };
+
     let mut lines = Vec::new();
-    match args.get(1).map(String::as_str).unwrap_or("") {
-        "" => {
-            for (private, bindings) in ports {
-                lines.extend(addresses(bindings).iter().map(|address| format!("{private} -> {address}")));
-            }
+    let wanted = args.get(1).map_or("", String::as_str);
+    if wanted.is_empty() {
+        for (private, bindings) in ports {
+            lines.extend(addresses(bindings).iter().map(|address| format!("{private} -> {address}")));
         }
-        wanted => {
-            let (port, protocol) = wanted.split_once('/').unwrap_or((wanted, ""));
-            let protocol = if protocol.is_empty() { "tcp" } else { protocol };
-            crate::flags::parse_uint(port, 16)
-                .map_err(|reason| CliError::new(format!("Error: invalid port ({port}): {reason}")))?;
-            lines = ports.get(&format!("{port}/{protocol}")).map(addresses).unwrap_or_default();
-            if lines.is_empty() {
-                let name = &args[0];
-                return Err(CliError::new(format!("Error: No public port '{wanted}' published for {name}")));
-            }
+    } else {
+        let (port, protocol) = wanted.split_once('/').unwrap_or((wanted, ""));
+        let protocol = if protocol.is_empty() { "tcp" } else { protocol };
+        crate::flags::parse_uint(port, 16)
+            .map_err(|reason| CliError::new(format!("Error: invalid port ({port}): {reason}")))?;
+        lines = ports.get(&format!("{port}/{protocol}")).map(addresses).unwrap_or_default();
+        if lines.is_empty() {
+            let name = &args[0];
+            return Err(CliError::new(format!("Error: No public port '{wanted}' published for {name}")));
         }
     }
+
     lines.sort_by(|a, b| natural_order(a, b));
     for line in lines {
         context.line(line);
     }
     Ok(())
+}
+
+/// Returns the host addresses on which one container port is published.
+fn addresses(bindings: &Value) -> Vec<String> {
+    let bindings = bindings.as_array().map_or(&[][..], Vec::as_slice);
+    bindings.iter().map(|b| host_and_port(text(b, "HostIp"), text(b, "HostPort"))).collect()
 }

@@ -34,6 +34,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
             format = "";
         }
     }
+
     let size = flags.size || format.contains(".Size");
     let last = if flags.latest { 1 } else { flags.last };
     let query = ListContainers {
@@ -44,6 +45,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         ..Default::default()
     };
     let containers = context.client.list("/containers/json", &query).await?;
+
     let now = context.host().now();
     let trunc = !flags.no_trunc;
     let rows: Vec<_> = containers.iter().map(|c| container::list_row(c, now, trunc)).collect();

@@ -19,21 +19,24 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
+    context.each(&args, async |name: &str| remove(context, &flags, name).await).await
+}
+
+/// Removes one container and returns the text to print.
+async fn remove(context: &Context, flags: &Flags, name: &str) -> Result<String> {
+    let name = name.trim_matches('/');
+    if name.is_empty() {
+        return Err(CliError::new("container name cannot be empty"));
+    }
+
     let force = flags.force;
     let query = RemoveContainer { volumes: flags.volumes, force, link: flags.link }.to_query();
-    let remove = async |name: &str| {
-        let name = name.trim_matches('/');
-        if name.is_empty() {
-            return Err(CliError::new("container name cannot be empty"));
+    match context.client.delete(&path("/containers", name, ""), &query).await {
+        Err(error) if force && error.is_not_found() => {
+            context.warn(error);
+            Ok(String::new())
         }
-        match context.client.delete(&path("/containers", name, ""), &query).await {
-            Err(error) if force && error.is_not_found() => {
-                context.warn(error);
-                Ok(String::new())
-            }
-            Err(error) => Err(error.into()),
-            Ok(_) => Ok(name.to_owned()),
-        }
-    };
-    context.each(&args, remove).await
+        Err(error) => Err(error.into()),
+        Ok(_) => Ok(name.to_owned()),
+    }
 }

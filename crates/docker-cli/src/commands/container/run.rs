@@ -1,13 +1,14 @@
 //! `docker run`
 
 use super::create::{create, request, with_help};
-use super::session::{Exit, attach, exit_code, send_wait_request};
+use super::session::{Exit, attach, attach_options, check_terminal, exit_code, send_wait_request};
 use crate::client::path;
 use crate::command::{Arity, Command};
-use crate::context::{AttachOptions, Context};
+use crate::context::Context;
 use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::spec::container_flags::ContainerFlags;
-use crate::spec::json::object_mut;
+use crate::spec::json::{child, object_mut};
+use crate::spec::run::ContainerRequest;
 use docker_api::query::AttachContainer;
 use serde_json::json;
 
@@ -29,22 +30,16 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let Flags { container, detach, detach_keys, sig_proxy } = flags;
     let mut wanted = request(context, &container, &args, "run")?;
     let tty = container.tty;
-    if detach && container.attach != [false; 3] {
-        return Err(CliError::new("conflicting options: cannot specify both --attach and --detach"));
-    }
     if detach {
-        wanted.attach = [false; 3];
-        for key in ["AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce"] {
-            object_mut(&mut wanted.body).insert(key.into(), json!(false));
-        }
-    } else if wanted.attach[0] && tty && !context.host().stdin_is_terminal() {
-        return Err(CliError::new("the input device is not a TTY"));
+        detach_streams(&container, &mut wanted)?;
     }
     let [stdin, stdout, stderr] = wanted.attach;
+    check_terminal(context, stdin, tty)?;
     if tty && let Some((rows, columns)) = context.host().terminal_size() {
-        let host = crate::spec::json::child(&mut wanted.body, "HostConfig");
+        let host = child(&mut wanted.body, "HostConfig");
         object_mut(host).insert("ConsoleSize".into(), json!([rows, columns]));
     }
+
     let id = create(context, &container, &args[0], wanted).await.map_err(run_error)?;
     let attached = stdin || stdout || stderr;
     if !attached {
@@ -52,26 +47,34 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         context.line(&id);
         return start(context, &id).await;
     }
-    let query =
-        AttachContainer { stream: true, stdin, stdout, stderr, detach_keys: detach_keys.clone(), ..Default::default() };
+
+    // Attach and start waiting first, so that neither the first output nor a quick exit is missed.
+    let query = AttachContainer { stream: true, stdin, stdout, stderr, detach_keys, ..Default::default() };
     let forward_signals = sig_proxy && !tty;
     let conversation = attach(context, &id, &query, forward_signals).await?;
     let condition = if container.rm { "removed" } else { "next-exit" };
     let mut exit = Exit::new(context, &id, condition);
     send_wait_request(context, &mut exit).await;
     start(context, &id).await?;
-    let options = AttachOptions {
-        stdin,
-        tty,
-        detach_keys,
-        resize: tty.then(|| path("/containers", &id, "/resize")),
-        signals: forward_signals.then(|| path("/containers", &id, "/kill")),
-    };
+
+    let options = attach_options(&id, query, tty, forward_signals);
     let detached = conversation.run(&context.client, options).await?;
     if detached {
         return Ok(());
     }
     exit_code(exit.code().await?)
+}
+
+/// Changes the request so that no stream is attached.
+fn detach_streams(flags: &ContainerFlags, wanted: &mut ContainerRequest) -> Result {
+    if flags.attach != [false; 3] {
+        return Err(CliError::new("conflicting options: cannot specify both --attach and --detach"));
+    }
+    wanted.attach = [false; 3];
+    for key in ["AttachStdin", "AttachStdout", "AttachStderr", "StdinOnce"] {
+        object_mut(&mut wanted.body).insert(key.into(), json!(false));
+    }
+    Ok(())
 }
 
 async fn start(context: &Context, id: &str) -> Result {
@@ -80,6 +83,8 @@ async fn start(context: &Context, id: &str) -> Result {
 }
 
 /// Sets the exit code for a failed run: 127 if the command wasn't found, 126 if it isn't executable, otherwise 125.
+///
+/// The Docker CLI derives the code from the text of any error, so scripts see the same codes only if this does too.
 fn run_error(error: CliError) -> CliError {
     let has = |texts: &[&str]| texts.iter().any(|text| error.message.contains(text));
     let code = if has(&["executable file not found", "no such file or directory"]) && !has(&["No such image"]) {

@@ -1,13 +1,12 @@
 //! `docker start`
 
 use super::get;
-use super::session::{Exit, attach, exit_code, send_wait_request};
+use super::session::{Exit, attach, attach_options, check_terminal, exit_code, output_query, send_wait_request};
 use crate::client::path;
 use crate::command::{Arity, Command};
-use crate::context::{AttachOptions, Context};
+use crate::context::Context;
 use crate::error::{CliError, Result};
 use crate::spec::json::{text, truth};
-use docker_api::query::AttachContainer;
 
 crate::flags! { struct Flags;
     attach ('a'): bool, "Attach to the container's output";
@@ -22,55 +21,51 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if !flags.attach && !flags.interactive {
-        let mut failed = Vec::new();
-        for name in &args {
-            match context.client.post(&path("/containers", name, "/start"), "", None).await {
-                Ok(_) => context.line(name),
-                Err(error) => {
-                    context.warn(error);
-                    failed.push(name.as_str());
-                }
-            }
-        }
-        return match failed.is_empty() {
-            true => Ok(()),
-            false => Err(CliError::new(format!("Error: failed to start containers: {}", failed.join(", ")))),
-        };
+        return start_detached(context, &args).await;
     }
     let [name] = args.as_slice() else {
         return Err(CliError::new("you cannot start and attach multiple containers at once"));
     };
+    start_attached(context, flags, name).await
+}
+
+async fn start_detached(context: &Context, names: &[String]) -> Result {
+    let mut failed = Vec::new();
+    for name in names {
+        match context.client.post(&path("/containers", name, "/start"), "", None).await {
+            Ok(_) => context.line(name),
+            Err(error) => {
+                context.warn(error);
+                failed.push(name.as_str());
+            }
+        }
+    }
+
+    if !failed.is_empty() {
+        return Err(CliError::new(format!("Error: failed to start containers: {}", failed.join(", "))));
+    }
+    Ok(())
+}
+
+async fn start_attached(context: &Context, flags: Flags, name: &str) -> Result {
     let container = get(context, name).await?;
     let id = text(&container, "Id");
     let tty = truth(&container, "Config.Tty");
     let stdin = flags.interactive && truth(&container, "Config.OpenStdin");
-    if stdin && tty && !context.host().stdin_is_terminal() {
-        return Err(CliError::new("the input device is not a TTY"));
-    }
-    let keys = flags.detach_keys;
-    let query = AttachContainer {
-        stream: true,
-        stdin,
-        stdout: true,
-        stderr: true,
-        detach_keys: keys.clone(),
-        ..Default::default()
-    };
+    check_terminal(context, stdin, tty)?;
+
+    // Attach and start waiting first, so that neither the first output nor a quick exit is missed.
+    let query = output_query(stdin, flags.detach_keys);
     let forward_signals = !tty;
     let conversation = attach(context, id, &query, forward_signals).await?;
     let condition = if truth(&container, "HostConfig.AutoRemove") { "removed" } else { "next-exit" };
     let mut exit = Exit::new(context, id, condition);
     send_wait_request(context, &mut exit).await;
     context.client.post(&path("/containers", id, "/start"), "", None).await?;
-    let options = AttachOptions {
-        stdin,
-        tty,
-        detach_keys: keys,
-        resize: tty.then(|| path("/containers", id, "/resize")),
-        signals: forward_signals.then(|| path("/containers", id, "/kill")),
-    };
-    match conversation.run(&context.client, options).await? {
-        true => Ok(()),
-        false => exit_code(exit.code().await?),
+
+    let detached = conversation.run(&context.client, attach_options(id, query, tty, forward_signals)).await?;
+    if detached {
+        return Ok(());
     }
+    exit_code(exit.code().await?)
 }

@@ -4,7 +4,7 @@ use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::commands::FORMAT_HELP;
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::{Result, fail_if_any};
 use crate::formatter::{list, stats};
 use crate::spec::json::text;
 use docker_api::query::{ListContainers, StatsContainer};
@@ -35,6 +35,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         if once {
             return Ok(());
         }
+
         let pause = context.host().sleep(Duration::from_millis(500));
         if let Either::Right(_) = select(pause, context.host().interrupted()).await {
             return Ok(());
@@ -43,24 +44,24 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 }
 
 async fn measure(context: &Context, flags: &Flags, args: &[String]) -> Result<String> {
-    let names = match args.is_empty() {
-        false => args.to_vec(),
-        true => {
-            let query = ListContainers { all: flags.all, ..Default::default() };
-            let containers = context.client.list("/containers/json", &query).await?;
-            containers.iter().map(|c| text(c, "Id").to_owned()).collect()
-        }
+    let names = if args.is_empty() {
+        let query = ListContainers { all: flags.all, ..Default::default() };
+        let containers = context.client.list("/containers/json", &query).await?;
+        containers.iter().map(|c| text(c, "Id").to_owned()).collect()
+    } else {
+        args.to_vec()
     };
+
     let query = StatsContainer { stream: Some(false), one_shot: false };
-    let (mut rows, mut errors) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut errors = Vec::new();
     for name in &names {
         match context.client.get_with(&path("/containers", name, "/stats"), &query).await {
             Ok(measured) => rows.push(stats::list_row(&measured, name, !flags.no_trunc)),
             Err(error) => errors.push(error.to_string()),
         }
     }
-    if !errors.is_empty() {
-        return Err(CliError::new(errors.join("\n")));
-    }
+    fail_if_any(&errors)?;
+
     Ok(list::render(stats::LIST, &flags.format, false, &rows)?)
 }

@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::error::{CliError, Result};
 use crate::spec::container_flags::LimitFlags;
 use crate::spec::json::strings;
-use crate::spec::run::limits;
+use crate::spec::run::build_limits;
 use std::cell::RefCell;
 
 pub fn command() -> Command {
@@ -19,7 +19,8 @@ async fn run(context: &Context, flags: LimitFlags, args: Vec<String>) -> Result 
     if flags == LimitFlags::default() {
         return Err(CliError::new("you must provide one or more flags when using this command"));
     }
-    let body = limits(&flags).map_err(CliError::new)?;
+
+    let body = build_limits(&flags).map_err(CliError::from_error)?;
     let warnings = RefCell::new(Vec::new());
     let update = async |name: &str| {
         let answer = context.client.post(&path("/containers", name, "/update"), "", Some(body.clone())).await?;
@@ -27,6 +28,7 @@ async fn run(context: &Context, flags: LimitFlags, args: Vec<String>) -> Result 
         Ok(name.to_owned())
     };
     let done = context.each(&args, update).await;
+
     for warning in warnings.take() {
         context.line(warning);
     }

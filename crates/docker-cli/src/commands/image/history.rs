@@ -23,7 +23,9 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let layers = context.client.list(&path("/images", &args[0], "/history"), &ListFiltered::default()).await?;
-    let (now, trunc, human) = (context.host().now(), !flags.no_trunc, flags.human);
+    let now = context.host().now();
+    let trunc = !flags.no_trunc;
+    let human = flags.human;
     let rows: Vec<_> = layers.iter().map(|layer| image::history_row(layer, now, trunc, human)).collect();
     context.print(&list::render(image::HISTORY, &flags.format, flags.quiet, &rows)?);
     Ok(())

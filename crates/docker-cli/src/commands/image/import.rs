@@ -28,6 +28,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         return Err(CliError::new("--platform: not supported by this version of swarmlab"));
     }
     let (repo, tag) = repository_and_tag(args.get(1).map_or("", String::as_str))?;
+
     let source = args[0].as_str();
     let is_url = source.starts_with("http://") || source.starts_with("https://");
     let (from_src, body) = match source {
@@ -39,6 +40,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             ("-", Body::Stream("application/x-tar", archive))
         }
     };
+
     let query = CreateImage {
         from_src: from_src.to_owned(),
         repo,
@@ -48,6 +50,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         ..Default::default()
     };
     let answer = context.client.send("POST", "/images/create", &query.to_query(), body).await?;
+
     let mut lines = JsonLines::new(answer);
     while let Some(line) = transfer::next(&mut lines).await? {
         context.line(text(&line, "status"));

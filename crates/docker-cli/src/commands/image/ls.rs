@@ -28,7 +28,9 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
     let query = ListImages { all: flags.all, filters: wanted, ..Default::default() };
     let images = context.client.list("/images/json", &query).await?;
-    let (now, trunc) = (context.host().now(), !flags.no_trunc);
+
+    let now = context.host().now();
+    let trunc = !flags.no_trunc;
     let format = &flags.list.format;
     let digests = flags.digests || format.contains("{{.Digest}}");
     let rows: Vec<_> = images.iter().flat_map(|i| image::list_rows(i, now, trunc, digests)).collect();

@@ -36,11 +36,14 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
 pub async fn remove(context: &Context, mut wanted: Filters, all: bool) -> Result<i64> {
     wanted.add("dangling", if all { "false" } else { "true" });
     let answer = context.client.post("/images/prune", &ListFiltered { filters: wanted }.to_query(), None).await?;
-    let line = |entry| match text(entry, "Untagged") {
-        "" => format!("deleted: {}", text(entry, "Deleted")),
-        name => format!("untagged: {name}"),
-    };
-    let lines: Vec<String> = array(&answer, "ImagesDeleted").iter().map(line).collect();
+    let lines: Vec<String> = array(&answer, "ImagesDeleted").iter().map(removal_line).collect();
     context.print_deleted("Images", &lines);
     Ok(if lines.is_empty() { 0 } else { int(&answer, "SpaceReclaimed") })
+}
+
+fn removal_line(entry: &serde_json::Value) -> String {
+    match text(entry, "Untagged") {
+        "" => format!("deleted: {}", text(entry, "Deleted")),
+        name => format!("untagged: {name}"),
+    }
 }

@@ -22,8 +22,9 @@ pub fn command() -> Command {
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let force = flags.force;
     let query = RemoveImage { force, noprune: flags.no_prune }.to_query();
+
     let mut errors = Vec::new();
-    let mut fatal = false;
+    let mut has_other_error = false;
     for name in &args {
         match context.client.delete(&path("/images", name, ""), &query).await {
             Ok(removed) => {
@@ -35,15 +36,17 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
                 }
             }
             Err(error) => {
-                fatal |= !error.is_not_found();
+                has_other_error |= !error.is_not_found();
                 errors.push(error.to_string());
             }
         }
     }
+
     if errors.is_empty() {
         return Ok(());
     }
-    if force && !fatal {
+    // With `--force`, missing images are only a warning.
+    if force && !has_other_error {
         context.warn(errors.join("\n"));
         return Ok(());
     }

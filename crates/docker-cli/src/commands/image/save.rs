@@ -25,6 +25,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if file.is_empty() && context.host().stdout_is_terminal() {
         return Err(CliError::new("cowardly refusing to save to a terminal. Use the -o flag or redirect"));
     }
+
     let query = SaveImages { names: args, ..Default::default() };
     let archive = context.client.send("GET", "/images/get", &query.to_query(), Body::Empty).await?.body;
     if !file.is_empty() {

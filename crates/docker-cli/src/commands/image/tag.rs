@@ -27,7 +27,8 @@ pub fn repository_and_tag(name: &str) -> Result<(String, String)> {
 }
 
 async fn run(context: &Context, _: (), args: Vec<String>) -> Result {
-    let (source, target) = (&args[0], &args[1]);
+    let source = &args[0];
+    let target = &args[1];
     let parsed = target.parse::<ImageReference>();
     let parsed = parsed.map_err(|e| {
         CliError::new(format!("Error parsing reference: {target:?} is not a valid repository/tag: {e}"))
@@ -35,6 +36,7 @@ async fn run(context: &Context, _: (), args: Vec<String>) -> Result {
     if parsed.digest.is_some() {
         return Err(CliError::new("refusing to create a tag with a digest reference"));
     }
+
     let parsed = parsed.with_default_tag();
     let query = TagImage { repo: parsed.familiar_name(), tag: parsed.tag.unwrap_or_default() };
     context.client.post(&path("/images", source, "/tag"), &query.to_query(), None).await?;

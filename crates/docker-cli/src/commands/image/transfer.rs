@@ -9,6 +9,8 @@ use crate::spec::json::{at, int, text};
 use image_reference::ImageReference;
 use serde_json::Value;
 
+pub use crate::compat::Told;
+
 /// Where progress is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgressOutput {
@@ -19,9 +21,6 @@ pub enum ProgressOutput {
     /// Progress is discarded.
     Nothing,
 }
-
-/// The former name of [`ProgressOutput`].
-pub use ProgressOutput as Told;
 
 /// Parses the image argument of `pull` or `push` and chooses where to print progress. If `all_tags` is set, the
 /// argument must not include a tag or digest, and no default tag is added.
@@ -60,9 +59,11 @@ pub async fn next(lines: &mut JsonLines) -> Result<Option<Value>> {
 pub async fn run(context: &Context, path: &str, query: &str, login: String, output: ProgressOutput) -> Result {
     let login = vec![("X-Registry-Auth", login)];
     let response = context.client.send_with(login, "POST", path, query, Body::Empty).await?;
+
     let terminal = context.host().stdout_is_terminal();
     let columns = context.host().terminal_size().map(|(_, columns)| columns);
     let mut display = Display::new(terminal.then(|| columns.unwrap_or(0)));
+
     let mut lines = JsonLines::new(response);
     while let Some(line) = next(&mut lines).await? {
         // Messages with an `aux` field carry data for programs to read, so they aren't displayed.
@@ -81,11 +82,14 @@ pub async fn run(context: &Context, path: &str, query: &str, login: String, outp
 
 /// Returns the output for one progress message of a pull or push.
 pub fn draw(display: &mut Display, line: &Value) -> String {
-    let (id, status) = (text(line, "id"), text(line, "status"));
+    let id = text(line, "id");
+    let status = text(line, "status");
     let Some(progress) = at(line, "progressDetail").filter(|_| !id.is_empty()) else {
         return display.plain(&if id.is_empty() { status.to_owned() } else { format!("{id}: {status}") });
     };
-    let (current, total) = (int(progress, "current").max(0) as u64, int(progress, "total").max(0) as u64);
+
+    let current = int(progress, "current").max(0) as u64;
+    let total = int(progress, "total").max(0) as u64;
     let size = |bytes: u64| human_size(bytes as f64, 4);
     display.draw(&match (current, total) {
         (0, 0) => Message::new(id, status),

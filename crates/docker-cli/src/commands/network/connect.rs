@@ -3,8 +3,8 @@
 use crate::client::{ClientError, path};
 use crate::command::{Arity, Command};
 use crate::context::Context;
-use crate::error::Result;
-use crate::spec::new_network::{Connection, connect_request};
+use crate::error::{CliError, Result};
+use crate::spec::new_network::{Connection, build_connect_request};
 use serde_json::json;
 
 crate::flags! { struct Disconnect;
@@ -40,7 +40,7 @@ fn container(args: &[String]) -> std::result::Result<&str, ClientError> {
 }
 
 async fn connect(context: &Context, flags: Connection, args: Vec<String>) -> Result {
-    let request = connect_request(container(&args)?, &flags)?;
+    let request = build_connect_request(container(&args)?, &flags).map_err(CliError::from_error)?;
     context.client.post(&path("/networks", &args[0], "/connect"), "", Some(request)).await?;
     Ok(())
 }

@@ -25,6 +25,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         if found.is_ok_and(|network| truth(&network, "Ingress")) && !context.confirm(INGRESS_WARNING)? {
             continue;
         }
+
         match context.client.delete(&target, "").await {
             Ok(_) => context.line(name),
             Err(error) if flags.force && error.is_not_found() => {}
@@ -34,8 +35,9 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             }
         }
     }
-    match failed {
-        true => Err(CliError::new("exit status 1")),
-        false => Ok(()),
+
+    if failed {
+        return Err(CliError::new("exit status 1"));
     }
+    Ok(())
 }

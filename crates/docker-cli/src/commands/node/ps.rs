@@ -5,7 +5,7 @@ use crate::command::{Arity, Command};
 use crate::commands::resolve::node_reference;
 use crate::commands::service::ps::{TaskFlags, print_tasks};
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::{Result, fail_if_any};
 use crate::spec::json::text;
 use docker_api::query::ListFiltered;
 use serde_json::Value;
@@ -22,20 +22,19 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {
     let names = if args.is_empty() { vec!["self".to_owned()] } else { args };
-    let (mut tasks, mut errors) = (Vec::new(), Vec::new());
+    let mut tasks = Vec::new();
+    let mut errors = Vec::new();
     for name in &names {
         match node_tasks(context, name, &flags).await {
             Ok(found) => tasks.extend(found),
             Err(error) => errors.push(error.message),
         }
     }
+
     if errors.is_empty() || !tasks.is_empty() {
         print_tasks(context, tasks, &flags, !flags.no_trunc).await?;
     }
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(CliError::new(errors.join("\n"))),
-    }
+    fail_if_any(&errors)
 }
 
 async fn node_tasks(context: &Context, name: &str, flags: &TaskFlags) -> Result<Vec<Value>> {

@@ -1,6 +1,5 @@
 //! `docker node rm`
 
-use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::context::Context;
 use crate::error::Result;
@@ -17,9 +16,5 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let query = Forced { force: flags.force }.to_query();
-    let remove = async |name| {
-        context.client.delete(&path("/nodes", name, ""), &query).await?;
-        Ok(name.to_owned())
-    };
-    context.each(&args, remove).await
+    context.delete_each("/nodes", &args, &query).await
 }

@@ -42,6 +42,7 @@ async fn put(context: &Context, node: &Value) -> Result {
 async fn update(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let name = &args[0];
     let mut node = get(context, name).await?;
+
     let spec = child(&mut node, "Spec");
     set_given(spec, [("Role", json!(flags.role)), ("Availability", json!(flags.availability))]);
     let labels = object_mut(child(spec, "Labels"));
@@ -51,6 +52,7 @@ async fn update(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             return Err(CliError::new(format!("key {key} doesn't exist in node's labels")));
         }
     }
+
     put(context, &node).await?;
     context.line(name);
     Ok(())

@@ -2,7 +2,7 @@
 
 use super::Noun;
 use crate::command::{Arity, Command};
-use crate::context::Context;
+use crate::context::{Context, FileError};
 use crate::error::{CliError, Result};
 use crate::flags::Label;
 use crate::spec::json::{base64, set, text};
@@ -62,54 +62,85 @@ async fn create(context: &Context, noun: Noun, flags: Secret, args: Vec<String>)
     let [name, file @ ..] = args.as_slice() else {
         return Err(CliError::new("a name is required"));
     };
+
     let mut request = json!({ "Name": name, "Labels": flags.label });
-    match file.first().filter(|file| !file.is_empty()) {
-        Some(_) if !flags.driver.is_empty() => {
-            return Err(CliError::new("When using secret driver secret data must be empty"));
-        }
-        None if !flags.driver.is_empty() => set(&mut request, "Driver", json!({ "Name": flags.driver })),
-        None if noun == Noun::Secret => return Err(CliError::new("secret file is required")),
-        file => {
-            let file = file.map_or("", String::as_str);
-            let content = read_content(context, noun, file).await.map_err(|error| match noun {
-                Noun::Secret => CliError::new(error),
-                Noun::Config => CliError::new(format!("Error reading content from {file:?}: {error}")),
-            })?;
-            set(&mut request, "Data", json!(base64(&content)));
-        }
+    let file = file.first().map_or("", String::as_str);
+    if flags.driver.is_empty() {
+        let content = read_content(context, noun, file).await.map_err(|error| match noun {
+            Noun::Secret => CliError::from_error(error),
+            Noun::Config => CliError::new(format!("Error reading content from {file:?}: {error}")),
+        })?;
+        set(&mut request, "Data", json!(base64(&content)));
+    } else if file.is_empty() {
+        set(&mut request, "Driver", json!({ "Name": flags.driver }));
+    } else {
+        return Err(CliError::new("When using secret driver secret data must be empty"));
     }
     if !flags.template_driver.is_empty() {
         set(&mut request, "Templating", json!({ "Name": flags.template_driver }));
     }
+
     let answer = context.client.post(&format!("{}/create", noun.path()), "", Some(request)).await?;
     context.line(text(&answer, "ID"));
     Ok(())
 }
 
+/// The reason why there is no content for a secret or config.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ContentError {
+    #[error("secret file is required")]
+    MissingSecretFile,
+    #[error("config file is required")]
+    MissingConfigFile,
+    #[error("error reading from {name}: {operation} {file}: {error}")]
+    Open {
+        name: String,
+        operation: &'static str,
+        file: String,
+        #[source]
+        error: FileError,
+    },
+    #[error("error reading from {name}: {error}")]
+    Read {
+        name: String,
+        #[source]
+        error: FileError,
+    },
+    #[error("error reading from {name}: data is empty")]
+    Empty { name: String },
+}
+
 /// Reads a file, or standard input if `file` is `-`.
-async fn read_content(context: &Context, noun: Noun, file: &str) -> std::result::Result<Vec<u8>, String> {
+async fn read_content(context: &Context, noun: Noun, file: &str) -> std::result::Result<Vec<u8>, ContentError> {
+    match (file, noun) {
+        ("", Noun::Secret) => return Err(ContentError::MissingSecretFile),
+        ("", Noun::Config) => return Err(ContentError::MissingConfigFile),
+        _ => {}
+    }
     let limit = match noun {
         Noun::Secret => MAX_SECRET_READ,
         Noun::Config => MAX_CONFIG_READ,
     };
+
     let (path, name) = if file == "-" { (None, "STDIN") } else { (Some(file), file) };
-    if file.is_empty() {
-        return Err("config file is required".into());
-    }
-    let failed = |error: String| format!("error reading from {name}: {error}");
     let mut input = context.host().open_input(path).map_err(|error| {
-        let operation = if error == "is a directory" { "read" } else { "open" };
-        failed(format!("{operation} {file}: {error}"))
+        let error = FileError::from(error);
+        // Go can open a directory, and fails only when it reads.
+        let operation = if matches!(error, FileError::IsDirectory) { "read" } else { "open" };
+        ContentError::Open { name: name.to_owned(), operation, file: file.to_owned(), error }
     })?;
+
     let mut out = Vec::new();
     while out.len() < limit
         && let Some(chunk) = input.next().await
     {
-        out.extend_from_slice(&chunk.map_err(&failed)?);
+        let chunk = chunk.map_err(|error| ContentError::Read { name: name.to_owned(), error: error.into() })?;
+        out.extend_from_slice(&chunk);
     }
     out.truncate(limit);
-    match out.is_empty() {
-        true => Err(failed("data is empty".into())),
-        false => Ok(out),
+
+    if out.is_empty() {
+        return Err(ContentError::Empty { name: name.to_owned() });
     }
+    Ok(out)
 }

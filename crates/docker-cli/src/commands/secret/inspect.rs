@@ -25,6 +25,7 @@ async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {
         let find = async |name: &str| Ok(with_bytes(find(name).await?));
         return inspect::each(context, format, &args, None, find).await;
     }
+
     let mut pages = String::new();
     for name in &args {
         let object = find(name).await?;

@@ -1,7 +1,6 @@
 //! `docker secret rm` and `docker config rm`
 
 use super::Noun;
-use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::context::Context;
 use crate::error::Result;
@@ -12,9 +11,5 @@ pub(super) fn command(usage: &'static str) -> Command {
 
 async fn run(context: &Context, _: (), args: Vec<String>) -> Result {
     let noun = Noun::from_context(context);
-    let remove = async |name: &str| {
-        context.client.delete(&path(noun.path(), name, ""), "").await?;
-        Ok(name.to_owned())
-    };
-    context.each(&args, remove).await
+    context.delete_each(noun.path(), &args, "").await
 }

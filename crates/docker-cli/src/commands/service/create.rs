@@ -4,8 +4,8 @@ use super::{registry, wait};
 use crate::command::{Arity, Command};
 use crate::commands::resolve;
 use crate::context::Context;
-use crate::error::Result;
-use crate::spec::create::{Resolved, check, service_spec};
+use crate::error::{CliError, Result};
+use crate::spec::create::{Resolved, build_service_spec, check_flags};
 use crate::spec::json::{strings, text};
 use crate::spec::service_flags::NewServiceFlags;
 
@@ -16,25 +16,29 @@ pub(super) fn command() -> Command {
 
 async fn run(context: &Context, flags: NewServiceFlags, args: Vec<String>) -> Result {
     let env = resolve::environment(context.host(), &flags.env_file, &flags.env)?;
-    check(&flags)?;
+    check_flags(&flags).map_err(CliError::from_error)?;
+
     let resolved = Resolved {
         env,
         networks: resolve::networks(&context.client, &flags.network).await?,
         secrets: resolve::files(&context.client, &flags.secret, "secret").await?,
         configs: resolve::files(&context.client, &flags.config, "config").await?,
     };
-    let mut spec = service_spec(&flags, &args, resolved)?;
+    let mut spec = build_service_spec(&flags, &args, resolved).map_err(CliError::from_error)?;
+
     let login = registry::login(context, &args[0], flags.shared.with_registry_auth);
-    let unpinned = match flags.shared.no_resolve_image {
+    let pin_warning = match flags.shared.no_resolve_image {
         Some(true) => None,
         _ => registry::pin(context, &mut spec, &login).await,
     };
+
     let answer = context.client.post_with(login, "/services/create", "", spec).await?;
-    for warning in strings(&answer, "Warnings").into_iter().chain(unpinned) {
+    for warning in strings(&answer, "Warnings").into_iter().chain(pin_warning) {
         context.warn(warning);
     }
     let id = text(&answer, "ID");
     context.line(id);
+
     if flags.shared.detach {
         return Ok(());
     }

@@ -26,6 +26,7 @@ async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {
         })
         .await;
     }
+
     for service in &args {
         print_page(context, service).await?;
     }
@@ -43,6 +44,7 @@ async fn find(context: &Context, name: &str) -> Result<Value> {
 
 async fn print_page(context: &Context, service: &str) -> Result {
     let service = find(context, service).await?;
+
     let mut networks = BTreeMap::new();
     for network in at(&service, "Spec.TaskTemplate").map_or(&[][..], |task| array(task, "Networks")) {
         let query = InspectNetwork { scope: "swarm".into(), ..Default::default() };
@@ -50,6 +52,7 @@ async fn print_page(context: &Context, service: &str) -> Result {
             networks.insert(text(&found, "Id").to_owned(), text(&found, "Name").to_owned());
         }
     }
+
     context.print(&service_page::page(&service, &networks, context.host().now()));
     Ok(())
 }

@@ -27,6 +27,7 @@ pub async fn copy(context: &Context, response: Response, tty: bool) -> Result {
             context.host().out(&chunk);
             continue;
         }
+
         let mut failure = Vec::new();
         let decoded = decoder.decode(&chunk, |piece| match piece.stream {
             Stream::Stderr => context.host().err(piece.data),

@@ -42,6 +42,7 @@ async fn count_tasks(context: &Context, services: &mut [Value]) -> Result {
     if services.iter().all(|service| at(service, "ServiceStatus").is_some()) {
         return Ok(());
     }
+
     let tasks = context.client.list("/tasks", &ListFiltered::default()).await?;
     let nodes = super::wait::active_nodes(context).await?;
     for service in services.iter_mut().filter(|service| at(service, "ServiceStatus").is_none()) {

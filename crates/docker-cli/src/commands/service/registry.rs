@@ -10,8 +10,10 @@ use serde_json::{Value, json};
 
 /// Returns the `X-Registry-Auth` header for the image's registry if `--with-registry-auth` is set.
 pub fn login(context: &Context, image: &str, wanted: Option<bool>) -> Vec<(&'static str, String)> {
-    let image = image.parse::<ImageReference>().ok().filter(|_| wanted == Some(true));
-    image.map(|image| ("X-Registry-Auth", login_for(context, &image))).into_iter().collect()
+    match image.parse::<ImageReference>() {
+        Ok(image) if wanted == Some(true) => vec![("X-Registry-Auth", login_for(context, &image))],
+        _ => Vec::new(),
+    }
 }
 
 /// Pins the image in a service spec to its current digest and records the platforms that the image supports.
@@ -24,17 +26,20 @@ pub async fn pin(context: &Context, spec: &mut Value, login: &[(&'static str, St
     if image.digest.is_some() || (image.domain == "docker.io" && image.path.starts_with("swarmlab/")) {
         return None;
     }
+
     let familiar = image.familiar();
     let answer = context.client.get_as(login.to_vec(), &path("/distribution", &familiar, "/json")).await;
-    let digest = answer.as_ref().map_or("", |answer| text(answer, "Descriptor.digest"));
+    let answer = answer.unwrap_or_default();
+    let digest = text(&answer, "Descriptor.digest");
     if digest.is_empty() {
         return Some(format!(
             "image {familiar} could not be accessed on a registry to record\nits digest. Each node will access {familiar} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
         ));
     }
+
     let template = child(spec, "TaskTemplate");
     object_mut(child(template, "ContainerSpec")).insert("Image".into(), format!("{familiar}@{digest}").into());
-    let platforms: Vec<Value> = answer.iter().flat_map(|answer| array(answer, "Platforms")).map(platform).collect();
+    let platforms: Vec<Value> = array(&answer, "Platforms").iter().map(platform).collect();
     if !platforms.is_empty() {
         object_mut(child(template, "Placement")).insert("Platforms".into(), platforms.into());
     }

@@ -1,6 +1,5 @@
 //! `docker service rm`
 
-use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::context::Context;
 use crate::error::Result;
@@ -10,9 +9,5 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, _: (), args: Vec<String>) -> Result {
-    let remove = async |name| {
-        context.client.delete(&path("/services", name, ""), "").await?;
-        Ok(name.to_owned())
-    };
-    context.each(&args, remove).await
+    context.delete_each("/services", &args, "").await
 }

@@ -3,7 +3,8 @@
 use super::{get, put, wait};
 use crate::command::{Arity, Command};
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::{CliError, Result, fail_if_any};
+use crate::flags::NumberError;
 use crate::spec::json::{at, object_mut};
 use docker_api::query::UpdateService;
 use serde_json::json;
@@ -27,24 +28,16 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             )));
         }
     }
-    let (mut errors, mut scaled) = (Vec::new(), Vec::new());
+
+    let mut errors = Vec::new();
+    let mut scaled = Vec::new();
     for (name, count) in args.iter().filter_map(|arg| arg.split_once('=')) {
-        let parsed = count.parse::<u64>().map_err(|e| {
-            let reason = match e.kind() {
-                std::num::IntErrorKind::PosOverflow => "value out of range",
-                _ => "invalid syntax",
-            };
-            CliError::new(format!("invalid replicas value {count}: strconv.ParseUint: parsing {count:?}: {reason}"))
-        });
-        let result = match parsed {
-            Ok(count) => scale(context, name, count).await,
-            Err(error) => Err(error),
-        };
-        match result {
+        match scale(context, name, count).await {
             Ok(()) => scaled.push(name),
             Err(error) => errors.push(format!("{name}: {error}")),
         }
     }
+
     if !flags.detach {
         for name in scaled {
             if let Err(error) = wait::converged(context, name, false).await {
@@ -52,13 +45,15 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             }
         }
     }
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(CliError::new(errors.join("\n"))),
-    }
+    fail_if_any(&errors)
 }
 
-async fn scale(context: &Context, name: &str, count: u64) -> Result {
+async fn scale(context: &Context, name: &str, count: &str) -> Result {
+    let count = count.parse::<u64>().map_err(|error| {
+        let reason = NumberError::from(error);
+        CliError::new(format!("invalid replicas value {count}: strconv.ParseUint: parsing {count:?}: {reason}"))
+    })?;
+
     let mut service = get(context, name).await?;
     let (mode, key) = if at(&service, "Spec.Mode.Replicated").is_some() {
         ("Replicated", "Replicas")
@@ -68,6 +63,7 @@ async fn scale(context: &Context, name: &str, count: u64) -> Result {
         return Err(CliError::new("scale can only be used with replicated or replicated-job mode"));
     };
     object_mut(&mut service["Spec"]["Mode"][mode]).insert(key.into(), json!(count));
+
     for warning in put(context, &service, UpdateService::default(), Vec::new()).await? {
         context.warn(warning);
     }

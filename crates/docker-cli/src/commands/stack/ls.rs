@@ -30,12 +30,14 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     let mut filters = Filters::default();
     filters.add("label", STACK);
     let services = context.client.list("/services", &ListServices { filters, status: false }).await?;
+
     let mut stacks: BTreeMap<&str, usize> = BTreeMap::new();
     for service in &services {
         let name = service["Spec"]["Labels"][STACK].as_str();
         let missing = || CliError::new(format!("cannot get label {STACK} for service {}", text(service, "ID")));
         *stacks.entry(name.ok_or_else(missing)?).or_default() += 1;
     }
+
     let mut stacks: Vec<_> = stacks.into_iter().collect();
     stacks.sort_by(|a, b| natural_order(a.0, b.0));
     let rows: Vec<Value> =

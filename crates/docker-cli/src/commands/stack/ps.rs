@@ -13,8 +13,8 @@ pub fn command() -> Command {
 async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {
     let wanted = super::stack_filters(&args[0], flags.filter.clone())?;
     let tasks = context.client.list("/tasks", &ListFiltered { filters: wanted }).await?;
-    match tasks.is_empty() {
-        true => Err(CliError::new(format!("nothing found in stack: {}", args[0]))),
-        false => print_tasks(context, tasks, &flags, !flags.no_trunc).await,
+    if tasks.is_empty() {
+        return Err(CliError::new(format!("nothing found in stack: {}", args[0])));
     }
+    print_tasks(context, tasks, &flags, !flags.no_trunc).await
 }

@@ -4,7 +4,7 @@ use super::{check_name, list_in_stack};
 use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::{Result, fail_if_any};
 use crate::spec::json::text;
 use serde_json::Value;
 use std::time::Duration;
@@ -25,15 +25,19 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     for stack in &args {
         check_name(stack)?;
     }
+
     let mut errors = Vec::new();
     for stack in &args {
         let list = async |path| list_in_stack(context, stack, path).await;
         let services = list("/services").await?;
-        let (networks, secrets, configs) = (list("/networks").await?, list("/secrets").await?, list("/configs").await?);
+        let networks = list("/networks").await?;
+        let secrets = list("/secrets").await?;
+        let configs = list("/configs").await?;
         if services.is_empty() && networks.is_empty() && secrets.is_empty() && configs.is_empty() {
             context.warn(format_args!("Nothing found in stack: {stack}"));
             continue;
         }
+
         let mut failed = remove_services(context, services).await;
         failed |= remove(context, "secret", secrets).await;
         failed |= remove(context, "config", configs).await;
@@ -44,7 +48,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             wait_for_tasks(context, stack).await?;
         }
     }
-    if errors.is_empty() { Ok(()) } else { Err(CliError::new(errors.join("\n"))) }
+    fail_if_any(&errors)
 }
 
 /// Removes services. Returns `true` if any removal failed.
@@ -73,15 +77,13 @@ async fn remove(context: &Context, what: &str, objects: Vec<Value>) -> bool {
 async fn wait_for_tasks(context: &Context, stack: &str) -> Result {
     loop {
         let tasks = list_in_stack(context, stack, "/tasks").await?;
-        let is_terminal = |task: &Value| {
-            matches!(
-                text(task, "Status.State"),
-                "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned"
-            )
-        };
         if tasks.iter().all(is_terminal) {
             return Ok(());
         }
         context.host().sleep(POLL_INTERVAL).await;
     }
+}
+
+fn is_terminal(task: &Value) -> bool {
+    matches!(text(task, "Status.State"), "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned")
 }

@@ -29,61 +29,26 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
-    let certificate = pem_file(context, "--ca-cert", &flags.ca_cert)?;
-    let key = pem_file(context, "--ca-key", &flags.ca_key)?;
-    let authorities = external_cas(context, &flags.external_ca, command)?;
+    let change = CaChange {
+        certificate: pem_file(context, "--ca-cert", &flags.ca_cert)?,
+        key: pem_file(context, "--ca-key", &flags.ca_key)?,
+        authorities: external_cas(context, &flags.external_ca, command)?,
+        expiry: flags.cert_expiry,
+    };
     let mut swarm = context.client.get("/swarm").await?;
     if !flags.rotate {
-        let given = [
-            ("ca-cert", certificate.is_some()),
-            ("ca-key", key.is_some()),
-            ("cert-expiry", flags.cert_expiry.is_some()),
-            ("external-ca", authorities.is_some()),
-        ];
-        return match given.iter().find(|(_, given)| *given) {
-            Some((name, _)) => {
-                Err(CliError::new(format!("`--{name}` flag requires the `--rotate` flag to update the CA")))
-            }
-            None => show(context, &swarm),
-        };
+        change.require_empty()?;
+        return show(context, &swarm);
     }
-    if authorities.is_some() && certificate.is_none() {
-        return Err(CliError::new(
-            "rotating to an external CA requires the `--ca-cert` flag to specify the external CA's cert - to add an external CA \
-             with the current root CA certificate, use the `update` command instead",
-        ));
-    }
-    if certificate.is_some() && authorities.is_none() && key.is_none() {
-        return Err(CliError::new(
-            "the --ca-cert flag requires that a --ca-key flag and/or --external-ca flag be provided as well",
-        ));
-    }
-    let rotations = int(&swarm, "Spec.CAConfig.ForceRotate") + 1;
-    let config = object_mut(child(&mut swarm["Spec"], "CAConfig"));
-    if certificate.is_none() && key.is_none() {
-        config.insert("ForceRotate".into(), json!(rotations));
-    }
-    if let Some(mut authorities) = authorities {
-        // The external CAs will sign on behalf of the new root CA, so the new root certificate replaces each CA's
-        // `cacert` option.
-        for authority in &mut authorities {
-            authority["CACert"] = json!(certificate);
-        }
-        config.insert("ExternalCAs".into(), json!(authorities));
-    }
-    set_given(
-        &mut swarm["Spec"]["CAConfig"],
-        [
-            ("SigningCACert", json!(certificate)),
-            ("SigningCAKey", json!(key)),
-            ("NodeCertExpiry", json!(flags.cert_expiry)),
-        ],
-    );
+
+    change.validate()?;
+    change.apply(&mut swarm);
     let query = UpdateSwarm { version: Some(int(&swarm, "Version.Index") as u64), ..Default::default() };
     context.client.post("/swarm/update", &query.to_query(), Some(swarm["Spec"].clone())).await?;
     if flags.detach {
         return Ok(());
     }
+
     watch(context, flags.quiet).await?;
     if flags.quiet {
         return Ok(());
@@ -91,10 +56,76 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     show(context, &context.client.get("/swarm").await?)
 }
 
+/// The flags that change the CA, with their files read.
+struct CaChange {
+    certificate: Option<String>,
+    key: Option<String>,
+    authorities: Option<Vec<Value>>,
+    expiry: Option<i64>,
+}
+
+impl CaChange {
+    fn require_empty(&self) -> Result {
+        let Self { certificate, key, authorities, expiry } = self;
+        let given = [
+            ("ca-cert", certificate.is_some()),
+            ("ca-key", key.is_some()),
+            ("cert-expiry", expiry.is_some()),
+            ("external-ca", authorities.is_some()),
+        ];
+        match given.iter().find(|(_, given)| *given) {
+            Some((name, _)) => {
+                Err(CliError::new(format!("`--{name}` flag requires the `--rotate` flag to update the CA")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn validate(&self) -> Result {
+        let Self { certificate, key, authorities, .. } = self;
+        if authorities.is_some() && certificate.is_none() {
+            return Err(CliError::new(
+                "rotating to an external CA requires the `--ca-cert` flag to specify the external CA's cert - to add an external CA \
+                    with the current root CA certificate, use the `update` command instead",
+            ));
+        }
+        if certificate.is_some() && authorities.is_none() && key.is_none() {
+            return Err(CliError::new(
+                "the --ca-cert flag requires that a --ca-key flag and/or --external-ca flag be provided as well",
+            ));
+        }
+        Ok(())
+    }
+
+    fn apply(self, swarm: &mut Value) {
+        let Self { certificate, key, authorities, expiry } = self;
+        let rotations = int(swarm, "Spec.CAConfig.ForceRotate") + 1;
+        let config = object_mut(child(&mut swarm["Spec"], "CAConfig"));
+
+        // Without a given root CA, a change of this counter makes the swarm generate one.
+        if certificate.is_none() && key.is_none() {
+            config.insert("ForceRotate".into(), json!(rotations));
+        }
+        if let Some(mut authorities) = authorities {
+            // The external CAs will sign on behalf of the new root CA, so the new root certificate replaces each CA's
+            // `cacert` option.
+            for authority in &mut authorities {
+                authority["CACert"] = json!(certificate);
+            }
+            config.insert("ExternalCAs".into(), json!(authorities));
+        }
+
+        set_given(
+            &mut swarm["Spec"]["CAConfig"],
+            [("SigningCACert", json!(certificate)), ("SigningCAKey", json!(key)), ("NodeCertExpiry", json!(expiry))],
+        );
+    }
+}
+
 fn pem_file(context: &Context, flag: &str, path: &Option<String>) -> Result<Option<String>> {
     let Some(path) = path else { return Ok(None) };
-    let read = read_pem(context, path, "file contents must be in PEM format");
-    read.map(Some).map_err(|reason| command().invalid_flag(&context.path, flag, path, &reason))
+    let read = read_pem(context, path);
+    read.map(Some).map_err(|reason| command().invalid_flag(&context.path, flag, path, &reason.to_string()))
 }
 
 fn show(context: &Context, swarm: &Value) -> Result {
@@ -113,15 +144,18 @@ async fn watch(context: &Context, quiet: bool) -> Result {
     screen.show(&Message::new("desired root digest", ""));
     screen.show(&Message::new(CERTIFICATES, ""));
     screen.show(&Message::new(ROOTS, " "));
+
     loop {
         let swarm = context.client.get("/swarm").await?;
         let nodes = context.client.get("/nodes").await?;
         let nodes = nodes.as_array().map_or(&[][..], Vec::as_slice);
         let progress = Progress::new(&swarm, nodes);
+
         let digest = Sha256::digest(text(&swarm, "TLSInfo.TrustRoot"));
         screen.show(&Message::new("desired root digest", format!("sha256:{digest:x}")));
         screen.show(&Message::counted(CERTIFICATES, "", progress.certificates, progress.nodes, "nodes"));
         screen.show(&Message::counted(ROOTS, " ", progress.roots, progress.nodes, "nodes"));
+
         if progress.roots == progress.nodes {
             return Ok(());
         }
@@ -148,15 +182,16 @@ struct Progress {
 
 impl Progress {
     fn new(swarm: &Value, nodes: &[Value]) -> Self {
-        let count = |keys: &[&str]| {
-            let same = |node: &Value| {
-                let node_value = |key: &str| text(node, &format!("Description.TLSInfo.{key}")).to_owned();
-                keys.iter().all(|key| node_value(key) == text(swarm, &format!("TLSInfo.{key}")))
-            };
-            nodes.iter().filter(|node| same(node)).count() as u64
-        };
-        let (all, certificates) = (nodes.len() as u64, count(&["CertIssuerSubject", "CertIssuerPublicKey"]));
+        let all = nodes.len() as u64;
+        let certificates = count_matching(swarm, nodes, &["CertIssuerSubject", "CertIssuerPublicKey"]);
         let finished = certificates == all && !truth(swarm, "RootRotationInProgress");
-        Self { nodes: all, certificates, roots: if finished { count(&["TrustRoot"]) } else { 0 } }
+        let roots = if finished { count_matching(swarm, nodes, &["TrustRoot"]) } else { 0 };
+        Self { nodes: all, certificates, roots }
     }
+}
+
+/// Counts the nodes whose `TLSInfo` agrees with the swarm's in all of `keys`.
+fn count_matching(swarm: &Value, nodes: &[Value], keys: &[&str]) -> u64 {
+    let agrees = |node: &Value, key| text(&node["Description"]["TLSInfo"], key) == text(&swarm["TLSInfo"], key);
+    nodes.iter().filter(|node| keys.iter().all(|key| agrees(node, key))).count() as u64
 }

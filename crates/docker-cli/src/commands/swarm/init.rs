@@ -1,6 +1,7 @@
 //! `docker swarm init`
 
-use super::{Membership, Settings, external_cas, print_join_command, print_unlock_key};
+use super::{Membership, Role, Settings, external_cas, print_join_command, print_unlock_key};
+use crate::client::{ClientError, Refusal};
 use crate::command::{Arity, Command};
 use crate::context::Context;
 use crate::error::{CliError, Result};
@@ -29,6 +30,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     let Flags { settings, membership, .. } = &flags;
     settings.apply(external_cas(context, &settings.external_ca, command)?, &mut spec);
     let autolock = settings.autolock == Some(true);
+
     let request = json!({
         "ListenAddr": membership.listen_addr,
         "AdvertiseAddr": membership.advertise_addr,
@@ -41,19 +43,22 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         "DefaultAddrPool": flags.default_addr_pool,
         "SubnetSize": flags.default_addr_pool_mask_length,
     });
-    let node = context.client.post("/swarm/init", "", Some(request)).await.map_err(|error| {
-        let message = error.to_string();
-        let names_address = message.contains("could not choose an IP address to advertise")
-            || message.contains("could not find the system's IP address");
-        CliError::new(if names_address { message + " - specify one with --advertise-addr" } else { message })
-    })?;
+    let node = context.client.post("/swarm/init", "", Some(request)).await.map_err(with_address_hint)?;
+
     let node = node.as_str().unwrap_or("");
     context.print(&format!("Swarm initialized: current node ({node}) is now a manager.\n\n"));
-    print_join_command(context, node, true, false).await?;
+    print_join_command(context, node, Role::Worker).await?;
     context.line("To add a manager to this swarm, run 'docker swarm join-token manager' and follow the instructions.");
     if autolock {
         let key = context.client.get("/swarm/unlockkey").await?;
         print_unlock_key(context, text(&key, "UnlockKey"));
     }
     Ok(())
+}
+
+fn with_address_hint(error: ClientError) -> CliError {
+    match error.refusal() {
+        Some(Refusal::NoAdvertiseAddress) => CliError::new(format!("{error} - specify one with --advertise-addr")),
+        _ => error.into(),
+    }
 }

@@ -1,6 +1,6 @@
 //! `docker swarm join-token`
 
-use super::print_join_command;
+use super::{Role, print_join_command};
 use crate::command::{Arity, Command};
 use crate::context::Context;
 use crate::error::{CliError, Result};
@@ -17,30 +17,32 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
-    let role = args[0].as_str();
-    let (worker, manager) = (role == "worker", role == "manager");
-    if !worker && !manager {
-        return Err(CliError::new(format!("unknown role {role}")));
-    }
+    let role = match args[0].as_str() {
+        "worker" => Role::Worker,
+        "manager" => Role::Manager,
+        other => return Err(CliError::new(format!("unknown role {other}"))),
+    };
+
     let quiet = flags.quiet;
     if flags.rotate {
         let swarm = context.client.get("/swarm").await?;
         let query = UpdateSwarm {
             version: Some(int(&swarm, "Version.Index") as u64),
-            rotate_worker_token: worker,
-            rotate_manager_token: manager,
+            rotate_worker_token: role == Role::Worker,
+            rotate_manager_token: role == Role::Manager,
             ..Default::default()
         };
         context.client.post("/swarm/update", &query.to_query(), Some(swarm["Spec"].clone())).await?;
         if !quiet {
-            context.print(&format!("Successfully rotated {role} join token.\n\n"));
+            context.print(&format!("Successfully rotated {} join token.\n\n", role.name()));
         }
     }
+
     let swarm = context.client.get("/swarm").await?;
     if quiet {
-        context.line(text(&swarm, if worker { "JoinTokens.Worker" } else { "JoinTokens.Manager" }));
+        context.line(role.join_token(&swarm));
         return Ok(());
     }
     let info = context.client.get("/info").await?;
-    print_join_command(context, text(&info, "Swarm.NodeID"), worker, manager).await
+    print_join_command(context, text(&info, "Swarm.NodeID"), role).await
 }

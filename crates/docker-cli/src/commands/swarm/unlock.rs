@@ -50,6 +50,7 @@ async fn key(context: &Context, flags: Flags, _: Vec<String>) -> Result {
             context.line("Successfully rotated manager unlock key.");
         }
     }
+
     let answer = context
         .client
         .get("/swarm/unlockkey")
@@ -59,6 +60,7 @@ async fn key(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     if key.is_empty() {
         return Err(CliError::new("no unlock key is set"));
     }
+
     if quiet {
         context.line(key);
     } else {

@@ -21,6 +21,7 @@ async fn run(context: &Context, settings: Settings, _: Vec<String>) -> Result {
         }
         return Ok(());
     }
+
     let authorities = external_cas(context, &settings.external_ca, command)?;
     let mut swarm = context.client.get("/swarm").await?;
     let locked_before = truth(&swarm, "Spec.EncryptionConfig.AutoLockManagers");
@@ -28,6 +29,7 @@ async fn run(context: &Context, settings: Settings, _: Vec<String>) -> Result {
     let query = UpdateSwarm { version: Some(int(&swarm, "Version.Index") as u64), ..Default::default() };
     context.client.post("/swarm/update", &query.to_query(), Some(swarm["Spec"].clone())).await?;
     context.line("Swarm updated.");
+
     if truth(&swarm, "Spec.EncryptionConfig.AutoLockManagers") && !locked_before {
         let key = context.client.get("/swarm/unlockkey").await?;
         print_unlock_key(context, text(&key, "UnlockKey"));

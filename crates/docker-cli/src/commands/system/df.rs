@@ -22,11 +22,13 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         context.print(&list::render(disk::SUMMARY, format, false, &disk::summary(&usage))?);
         return Ok(());
     }
+
     let rows = disk::rows(&usage, context.host().now(), format.is_empty() || format.starts_with("table"));
     if !matches!(format, "" | "table") {
         context.print(&disk::fill_in(format, &rows)?);
         return Ok(());
     }
+
     for (title, kind, rows) in [
         ("Images", disk::IMAGES, rows.images),
         ("Containers", disk::CONTAINERS, rows.containers),

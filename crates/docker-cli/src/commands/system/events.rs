@@ -23,17 +23,13 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
-    let format = match flags.format.as_str() {
-        "json" => "{{json .}}",
-        other => other,
-    };
-    let template = match format {
-        "" => None,
-        format => Some(inspect::parse(format).map_err(|e| crate::error::CliError::with_code(64, e))?),
-    };
+    let format = flags.format.as_str();
+    let template = super::parse_format(format)?;
+
     let query =
         Events { since: time(context, &flags.since)?, until: time(context, &flags.until)?, filters: flags.filter };
     let response = context.client.send("GET", "/events", &query.to_query(), Body::Empty).await?;
+
     let mut lines = JsonLines::new(response);
     loop {
         let next = match select(lines.read(), context.host().interrupted()).await {

@@ -4,7 +4,7 @@ use crate::command::{Arity, Command};
 use crate::commands::InspectFlags;
 use crate::commands::context::current;
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::Result;
 use crate::formatter::{info, inspect, version};
 use crate::spec::json::{object_mut, strings};
 use docker_api::ApiVersion;
@@ -17,15 +17,9 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: InspectFlags, _: Vec<String>) -> Result {
-    let format = match flags.format.as_str() {
-        "json" => "{{json .}}",
-        other => other,
-    };
-    let template = match format {
-        "" => None,
-        format => Some(inspect::parse(format).map_err(|e| CliError::with_code(64, e))?),
-    };
+    let template = super::parse_format(&flags.format)?;
     let mut info = context.client.get("/info").await?;
+
     let mut client = version::client("", &ApiVersion::MAX.to_string());
     let about = object_mut(&mut client);
     about.shift_remove("ApiVersion");
@@ -34,6 +28,7 @@ async fn run(context: &Context, flags: InspectFlags, _: Vec<String>) -> Result {
     about.insert("Plugins".into(), json!([]));
     about.insert("Warnings".into(), Value::Null);
     object_mut(&mut info).insert("ClientInfo".into(), client);
+
     match template {
         Some(template) => context.line(template.execute(&info, inspect::UNTYPED)?),
         None => {

@@ -26,16 +26,17 @@ fn warning(flags: &Flags) -> String {
     if flags.volumes {
         text.push_str("  - all anonymous volumes not used by at least one container\n");
     }
-    text.push_str(match all {
-        true => "  - all images without at least one container associated to them\n  - all build cache\n",
-        false => "  - all dangling images\n  - unused build cache\n",
+    text.push_str(if all {
+        "  - all images without at least one container associated to them\n  - all build cache\n"
+    } else {
+        "  - all dangling images\n  - unused build cache\n"
     });
+
     // Docker's confirmation prompt lists only these filters. The engine rejects any other filter.
-    let named = ["label", "label!", "until"].iter().flat_map(|key| {
-        let values = flags.prune.filter.get(key);
-        values.map(move |value| format!("  - {key}={value}\n"))
-    });
-    let mut chosen: Vec<String> = named.collect();
+    let mut chosen = Vec::new();
+    for key in ["label", "label!", "until"] {
+        chosen.extend(flags.prune.filter.get(key).map(|value| format!("  - {key}={value}\n")));
+    }
     chosen.sort();
     if !chosen.is_empty() {
         text.push_str("\n  Items to be pruned will be filtered with:\n");
@@ -52,6 +53,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     if !flags.prune.force && !context.confirm(&warning(&flags))? {
         return Ok(());
     }
+
     let mut freed = 0;
     for (path, what, key) in [
         ("/containers/prune", "Containers", "ContainersDeleted"),
@@ -65,10 +67,13 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         context.print_deleted(what, &strings(&answer, key));
         freed += int(&answer, "SpaceReclaimed");
     }
-    let (all, filters) = (flags.all, wanted.clone());
+
+    let all = flags.all;
+    let filters = wanted.clone();
     freed += image::prune::remove(context, wanted, all).await?;
     let answer = context.client.post("/build/prune", &PruneBuilds { all, filters }.to_query(), None).await?;
     freed += int(&answer, "SpaceReclaimed");
+
     context.line(format_args!("Total reclaimed space: {}", human_size(freed as f64, 4)));
     Ok(())
 }

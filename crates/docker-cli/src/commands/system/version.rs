@@ -5,7 +5,7 @@ use crate::command::{Arity, Command};
 use crate::commands::InspectFlags;
 use crate::commands::context::current;
 use crate::context::Context;
-use crate::error::{CliError, Result};
+use crate::error::Result;
 use crate::formatter::{inspect, version};
 use docker_api::ApiVersion;
 use serde_json::{Value, json};
@@ -16,19 +16,14 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: InspectFlags, _: Vec<String>) -> Result {
-    let format = match flags.format.as_str() {
-        "json" => "{{json .}}",
-        other => other,
-    };
-    let template = match format {
-        "" => None,
-        format => Some(inspect::parse(format).map_err(|e| CliError::with_code(64, e))?),
-    };
+    let template = super::parse_format(&flags.format)?;
+
     let default = ApiVersion::MAX.to_string();
     let server: Answer = context.client.get("/version").await;
     let api = context.client.version().await.map_or(default.clone(), |v| v.to_string());
     let mut client = version::client(&api, &default);
     client["Context"] = current(context)?.into();
+
     match template {
         Some(template) => {
             let server = server.as_ref().ok().cloned().unwrap_or(Value::Null);
@@ -36,5 +31,7 @@ async fn run(context: &Context, flags: InspectFlags, _: Vec<String>) -> Result {
         }
         None => context.print(&version::page(&client, server.as_ref().ok())),
     }
+
+    // The client's version is printed even if the engine can't be reached.
     Ok(server.map(drop)?)
 }

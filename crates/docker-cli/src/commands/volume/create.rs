@@ -2,7 +2,7 @@
 
 use crate::command::{Arity, Command};
 use crate::context::Context;
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::flags::{Label, Map};
 use crate::spec::json::{set, text};
 use serde_json::json;
@@ -19,17 +19,13 @@ pub(super) fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
-    let name = match (flags.name.is_empty(), args.first()) {
-        (_, None) => &flags.name,
-        (true, Some(name)) => name,
-        _ => {
-            return Err(
-                "conflicting options: cannot specify a volume-name through both --name and as a positional arg"
-                    .to_owned()
-                    .into(),
-            );
-        }
-    };
+    if !flags.name.is_empty() && !args.is_empty() {
+        return Err(CliError::new(
+            "conflicting options: cannot specify a volume-name through both --name and as a positional arg",
+        ));
+    }
+    let name = args.first().unwrap_or(&flags.name);
+
     let mut request = json!({ "Driver": flags.driver });
     set(&mut request, "DriverOpts", json!(flags.opt));
     set(&mut request, "Labels", json!(flags.label));

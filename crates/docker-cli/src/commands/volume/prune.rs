@@ -37,6 +37,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     if !flags.prune.force && !context.confirm(warning)? {
         return Ok(());
     }
+
     let answer = context.client.post("/volumes/prune", &ListFiltered { filters: wanted }.to_query(), None).await?;
     let deleted = strings(&answer, "VolumesDeleted");
     context.print_deleted("Volumes", &deleted);

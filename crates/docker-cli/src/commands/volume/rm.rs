@@ -1,6 +1,5 @@
 //! `docker volume rm`
 
-use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::context::Context;
 use crate::error::Result;
@@ -17,9 +16,5 @@ pub(super) fn command() -> Command {
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let query = Forced { force: flags.force }.to_query();
-    let remove = async |name: &str| {
-        context.client.delete(&path("/volumes", name, ""), &query).await?;
-        Ok(name.to_owned())
-    };
-    context.each(&args, remove).await
+    context.delete_each("/volumes", &args, &query).await
 }

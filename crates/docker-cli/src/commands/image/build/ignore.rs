@@ -18,22 +18,28 @@ struct Pattern {
     negated: bool,
 }
 
+impl Pattern {
+    fn parse(line: &str) -> Self {
+        let negated = line.starts_with('!');
+        let path = if negated { line[1..].trim() } else { line };
+
+        let mut parts: Vec<String> = Vec::new();
+        for part in path.split('/').filter(|part| !part.is_empty() && *part != ".") {
+            match part {
+                ".." => drop(parts.pop()),
+                part => parts.push(part.to_owned()),
+            }
+        }
+        Pattern { parts, negated }
+    }
+}
+
 impl Patterns {
     /// Parses the contents of a `.dockerignore` file.
     pub fn parse(text: &str) -> Self {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).take(MAX_PATTERNS);
-        let patterns = lines.map(|line| {
-            let (negated, path) = line.strip_prefix('!').map_or((false, line), |path| (true, path.trim()));
-            let mut parts: Vec<String> = Vec::new();
-            for part in path.split('/').filter(|part| !part.is_empty() && *part != ".") {
-                match part {
-                    ".." => drop(parts.pop()),
-                    part => parts.push(part.to_owned()),
-                }
-            }
-            Pattern { parts, negated }
-        });
+        let patterns = lines.map(Pattern::parse);
         Self(patterns.filter(|pattern| !pattern.parts.is_empty()).collect())
     }
 
@@ -67,26 +73,34 @@ fn path_matches(pattern: &[String], path: &[&str]) -> bool {
     reachable[path.len()]
 }
 
+/// Matches one path component against a pattern with `*` and `?`.
 fn name_matches(pattern: &[u8], name: &[u8]) -> bool {
-    let (mut at, mut from, mut star) = (0, 0, None);
-    while from < name.len() {
-        match pattern.get(at) {
+    let mut in_pattern = 0;
+    let mut in_name = 0;
+    // The position after the last `*`, and the end of what that `*` has consumed.
+    let mut last_star = None;
+
+    while in_name < name.len() {
+        match pattern.get(in_pattern) {
             Some(b'*') => {
-                at += 1;
-                star = Some((at, from));
+                in_pattern += 1;
+                last_star = Some((in_pattern, in_name));
             }
-            Some(byte) if *byte == b'?' || *byte == name[from] => (at, from) = (at + 1, from + 1),
-            _ => match star {
+            Some(byte) if *byte == b'?' || *byte == name[in_name] => {
+                in_pattern += 1;
+                in_name += 1;
+            }
+            _ => {
                 // Backtrack and let the last `*` consume one more byte.
-                Some((after, taken)) => {
-                    (at, from) = (after, taken + 1);
-                    star = Some((after, taken + 1));
-                }
-                None => return false,
-            },
+                let Some((after_star, consumed)) = last_star else { return false };
+                in_pattern = after_star;
+                in_name = consumed + 1;
+                last_star = Some((in_pattern, in_name));
+            }
         }
     }
-    pattern[at..].iter().all(|byte| *byte == b'*')
+
+    pattern[in_pattern..].iter().all(|byte| *byte == b'*')
 }
 
 #[cfg(test)]
