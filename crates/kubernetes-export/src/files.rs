@@ -16,15 +16,19 @@ pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
     let first = files.first().map_or(Path::new("."), PathBuf::as_path);
     let first = std::path::absolute(first).map_err(|error| ExportError::Unreadable(first.into(), error))?;
     let folder = first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned();
+
     let variable = |name: &str| std::env::var(name).ok();
     let load_context =
         LoadOptions { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
     let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
+
     let names: Vec<_> = files.iter().map(|path| path.to_string_lossy()).collect();
     let named: Vec<(&str, &str)> = names.iter().zip(&texts).map(|(name, text)| (&**name, &**text)).collect();
     let file = read_named(&named, &load_context, &open)
         .map_err(|(LoadError::Said(text) | LoadError::Forbidden(text))| ExportError::Compose(text))?;
-    file.notes.iter().for_each(|note| eprintln!("{}", note.trim_end()));
+    for note in &file.notes {
+        eprintln!("{}", note.trim_end());
+    }
     manifests(&file, &|path| bytes(Path::new(path)))
 }
 

@@ -47,6 +47,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError
     for name in services {
         export.names.get(Kind::Service, name);
     }
+
     for (name, definition) in &file.configs {
         export.config(name, definition, open)?;
     }
@@ -56,13 +57,9 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError
     for (name, service) in &file.services {
         export.service(name, service)?;
     }
+
     for (name, definition) in &file.secrets {
-        let object_name = export.names.get(Kind::Secret, name);
-        let from = definition["file"].as_str().map_or("...", |path| path);
-        export.notes.insert(format!(
-            "secret {name}: create it with `kubectl create secret generic {object_name} \
-             --from-file={object_name}={from}`"
-        ));
+        export.secret(name, definition);
     }
     if file.networks.len() > 1 || file.networks.values().any(|network| network["internal"] == true) {
         export.notes.insert(
@@ -70,12 +67,18 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError
         );
     }
     export.notes.extend(unconverted::notes(file));
+    render(export)
+}
+
+/// Writes the notes as comments, followed by one YAML document for each object.
+fn render(export: Export) -> Result<String, ExportError> {
     let mut text = String::new();
     for note in &export.notes {
         // A line break in a name or value would end the comment.
         let note = note.replace(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'), " ");
         text.push_str(&format!("# {note}\n"));
     }
+
     for object in export.objects {
         let options = serde_saphyr::ser_options! { compact_list_indent: true, folded_wrap_chars: 100_000 };
         let yaml = serde_saphyr::to_string_with_options(&object, options)?;
@@ -118,6 +121,7 @@ impl Export {
             ));
             return Ok(());
         };
+
         let mut object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": object_name } });
         match String::from_utf8(open(path)?) {
             Ok(text) => object["data"] = json!({ name: text }),
@@ -125,6 +129,15 @@ impl Export {
         }
         self.objects.push(object);
         Ok(())
+    }
+
+    fn secret(&mut self, name: &str, definition: &Value) {
+        let object_name = self.names.get(Kind::Secret, name);
+        let from = definition["file"].as_str().unwrap_or("...");
+        self.notes.insert(format!(
+            "secret {name}: create it with `kubectl create secret generic {object_name} \
+            --from-file={object_name}={from}`"
+        ));
     }
 
     fn volume(&mut self, name: &str, definition: &Value) {
@@ -150,18 +163,22 @@ impl Export {
                 "invalid image reference for service {name}: no image specified"
             )));
         }
+
         let object_name = self.names.get(Kind::Service, name);
-        let (deploy, label) = (&service["deploy"], json!({ "app": object_name }));
+        let deploy = &service["deploy"];
+        let label = json!({ "app": object_name });
         let mode = deploy["mode"].as_str().unwrap_or("replicated");
         let mut template = json!({ "metadata": { "labels": label }, "spec": self.pod(name, &object_name, service)? });
         set(&mut template["metadata"], "annotations", self.annotations(name, &service["labels"]));
         let mut metadata = json!({ "name": object_name });
         set(&mut metadata, "annotations", self.annotations(name, &deploy["labels"]));
+
         if mode.ends_with("-job") {
             let spec = self.job(name, deploy, template);
             self.objects.push(json!({ "apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec }));
             return Ok(());
         }
+
         let policy = &deploy["restart_policy"];
         if policy["condition"].as_str().is_some_and(|when| when != "any") || !policy["max_attempts"].is_null() {
             self.note(
@@ -169,18 +186,17 @@ impl Export {
                 "deploy.restart_policy was not converted; Kubernetes always restarts a pod, except in a Job",
             );
         }
+
         let mut spec = json!({});
         let global = mode == "global";
         if !global {
             spec["replicas"] = deploy["replicas"].as_u64().unwrap_or(1).into();
         }
         spec["selector"] = json!({ "matchLabels": label });
-        set(
-            &mut spec,
-            if global { "updateStrategy" } else { "strategy" },
-            self.update(name, &deploy["update_config"])?,
-        );
+        let strategy_key = if global { "updateStrategy" } else { "strategy" };
+        set(&mut spec, strategy_key, self.update(name, &deploy["update_config"])?);
         spec["template"] = template;
+
         let kind = if global { "DaemonSet" } else { "Deployment" };
         self.objects.push(json!({ "apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec }));
         self.services(name, &object_name, service);
@@ -191,16 +207,21 @@ impl Export {
         if deploy["mode"] == "global-job" {
             self.note(name, "mode global-job has no equivalent, because a Kubernetes Job can't run once on every node");
         }
+
         let mut spec = json!({});
         set(&mut spec, "completions", deploy["replicas"].clone());
         set(&mut spec, "parallelism", deploy["replicas"].clone());
+
         let policy = &deploy["restart_policy"];
         let never_restarts = policy["condition"] == "none";
         // To Docker, 0 attempts means no limit.
         let attempts = policy["max_attempts"].as_u64().filter(|attempts| *attempts > 0);
-        if let Some(limit) = if never_restarts { Some(0) } else { attempts } {
-            spec["backoffLimit"] = limit.into();
+        if never_restarts {
+            spec["backoffLimit"] = 0.into();
+        } else if let Some(attempts) = attempts {
+            spec["backoffLimit"] = attempts.into();
         }
+
         template["spec"]["restartPolicy"] = if never_restarts { "Never" } else { "OnFailure" }.into();
         spec["template"] = template;
         spec
@@ -229,6 +250,7 @@ impl Export {
         if time(config, "delay")?.is_some_and(|delay| !delay.is_zero()) {
             self.note(name, "update_config.delay has no equivalent; the closest Kubernetes setting is minReadySeconds");
         }
+
         let batch_size = match config["parallelism"].as_u64().unwrap_or(1) {
             0 => json!("100%"),
             count => count.into(),

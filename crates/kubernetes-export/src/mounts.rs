@@ -6,10 +6,31 @@ use serde_json::{Map, Value, json};
 use crate::names::{Kind, distinct};
 use crate::{Export, list};
 
+/// A mount, and the volume that it needs.
+struct WantedMount {
+    /// The volume's name, unless that is taken.
+    volume: String,
+    source: Value,
+    mount: Value,
+}
+
 impl Export {
     /// Returns the container's volume mounts and the pod's volumes.
     pub(crate) fn mounts(&mut self, name: &str, service: &Value) -> (Vec<Value>, Vec<Value>) {
-        // Each entry is a volume's name, its source, and the mount.
+        let mut mounts: Vec<Value> = Vec::new();
+        let mut volumes = Vec::new();
+        for WantedMount { volume, source, mount } in self.wanted_mounts(name, service) {
+            if mounts.iter().any(|other| other["mountPath"] == mount["mountPath"]) {
+                self.note(name, &format!("only the first mount at {} was converted", text(&mount, "mountPath")));
+                continue;
+            }
+            let volume = add_volume(&mut volumes, &volume, &source);
+            mounts.push(with_name(&volume, &mount));
+        }
+        (mounts, volumes)
+    }
+
+    fn wanted_mounts(&mut self, name: &str, service: &Value) -> Vec<WantedMount> {
         let mut wanted = Vec::new();
         for (number, mount) in list(service, "volumes").enumerate() {
             let mut volume_mount = json!({ "mountPath": mount["target"] });
@@ -20,36 +41,23 @@ impl Export {
                 "shared" | "rshared" => self.note(name, "shared propagation was not converted; it needs privileges"),
                 _ => {}
             }
-            wanted.push((format!("volume-{}", number + 1), self.source(name, service, mount), volume_mount));
+            let source = self.source(name, service, mount);
+            wanted.push(WantedMount { volume: format!("volume-{}", number + 1), source, mount: volume_mount });
         }
+
         for (number, entry) in strings(service, "tmpfs").iter().enumerate() {
             let (path, options) = entry.split_once(':').unwrap_or((entry, ""));
             if !options.is_empty() {
                 self.note(name, &format!("the options of the tmpfs {path} were not converted"));
             }
             let source = json!({ "emptyDir": { "medium": "Memory" } });
-            wanted.push((format!("tmpfs-{}", number + 1), source, json!({ "mountPath": path })));
+            let mount = json!({ "mountPath": path });
+            wanted.push(WantedMount { volume: format!("tmpfs-{}", number + 1), source, mount });
         }
+
         wanted.extend(list(service, "configs").map(|reference| self.file(Kind::Config, reference)));
         wanted.extend(list(service, "secrets").map(|reference| self.file(Kind::Secret, reference)));
-
-        let (mut mounts, mut volumes): (Vec<Value>, Vec<Value>) = Default::default();
-        for (volume, source, mount) in wanted {
-            if mounts.iter().any(|other| other["mountPath"] == mount["mountPath"]) {
-                self.note(name, &format!("only the first mount at {} was converted", text(&mount, "mountPath")));
-                continue;
-            }
-            // A pod that has the same claim in two volumes never starts.
-            let claim = &source["persistentVolumeClaim"];
-            let same = volumes.iter().find(|other| claim.is_object() && other["persistentVolumeClaim"] == *claim);
-            let volume = same.map(|other| text(other, "name").to_owned()).unwrap_or_else(|| {
-                let volume = distinct(&volume, |name| volumes.iter().any(|other| other["name"] == name));
-                volumes.push(with_name(&volume, &source));
-                volume
-            });
-            mounts.push(with_name(&volume, &mount));
-        }
-        (mounts, volumes)
+        wanted
     }
 
     fn source(&mut self, name: &str, service: &Value, mount: &Value) -> Value {
@@ -75,21 +83,45 @@ impl Export {
         }
     }
 
-    /// Returns the name of the volume for a config or secret, its source, and the mount.
-    fn file(&mut self, kind: Kind, reference: &Value) -> (String, Value, Value) {
+    /// Returns the mount for a config or secret.
+    fn file(&mut self, kind: Kind, reference: &Value) -> WantedMount {
         let source = text(reference, "source");
         let object_name = self.names.get(kind, source);
-        let (prefix, folder, key, field, mut volume) = match kind {
-            Kind::Config => ("config", "/", source, "configMap", json!({ "name": object_name })),
-            _ => ("secret", "/run/secrets/", &*object_name, "secret", json!({ "secretName": object_name })),
+        let is_config = kind == Kind::Config;
+
+        let target = match text(reference, "target") {
+            "" => source,
+            target => target,
         };
-        set(&mut volume, "defaultMode", reference["mode"].as_u64().map(|mode| mode & 0o777).into());
-        let target = Some(text(reference, "target")).filter(|target| !target.is_empty()).unwrap_or(source);
+        let folder = if is_config { "/" } else { "/run/secrets/" };
         let target = if target.starts_with('/') { target.to_owned() } else { format!("{folder}{target}") };
+        let key = if is_config { source } else { &object_name };
         // Mount only the file, because mounting a directory would hide the image's other files in that directory.
         let mount = json!({ "mountPath": target, "subPath": key, "readOnly": true });
-        (format!("{prefix}-{object_name}"), json!({ field: volume }), mount)
+
+        let mut volume = if is_config { json!({ "name": object_name }) } else { json!({ "secretName": object_name }) };
+        set(&mut volume, "defaultMode", reference["mode"].as_u64().map(|mode| mode & 0o777).into());
+        if is_config {
+            WantedMount { volume: format!("config-{object_name}"), source: json!({ "configMap": volume }), mount }
+        } else {
+            WantedMount { volume: format!("secret-{object_name}"), source: json!({ "secret": volume }), mount }
+        }
     }
+}
+
+/// Adds a volume to a pod, or finds the one with the same claim, and returns its name.
+fn add_volume(volumes: &mut Vec<Value>, wanted_name: &str, source: &Value) -> String {
+    // A pod that has the same claim in two volumes never starts.
+    let claim = &source["persistentVolumeClaim"];
+    if claim.is_object()
+        && let Some(same) = volumes.iter().find(|other| other["persistentVolumeClaim"] == *claim)
+    {
+        return text(same, "name").to_owned();
+    }
+
+    let name = distinct(wanted_name, |name| volumes.iter().any(|other| other["name"] == name));
+    volumes.push(with_name(&name, source));
+    name
 }
 
 fn with_name(name: &str, fields: &Value) -> Value {

@@ -49,11 +49,14 @@ fn label(name: &str) -> String {
 /// Converts a name to a label that isn't taken, by adding a number if necessary.
 pub fn distinct(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let base = label(name);
-    let numbered = (2..).map(|number: u64| {
+    let mut candidate = base.clone();
+    let mut number = 1;
+    while is_taken(&candidate) {
+        number += 1;
         let suffix = format!("-{number}");
-        format!("{}{suffix}", &base[..base.len().min(MAX_LABEL - suffix.len())])
-    });
-    std::iter::once(base.clone()).chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+        candidate = format!("{}{suffix}", &base[..base.len().min(MAX_LABEL - suffix.len())]);
+    }
+    candidate
 }
 
 /// Returns `true` for an RFC 1123 label.

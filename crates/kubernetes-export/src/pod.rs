@@ -26,6 +26,7 @@ impl Export {
         for (from, to) in [("working_dir", "workingDir"), ("tty", "tty"), ("stdin_open", "stdin")] {
             set(&mut container, to, service[from].clone());
         }
+
         set(&mut container, "env", self.environment(name, &service["environment"]));
         set(&mut container, "ports", ports(service));
         set(&mut container, "resources", resources(&service["deploy"]["resources"]));
@@ -33,13 +34,15 @@ impl Export {
         set(&mut container, "securityContext", self.security(name, service));
         let (mounts, volumes) = self.mounts(name, service);
         set(&mut container, "volumeMounts", mounts.into());
+
         let mut pod = json!({ "containers": [container] });
         set(&mut pod, "volumes", volumes.into());
         self.name_resolution(name, service, &mut pod);
         let grace = time(service, "stop_grace_period")?
             .map_or(DEFAULT_GRACE_SECONDS, |grace| grace.as_secs_f64().ceil() as u64);
         pod["terminationGracePeriodSeconds"] = grace.into();
-        self.placement(name, object_name, &service["deploy"]["placement"], &mut pod);
+        self.constraints(name, &service["deploy"]["placement"], &mut pod);
+        self.preferences(name, object_name, &service["deploy"]["placement"], &mut pod);
         Ok(pod)
     }
 
@@ -52,6 +55,7 @@ impl Export {
                 self.note(name, &format!("the variable {key} was not converted; its name isn't printable ASCII"));
                 continue;
             }
+
             if value.contains("{{") {
                 self.note(
                     name,
@@ -78,11 +82,13 @@ impl Export {
                 return Ok(());
             }
         };
+
         let mut probe = json!({ "exec": { "command": command } });
         for (from, to) in [("interval", "periodSeconds"), ("timeout", "timeoutSeconds")] {
             probe[to] = seconds(check, from)?.as_u64().unwrap_or(DEFAULT_PROBE_SECONDS).into();
         }
         set(&mut probe, "failureThreshold", check["retries"].clone());
+
         container["readinessProbe"] = probe.clone();
         set(&mut probe, "initialDelaySeconds", seconds(check, "start_period")?);
         container["livenessProbe"] = probe;
@@ -98,44 +104,60 @@ impl Export {
             ),
             None => {}
         }
-        let (mut servers, mut domains, mut aliases) = (Vec::new(), Vec::new(), Vec::new());
-        let mut refused = Vec::new();
+
+        set(pod, "dnsConfig", self.dns_config(name, service));
+        set(pod, "hostAliases", self.host_aliases(name, service));
+    }
+
+    fn dns_config(&mut self, name: &str, service: &Value) -> Value {
+        let mut servers = Vec::new();
         for server in strings(service, "dns") {
             match server.parse::<IpAddr>() {
                 Ok(address) if servers.len() < MAX_NAME_SERVERS => servers.push(address.to_string()),
-                _ => refused.push(("dns", server)),
+                _ => self.note_refused(name, "dns", &server),
             }
-        }
-        for domain in strings(service, "dns_search") {
-            match domain.trim_end_matches('.').to_lowercase() {
-                domain if names::is_domain(&domain) => domains.push(domain),
-                _ => refused.push(("dns_search", domain)),
-            }
-        }
-        for entry in strings(service, "extra_hosts") {
-            let (host, address) = entry.split_once(':').unwrap_or_default();
-            match (host.to_lowercase(), address.parse::<IpAddr>()) {
-                (host, Ok(ip)) if names::is_domain(&host) => aliases.push(json!({ "ip": ip, "hostnames": [host] })),
-                _ => refused.push(("extra_hosts", entry)),
-            }
-        }
-        for (field, entry) in refused {
-            self.note(name, &format!("the {field} entry {entry} was not converted; Kubernetes doesn't accept it"));
         }
         if !servers.is_empty() {
             self.note(name, "the pod asks the servers in `dns` only if the cluster's own DNS doesn't respond");
         }
+
+        let mut domains = Vec::new();
+        for domain in strings(service, "dns_search") {
+            match domain.trim_end_matches('.').to_lowercase() {
+                domain if names::is_domain(&domain) => domains.push(domain),
+                _ => self.note_refused(name, "dns_search", &domain),
+            }
+        }
+
         let mut dns = json!({});
         set(&mut dns, "nameservers", servers.into());
         set(&mut dns, "searches", domains.into());
-        set(pod, "dnsConfig", dns);
-        set(pod, "hostAliases", aliases.into());
+        dns
+    }
+
+    fn host_aliases(&mut self, name: &str, service: &Value) -> Value {
+        let mut aliases = Vec::new();
+        for entry in strings(service, "extra_hosts") {
+            let (host, address) = entry.split_once(':').unwrap_or_default();
+            match (host.to_lowercase(), address.parse::<IpAddr>()) {
+                (host, Ok(ip)) if names::is_domain(&host) => aliases.push(json!({ "ip": ip, "hostnames": [host] })),
+                _ => self.note_refused(name, "extra_hosts", &entry),
+            }
+        }
+        aliases.into()
+    }
+
+    fn note_refused(&mut self, name: &str, field: &str, entry: &str) {
+        self.note(name, &format!("the {field} entry {entry} was not converted; Kubernetes doesn't accept it"));
     }
 
     fn security(&mut self, name: &str, service: &Value) -> Value {
         let mut security = json!({});
         if let Some(user) = service["user"].as_str() {
-            let (user, group) = user.split_once(':').map_or((user, None), |(user, group)| (user, Some(group)));
+            let (user, group) = match user.split_once(':') {
+                Some((user, group)) => (user, Some(group)),
+                None => (user, None),
+            };
             match user.parse::<u32>() {
                 Ok(number) => security["runAsUser"] = number.into(),
                 Err(_) => self.note(name, "`user` was not converted; runAsUser needs a numeric ID, not a name"),
@@ -146,9 +168,11 @@ impl Export {
                 None => {}
             }
         }
+
         if service["read_only"] == true {
             security["readOnlyRootFilesystem"] = true.into();
         }
+
         let mut capabilities = json!({});
         for (from, to) in [("cap_add", "add"), ("cap_drop", "drop")] {
             let bare = |name: String| name.to_uppercase().trim_start_matches("CAP_").to_owned();
@@ -158,40 +182,38 @@ impl Export {
         security
     }
 
-    fn placement(&mut self, name: &str, object_name: &str, placement: &Value, pod: &mut Value) {
+    /// Converts placement constraints to node affinity.
+    fn constraints(&mut self, name: &str, placement: &Value, pod: &mut Value) {
         let mut rules = Vec::new();
         for constraint in strings(placement, "constraints") {
-            let split = constraint.split_once("==").map(|(key, value)| (key, "In", value));
-            let split = split.or_else(|| constraint.split_once("!=").map(|(key, value)| (key, "NotIn", value)));
-            let Some((key, operator, value)) = split else { continue };
-            let (key, value) = (key.trim(), value.trim());
-            let label = key.strip_prefix("node.labels.").or_else(|| key.strip_prefix("engine.labels."));
-            let label = match key {
-                "node.hostname" => Some("kubernetes.io/hostname"),
-                "node.platform.os" => Some("kubernetes.io/os"),
-                _ => label,
-            };
-            rules.push(match (key, label.filter(|label| names::is_key(label) && names::is_value(value))) {
-                ("node.role", _) => {
-                    let managers = (value == "manager") == (operator == "In");
-                    if managers {
-                        pod["tolerations"] =
-                            json!([{ "key": "node-role.kubernetes.io/control-plane", "operator": "Exists" }]);
-                    }
-                    let operator = if managers { "Exists" } else { "DoesNotExist" };
-                    json!({ "key": "node-role.kubernetes.io/control-plane", "operator": operator })
+            let Some(Constraint { key, is_equal, value }) = Constraint::parse(&constraint) else { continue };
+            if key == "node.role" {
+                let wants_managers = (value == "manager") == is_equal;
+                if wants_managers {
+                    pod["tolerations"] =
+                        json!([{ "key": "node-role.kubernetes.io/control-plane", "operator": "Exists" }]);
                 }
-                (_, Some(label)) => json!({ "key": label, "operator": operator, "values": [value] }),
-                _ => {
-                    self.note(name, &format!("the placement constraint {constraint} has no equivalent in Kubernetes"));
-                    continue;
-                }
-            });
+                let operator = if wants_managers { "Exists" } else { "DoesNotExist" };
+                rules.push(json!({ "key": "node-role.kubernetes.io/control-plane", "operator": operator }));
+            } else if let Some(label) = node_label(key)
+                && names::is_key(label)
+                && names::is_value(value)
+            {
+                let operator = if is_equal { "In" } else { "NotIn" };
+                rules.push(json!({ "key": label, "operator": operator, "values": [value] }));
+            } else {
+                self.note(name, &format!("the placement constraint {constraint} has no equivalent in Kubernetes"));
+            }
         }
+
         if !rules.is_empty() {
             let terms = json!({ "nodeSelectorTerms": [{ "matchExpressions": rules }] });
             pod["affinity"] = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": terms } });
         }
+    }
+
+    /// Converts placement preferences to topology spread constraints.
+    fn preferences(&mut self, name: &str, object_name: &str, placement: &Value, pod: &mut Value) {
         let mut spread = Vec::new();
         for preference in list(placement, "preferences").filter_map(|preference| preference["spread"].as_str()) {
             let label = preference.trim_start_matches("node.labels.").trim_start_matches("engine.labels.");
@@ -204,6 +226,30 @@ impl Export {
             }
         }
         set(pod, "topologySpreadConstraints", spread.into());
+    }
+}
+
+/// A placement constraint: `KEY == VALUE` or `KEY != VALUE`.
+struct Constraint<'a> {
+    key: &'a str,
+    is_equal: bool,
+    value: &'a str,
+}
+
+impl<'a> Constraint<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let is_equal = text.contains("==");
+        let (key, value) = text.split_once(if is_equal { "==" } else { "!=" })?;
+        Some(Self { key: key.trim(), is_equal, value: value.trim() })
+    }
+}
+
+/// Returns the Kubernetes node label that corresponds to the key of a constraint.
+fn node_label(key: &str) -> Option<&str> {
+    match key {
+        "node.hostname" => Some("kubernetes.io/hostname"),
+        "node.platform.os" => Some("kubernetes.io/os"),
+        _ => key.strip_prefix("node.labels.").or_else(|| key.strip_prefix("engine.labels.")),
     }
 }
 

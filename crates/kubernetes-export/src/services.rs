@@ -15,22 +15,28 @@ impl Export {
         let internal = ports(list(service, "ports").map(|port| (port, &port["target"])));
         let mut headless = json!({ "selector": { "app": object_name }, "clusterIP": "None" });
         set(&mut headless, "ports", internal.into());
-        let networks = service["networks"].as_object().into_iter().flatten();
-        let mut aliases: Vec<String> = networks.flat_map(|(_, network)| strings(network, "aliases")).collect();
-        aliases.sort();
-        aliases.dedup();
-        aliases.retain(|alias| alias != name);
-        for (number, host) in std::iter::once(name).chain(aliases.iter().map(String::as_str)).enumerate() {
-            if number > 0 && self.names.has(Kind::Service, host) {
-                self.note(name, &format!("the alias {host} was not converted, because another service has that name"));
-                continue;
+        self.add_headless(name, name, &headless);
+
+        for alias in aliases(name, service) {
+            if self.names.has(Kind::Service, &alias) {
+                self.note(name, &format!("the alias {alias} was not converted, because another service has that name"));
+            } else {
+                self.add_headless(name, &alias, &headless);
             }
-            let assigned = self.names.get(Kind::Service, host);
-            if assigned != host.to_lowercase() {
-                self.note(name, &format!("other pods must use the name {assigned} instead of {host}"));
-            }
-            self.objects.push(object(&assigned, &headless));
         }
+        self.add_load_balancer(object_name, service);
+    }
+
+    /// Adds a Service through which other pods reach the service `name` as `host`.
+    fn add_headless(&mut self, name: &str, host: &str, spec: &Value) {
+        let assigned = self.names.get(Kind::Service, host);
+        if assigned != host.to_lowercase() {
+            self.note(name, &format!("other pods must use the name {assigned} instead of {host}"));
+        }
+        self.objects.push(object(&assigned, spec));
+    }
+
+    fn add_load_balancer(&mut self, object_name: &str, service: &Value) {
         let ingress = list(service, "ports").filter(|port| port["mode"] != "host");
         // Swarm picks a number for a port without `published`; the container's own number is as good as any.
         let ingress = ingress.map(|port| (port, port.get("published").filter(|n| **n != 0).unwrap_or(&port["target"])));
@@ -42,6 +48,16 @@ impl Export {
             self.objects.push(object(&assigned, &spec));
         }
     }
+}
+
+/// Returns a service's other names on all its networks.
+fn aliases(name: &str, service: &Value) -> Vec<String> {
+    let networks = service["networks"].as_object().into_iter().flatten();
+    let mut aliases: Vec<String> = networks.flat_map(|(_, network)| strings(network, "aliases")).collect();
+    aliases.sort();
+    aliases.dedup();
+    aliases.retain(|alias| alias != name);
+    aliases
 }
 
 fn object(name: &str, spec: &Value) -> Value {

@@ -10,6 +10,7 @@ fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
     let load_context = LoadOptions { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
     let file = read(&[compose.to_owned()], &load_context, &|_| Err("no file".into())).unwrap();
     let text = manifests(&file, &|path| Ok(format!("content of {path}").into_bytes())).unwrap();
+
     let (notes, objects) = text.split_once("---\n").unwrap_or((&text, ""));
     let objects = objects.split("---\n").filter(|document| !document.is_empty()).map(|yaml| {
         let object: Value = serde_saphyr::from_str(yaml).unwrap();
@@ -25,15 +26,18 @@ fn a_service_becomes_a_deployment_and_a_service() {
         "services:\n  web:\n    image: shop:2\n    ports: ['8080:80']\n    environment: {A: '1'}\n    deploy:\n      replicas: 3\n\
          \x20     update_config: {parallelism: 2, order: start-first}\n  back_end:\n    image: b\n",
     );
+
     let no_probes = "no probes; Kubernetes ignores an image's HEALTHCHECK, so add healthcheck.test";
     let renamed = "service back_end: other pods must use the name back-end instead of back_end";
     assert_eq!(notes, [&format!("service back_end: {no_probes}"), renamed, &format!("service web: {no_probes}")]);
+
     let spec = &all["Deployment/web"]["spec"];
     assert_eq!(spec["replicas"], 3);
     assert_eq!(spec["strategy"]["rollingUpdate"], json!({ "maxSurge": 2, "maxUnavailable": 0 }));
     let container = &spec["template"]["spec"]["containers"][0];
     assert_eq!(container["env"], json!([{ "name": "A", "value": "1" }]));
     assert_eq!(spec["selector"]["matchLabels"], spec["template"]["metadata"]["labels"]);
+
     for (name, port) in [("Service/web", 80), ("Service/web-published", 8080)] {
         let wanted = json!([{ "name": format!("tcp-{port}"), "protocol": "TCP", "port": port, "targetPort": 80 }]);
         assert_eq!(all[name]["spec"]["ports"], wanted);
@@ -107,7 +111,9 @@ fn health_resources_and_times_are_carried_over() {
 fn every_setting_is_converted_or_named() {
     let (notes, all) = export(include_str!("../tests/everything.yml"));
     let template = &all["Deployment/web"]["spec"]["template"];
-    let (pod, container) = (&template["spec"], &template["spec"]["containers"][0]);
+    let pod = &template["spec"];
+    let container = &template["spec"]["containers"][0];
+
     assert_eq!(template["metadata"]["annotations"], json!({ "tier": "front" }));
     assert_eq!(container["args"][2], "echo $$(date) $$$$");
     assert_eq!(container["securityContext"]["capabilities"]["add"], json!(["NET_ADMIN"]));
@@ -115,6 +121,7 @@ fn every_setting_is_converted_or_named() {
     assert_eq!(pod["dnsConfig"], json!({ "nameservers": servers, "searches": ["example.com"] }));
     assert_eq!(pod["hostAliases"][0], json!({ "ip": "10.0.0.9", "hostnames": ["db.example.com"] }));
     assert_eq!(pod["hostname"], Value::Null);
+
     let mounts: Vec<String> =
         list(container, "volumeMounts").map(|mount| format!("{} {}", mount["name"], mount["mountPath"])).collect();
     assert_eq!(
@@ -123,6 +130,7 @@ fn every_setting_is_converted_or_named() {
          config-menu /a, config-menu-2 /b, secret-db-key /run/secrets/db_key, secret-db-key-2 /run/secrets/again, \
          secret-db-key-2-2 /run/secrets/db-key"
     );
+
     for (name, app) in
         [("www", "web"), ("back-end", "back-end"), ("back-end-2", "back-end-2"), ("web-published-2", "web")]
     {
@@ -131,6 +139,7 @@ fn every_setting_is_converted_or_named() {
     assert_eq!(all["Deployment/back-end"]["spec"]["template"]["spec"]["hostname"], "back");
     assert_eq!(all["Job/migrate"]["spec"]["backoffLimit"], 0);
     assert_eq!(all["Job/retry"]["spec"]["backoffLimit"], 3);
+
     for part in [
         "the hostname {{.Node.Hostname}}-web",
         "the hostname back.example.com",

@@ -38,12 +38,13 @@ pub fn notes(file: &File) -> Vec<String> {
     ] {
         let handled: Vec<Vec<&str>> = handled.split_whitespace().map(|path| path.split('.').collect()).collect();
         let handled: Vec<&[&str]> = handled.iter().map(Vec::as_slice).collect();
+
         for (name, definition) in section {
-            notes.extend(left_out(definition, &handled).iter().map(|path| {
-                let advice = ADVICE.iter().find(|(setting, _)| setting == path);
+            for path in left_out(definition, &handled) {
+                let advice = ADVICE.iter().find(|(setting, _)| *setting == path);
                 let advice = advice.map(|(_, advice)| format!("; {advice}")).unwrap_or_default();
-                format!("{kind} {name}: {path} was not converted{advice}")
-            }));
+                notes.push(format!("{kind} {name}: {path} was not converted{advice}"));
+            }
         }
     }
     notes
@@ -56,8 +57,10 @@ fn left_out(value: &Value, patterns: &[&[&str]]) -> Vec<String> {
         Value::Array(items) => items.iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect(),
         _ => Vec::new(),
     };
+
     let mut paths = Vec::new();
     for (name, child) in children.into_iter().filter(|(_, child)| !child.is_null() && **child != false) {
+        // Follow the patterns that start with this name. One that ends here covers the whole child.
         let matching = patterns.iter().filter_map(|pattern| pattern.split_first());
         let rest: Vec<&[&str]> =
             matching.filter(|(first, _)| ["*", &name].contains(first)).map(|(_, rest)| rest).collect();

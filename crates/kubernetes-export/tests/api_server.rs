@@ -25,16 +25,32 @@ fn command(line: &str, directory: &Path) -> Command {
 }
 
 fn stack_files(directory: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let is_stack = |path: &Path| {
-        path.extension().is_some_and(|extension| extension == "yml")
-            && std::fs::read_to_string(path).unwrap().lines().any(|line| line == "services:")
-    };
-    paths
-        .flat_map(
-            |path| if path.is_dir() { stack_files(&path) } else { Vec::from_iter(is_stack(&path).then_some(path)) },
-        )
-        .collect()
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(stack_files(&path));
+        } else if is_stack(&path) {
+            files.push(path);
+        }
+    }
+    files
+}
+
+fn is_stack(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "yml")
+        && std::fs::read_to_string(path).unwrap().lines().any(|line| line == "services:")
+}
+
+fn run_kubectl(home: &Path, port: u16, arguments: &str, input: &str) -> Output {
+    let line = format!(
+        "kubectl --server https://127.0.0.1:{port} --insecure-skip-tls-verify --token test --cache-dir . {arguments}"
+    );
+    let mut kubectl = command(&line, home);
+    kubectl.env("KUBECONFIG", "/dev/null").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = kubectl.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    child.wait_with_output().unwrap()
 }
 
 #[test]
@@ -46,11 +62,13 @@ fn the_api_server_accepts_the_manifests() {
     let [client, peer, port] = listeners.map(|listener| listener.local_addr().unwrap().port());
     assert!(command("openssl genrsa -out key.pem 2048", home).output().unwrap().status.success());
     std::fs::write(home.join("tokens"), "test,admin,1,system:masters\n").unwrap();
+
     let start = |line: String| Server(command(&line, home).stderr(Stdio::null()).spawn().unwrap());
     let etcd = format!("http://127.0.0.1:{client}");
     let _etcd = start(format!(
         "etcd --listen-client-urls {etcd} --advertise-client-urls {etcd} --listen-peer-urls http://127.0.0.1:{peer}"
     ));
+
     // The advertised address is for documentation (RFC 5737), and nothing connects to it. Loopback isn't allowed there.
     let _server = start(format!(
         "kube-apiserver --etcd-servers {etcd} --bind-address 127.0.0.1 --secure-port {port} --cert-dir . \
@@ -58,21 +76,15 @@ fn the_api_server_accepts_the_manifests() {
          --allow-privileged --token-auth-file tokens --service-account-issuer test --service-account-key-file key.pem \
          --service-account-signing-key-file key.pem"
     ));
-    let kubectl = |arguments: &str, input: &str| -> Output {
-        let line = format!(
-            "kubectl --server https://127.0.0.1:{port} --insecure-skip-tls-verify --token test --cache-dir . {arguments}"
-        );
-        let mut kubectl = command(&line, home);
-        kubectl.env("KUBECONFIG", "/dev/null").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = kubectl.spawn().unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        child.wait_with_output().unwrap()
-    };
+
+    let kubectl = |arguments: &str, input: &str| run_kubectl(home, port, arguments, input);
+
     let deadline = Instant::now() + Duration::from_secs(180);
     while !["get --raw /readyz", "get namespace default"].iter().all(|check| kubectl(check, "").status.success()) {
         assert!(Instant::now() < deadline, "kube-apiserver didn't start");
         std::thread::sleep(Duration::from_millis(500));
     }
+
     let mut namespaces = 0..;
     let mut create = |manifests: &str| {
         let namespace = format!("stack-{}", namespaces.next().unwrap());
@@ -83,11 +95,13 @@ fn the_api_server_accepts_the_manifests() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let everything = kubernetes_export::export(&[root.join("tests/everything.yml")]).unwrap();
     assert!(!create(&everything.replace("hostname: back", "hostname: a.b")).status.success(), "nothing is validated");
+
     // Some of the labs' files are meant to be wrong, or to be merged with others.
     let from_labs = stack_files(&root.join("../../labs"));
     let from_labs = from_labs.into_iter().filter_map(|path| kubernetes_export::export(&[path]).ok());
     let all: Vec<String> = from_labs.chain([everything]).collect();
     assert!(all.len() > 3, "the labs' stack files weren't found");
+
     // What `swarmlab class ci --for kubernetes` writes.
     let jobs = std::fs::read_to_string(root.join("../lab-teach/src/grader/ci/kubernetes.yaml")).unwrap();
     for manifests in all.into_iter().chain([jobs.replace("@SHARDS@", "3")]) {
