@@ -63,27 +63,39 @@ impl Ports {
             taken.insert(key);
         }
 
+        // Then the numbers that were assigned earlier, so that no new port takes one of those either.
         let mut ports = wanted.to_vec();
-        for port in &mut ports {
-            if port.publish_mode != PublishMode::Ingress || port.published_port != 0 {
-                continue;
-            }
-
+        for port in ports.iter_mut().filter(|port| needs_number(port)) {
             let previous = before.iter().filter(|old| is_dynamic_assignment_of(old, port));
-            let candidates = previous.map(|old| old.published_port).chain(DYNAMIC);
-            let (protocol, number) = candidates
-                .map(|number| (port.protocol, number))
-                .find(|key| self.is_available_to(service, key) && !taken.contains(key))
-                .ok_or(PortError::Exhausted)?;
-            port.published_port = number;
-            taken.insert((protocol, number));
+            let numbers = previous.map(|old| old.published_port);
+            port.published_port = self.take_first(service, port.protocol, numbers, &mut taken).unwrap_or(0);
+        }
+
+        for port in ports.iter_mut().filter(|port| needs_number(port)) {
+            let number = self.take_first(service, port.protocol, DYNAMIC, &mut taken);
+            port.published_port = number.ok_or(PortError::Exhausted)?;
         }
         Ok(ports)
+    }
+
+    /// Returns the first of `numbers` that is free, and adds it to `taken`.
+    fn take_first(
+        &self,
+        service: ServiceId,
+        protocol: PortProtocol,
+        mut numbers: impl Iterator<Item = u16>,
+        taken: &mut BTreeSet<(PortProtocol, u16)>,
+    ) -> Option<u16> {
+        numbers.find(|&number| self.is_available_to(service, &(protocol, number)) && taken.insert((protocol, number)))
     }
 
     fn is_available_to(&self, service: ServiceId, port: &(PortProtocol, u16)) -> bool {
         self.used.get(port).is_none_or(|holder| *holder == service)
     }
+}
+
+fn needs_number(port: &PortConfig) -> bool {
+    port.publish_mode == PublishMode::Ingress && port.published_port == 0
 }
 
 /// Returns whether `assigned` is the port `wanted` with a number from the dynamic range.
@@ -124,6 +136,9 @@ mod tests {
         assert_eq!(ports.allocate(DB, &[port(80, 0)], &[]).unwrap(), [port(80, 30_002)]);
         // The second port keeps its number after the first is removed.
         assert_eq!(ports.allocate(WEB, &[port(443, 0)], &first).unwrap(), [port(443, 30_001)]);
+
+        let added_in_front = ports.allocate(WEB, &[port(22, 0), port(80, 0), port(443, 0)], &first).unwrap();
+        assert_eq!(added_in_front, [port(22, 30_002), port(80, 30_000), port(443, 30_001)]);
     }
 
     #[test]
