@@ -13,33 +13,57 @@ use super::Tree;
 use crate::files::read_tree;
 
 /// The maximum size of the labs with their fixtures. They take up the machine's memory.
-const MAX_MIB: usize = 16;
+const MAX_MIB: u64 = 16;
 
 /// Reads the files that running the labs in `source` needs.
 pub fn select(source: &Path) -> io::Result<Tree> {
+    let root = source.canonicalize()?;
+    let content = Content::Folder(source.to_owned());
     let mut selected = Tree::new();
-    for (path, bytes) in read_tree(&source.join("labs"))? {
-        match path.split('/').collect::<Vec<_>>()[..] {
-            [id, "lab.toml"] => {
+    let mut total = 0;
+
+    for entry in walkdir::WalkDir::new(root.join("labs")) {
+        let entry = entry?;
+        refuse_link(entry.path())?;
+        let name = entry.path().strip_prefix(&root).ok().and_then(Path::to_str);
+        let Some(name) = name.filter(|_| entry.file_type().is_file()) else { continue };
+
+        match name.split('/').collect::<Vec<_>>()[..] {
+            ["labs", id, "lab.toml"] => {
                 let chapter = format!("book/src/{id}.md");
-                selected.insert(chapter.clone(), fs::read(source.join(chapter))?);
+                let assembled = content.source(id).map_err(io::Error::other)?;
+                refuse_link(&root.join(&chapter))?;
 
-                // The machine gets the lab with its answers and scripts inlined.
-                let assembled = Content::Folder(source.to_owned()).source(id).map_err(io::Error::other)?;
-                selected.insert(format!("labs/{path}"), assembled.lab.into_bytes());
-                continue;
+                count(&mut total, (assembled.chapter.len() + assembled.lab.len()) as u64)?;
+                selected.insert(chapter, assembled.chapter.into_bytes());
+                selected.insert(name.to_owned(), assembled.lab.into_bytes());
             }
-            [_, "picture.toml"] | [_, "fixtures", ..] => {}
-            _ => continue,
+            ["labs", _, "picture.toml"] | ["labs", _, "fixtures", ..] => {
+                count(&mut total, entry.metadata()?.len())?;
+                selected.insert(name.to_owned(), fs::read(entry.path())?);
+            }
+            _ => {}
         }
-        selected.insert(format!("labs/{path}"), bytes);
     }
+    Ok(selected)
+}
 
-    if selected.values().map(Vec::len).sum::<usize>() > MAX_MIB << 20 {
+/// Fails if an absolute path leads through a symbolic link, which could publish a file from anywhere on this machine.
+fn refuse_link(path: &Path) -> io::Result<()> {
+    match path.ancestors().find(|part| part.is_symlink()) {
+        Some(link) => Err(io::Error::other(format!("{} is a symbolic link; replace it with a copy", link.display()))),
+        None => Ok(()),
+    }
+}
+
+/// Adds to the size of the selection, and fails if that exceeds the limit.
+fn count(total: &mut u64, bytes: u64) -> io::Result<()> {
+    *total += bytes;
+    if *total > MAX_MIB << 20 {
         let advice = format!("the labs have more than {MAX_MIB} MiB; remove large files from their fixtures");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, advice));
     }
-    Ok(selected)
+    Ok(())
 }
 
 /// Returns the files as a `.tar.gz`.
@@ -67,4 +91,45 @@ pub fn unpack(archive: &[u8], directory: &Path) -> io::Result<()> {
 pub fn definition(directory: &Path, id: &str) -> Option<(Vec<u8>, Tree)> {
     let chapter = fs::read(directory.join(format!("book/src/{id}.md"))).ok()?;
     Some((chapter, read_tree(&directory.join("labs").join(id)).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn course() -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        for name in ["book/src/tea.md", "labs/tea/lab.toml", "labs/tea/fixtures/menu", "labs/tea/notes"] {
+            let path = root.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "# Tea\n").unwrap();
+        }
+        root
+    }
+
+    #[test]
+    fn nothing_is_published_through_a_link() {
+        for name in ["book/src/tea.md", "book/src", "labs/tea/fixtures/menu", "labs/tea"] {
+            let root = course();
+            let target = root.path().join("private");
+            fs::rename(root.path().join(name), &target).unwrap();
+            std::os::unix::fs::symlink(target, root.path().join(name)).unwrap();
+
+            let error = select(root.path()).unwrap_err().to_string();
+            assert!(error.contains(&format!("{name} is a symbolic link")), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_published_files_count_against_the_limit() {
+        let root = course();
+        let enlarge = |name| fs::File::create(root.path().join(name)).unwrap().set_len(MAX_MIB << 21).unwrap();
+
+        enlarge("labs/tea/notes");
+        assert_eq!(select(root.path()).unwrap().len(), 3);
+
+        enlarge("labs/tea/fixtures/menu");
+        assert_eq!(select(root.path()).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+    }
 }
