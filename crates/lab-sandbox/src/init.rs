@@ -21,7 +21,7 @@ use nix::sys::signalfd::SignalFd;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
-use overlay_network::apply::{Delay, DelayLine, LineNames, NETEM_REMEDY, tap_remedy};
+use overlay_network::apply::{Delay, DelayLine, LineNames, NETEM_REMEDY};
 use overlay_network::plan::{LinkKind, LinkPlan, Namespace, NetPlan, RoutePlan};
 use overlay_network::{Cidr, Mac, NetNamespace};
 
@@ -566,7 +566,7 @@ impl<'a> Init<'a> {
         let inserted = self.runtime.block_on(async { NetNamespace::current()?.insert_delay_line(&names).await });
         let line = inserted.map_err(|error| {
             let name = &self.nodes[index].spec.name;
-            let tap = tap_remedy(&error.to_string());
+            let tap = error.tap_remedy();
             SandboxError::Refused(format!(
                 "{name}: can't delay packets, because this kernel doesn't have netem and the fallback, a TAP device, \
                  couldn't be set up: {error}. Enable one of the two. For netem, run: {NETEM_REMEDY}. For TAP devices, \

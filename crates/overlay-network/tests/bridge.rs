@@ -207,7 +207,7 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
 
         drop(node);
         driver.reconcile(|_, _| false).await.unwrap();
-        assert_eq!(driver.lookup("gw", "overlay_network"), None);
+        assert_eq!(driver.lookup("gw", "one"), None);
         assert!(
             driver.lookup("gw", overlay_network::INGRESS_ENDPOINT).is_some(),
             "reconciling should keep the ingress endpoint"

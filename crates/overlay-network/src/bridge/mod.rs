@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use swarm_types::Cidr;
 
 use crate::apply::{NetError, NetNamespace};
-use crate::plan::{LinkKind, LinkPlan, Mac, Namespace, NetPlan, RoutePlan, choose_local};
+use crate::plan::{LinkKind, LinkPlan, Mac, Namespace, NetPlan, Observed, RoutePlan, choose_local, diff};
 
 mod gateway;
 mod leases;
@@ -157,19 +157,22 @@ impl BridgeDriver {
         let inside = NetNamespace::of_pid(pid)?;
 
         let host_veth = veth_name(network, endpoint);
-        if !inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
-            // Delete any stale veth pair that is left over from an earlier run of this container.
-            self.namespace.delete_link(&host_veth).await?;
-        }
-
-        // Create the veth pair between the bridge and the container, and configure the container's end.
         let kind =
             LinkKind::Veth { peer: interface.into(), peer_mac: Some(info.mac), peer_namespace: Namespace::Pid(pid) };
         let mut veth = LinkPlan::new(&host_veth, kind);
         veth.mtu = Some(known.network.mtu);
         veth.master = Some(known.network.bridge.clone());
         veth.port.isolated = !known.network.icc;
-        self.namespace.apply(&NetPlan { links: vec![veth], ..NetPlan::default() }).await?;
+        let plan = NetPlan { links: vec![veth], ..NetPlan::default() };
+
+        if inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
+            self.namespace.apply(&plan).await?;
+        } else {
+            // An earlier run of this container may have left its veth pair. Once that's gone, there is nothing to observe,
+            // which saves listing the links of all other containers.
+            self.namespace.delete_link(&host_veth).await?;
+            self.namespace.execute_all(&diff(&Observed::default(), &plan), &self.namespace).await?;
+        }
         inside.apply(&container_plan(interface, &info, known.network.mtu)).await?;
 
         inside.wait_operational(&[interface], &info.addresses).await?;

@@ -114,8 +114,10 @@ impl OverlayDriver {
         // "Already exists" means that another namespace holds the VXLAN ID.
         let mut result = joined.settle(&self.config).await;
         if result.as_ref().is_err_and(NetError::is_already_exists) {
-            self.free_vni(network).await?;
-            result = self.settle_when_vni_is_free(&joined).await;
+            result = match self.free_vni(network).await {
+                Ok(()) => self.settle_when_vni_is_free(&joined).await,
+                Err(error) => Err(error),
+            };
         }
         if result.is_ok() {
             result = joined.repair(&self.config, &self.node).await;
@@ -138,11 +140,14 @@ impl OverlayDriver {
         let underlay = self.underlay(network).await?;
         let pin = self.pin(&network.id);
 
+        // Another program may have removed the namespace's pin (its bind mount). Our handle kept the namespace alive, so
+        // pin it again.
+        if let Some(joined) = self.joined.get(&network.id) {
+            joined.namespace.pin(&pin)?;
+        }
+
         match self.joined.remove(&network.id) {
             Some(mut joined) => {
-                // Another program may have removed the namespace's pin (its bind mount). Our handle kept the namespace
-                // alive, so pin it again.
-                joined.namespace.pin(&pin)?;
                 joined.desired.network = network.clone();
                 joined.underlay = underlay;
                 Ok(joined)
