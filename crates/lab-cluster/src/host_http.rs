@@ -38,18 +38,27 @@ fn with_scheme(url: &str) -> String {
 /// Rewrites each `localhost:PORT` in `text` whose published port was forwarded to a different local port, so that the
 /// text shows the local port.
 pub fn with_local_ports(cluster: &dyn Cluster, text: &str) -> String {
-    let mut text = text.to_owned();
     if !text.contains("localhost:") {
-        return text;
+        return text.to_owned();
     }
-    for forward in cluster.forwards().ok().flatten().unwrap_or_default().ports {
-        if let Ok(local) = &forward.at
-            && local.port != forward.published
-        {
-            text = text.replace(&format!("localhost:{}", forward.published), &format!("localhost:{}", local.port));
+
+    let forwards = cluster.forwards().ok().flatten().unwrap_or_default().ports;
+    replace_ports(text, |published| {
+        let of_port = forwards.iter().filter(|forward| forward.published == published);
+        of_port.filter_map(|forward| Some(forward.at.as_ref().ok()?.port)).find(|local| *local != published)
+    })
+}
+
+/// Replaces the port in each `localhost:PORT` for which `replacement` returns one.
+fn replace_ports(text: &str, replacement: impl Fn(u16) -> Option<u16>) -> String {
+    let mut pieces: Vec<String> = text.split("localhost:").map(str::to_owned).collect();
+    for piece in &mut pieces[1..] {
+        let digits = piece.bytes().take_while(u8::is_ascii_digit).count();
+        if let Some(port) = piece[..digits].parse().ok().and_then(&replacement) {
+            piece.replace_range(..digits, &port.to_string());
         }
     }
-    text
+    pieces.join("localhost:")
 }
 
 /// Sends the given number of GET requests, each on a new connection. Stops at the first request that gets no response.
@@ -141,6 +150,12 @@ pub fn curl(cluster: &dyn Cluster, url: &str, silent: bool, fail: bool) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_whole_ports_are_replaced() {
+        let text = replace_ports("80 localhost:80/ localhost:8080 localhost:", |port| (port == 80).then_some(10_080));
+        assert_eq!(text, "80 localhost:10080/ localhost:8080 localhost:");
+    }
 
     #[test]
     fn only_local_http_urls_are_accepted() {

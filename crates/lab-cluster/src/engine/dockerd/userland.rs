@@ -23,8 +23,12 @@ pub fn collect(programs: &[&str], binary: &Path) -> io::Result<BTreeMap<PathBuf,
         }
     }
 
+    for path in UNLISTED.iter().filter_map(|name| find(name, &folders)) {
+        queue.push(path.clone());
+        files.insert(canonical(&path), path);
+    }
+
     // Follow the dependencies transitively.
-    queue.extend(UNLISTED.iter().filter_map(|name| find(name, &folders)));
     while let Some(path) = queue.pop() {
         let Some(needs) = elf_needs(&fs::read(&path)?) else {
             continue; // A script only works if its interpreter is in `programs`.
