@@ -65,7 +65,8 @@ impl Files {
 
         // A file with the same path is replaced, so its size no longer counts.
         let before = self.all.get(&path).map_or(0, Vec::len);
-        if self.all.len() == limits::FILES || self.bytes - before + content.len() > limits::FILES_BYTES {
+        let is_one_too_many = self.all.len() == limits::FILES && !self.all.contains_key(&path);
+        if is_one_too_many || self.bytes - before + content.len() > limits::FILES_BYTES {
             let limit = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
             return reject(
                 format!("with `{shown}` included, the number of files or their total size exceeds the limit"),

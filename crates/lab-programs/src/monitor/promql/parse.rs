@@ -169,7 +169,10 @@ impl<'t> Parser<'t> {
             self.reject(&["group_left", "group_right"])?;
 
             // `^` is right-associative: `2 ^ 3 ^ 2` is `2 ^ 9`.
-            let right = self.binary(if *operator == "^" { level } else { level + 1 })?;
+            let nesting = usize::from(*operator == "^");
+            self.depth += nesting;
+            let right = self.binary(level + 1 - nesting)?;
+            self.depth -= nesting;
             left = Expr::Binary(Box::new(Binary { operator, left, right, as_number, matching }));
         }
         Ok(left)

@@ -101,6 +101,7 @@ fn parse_errors_report_their_position() {
     assert!(ask("rate(up)").contains("expected type range vector"));
     assert!(ask("deriv(up[1m])").contains("the function \"deriv\" is not supported"));
     assert!(ask(&"(".repeat(100)).contains("nested too deeply"));
+    assert!(ask(&["2"; 2000].join("^")).contains("nested too deeply"));
     for invalid in ["", "up{", "up{a}", "up{a=\"b}", "up[5]", "up up", "{}", "1 +"] {
         assert!(ask(invalid).starts_with("error: "), "{invalid}");
     }
