@@ -27,6 +27,7 @@ fn files_return_to_a_rebuilt_lab_and_replace_work_only_with_consent() {
 
     after.expect("work import work.json --yes", 0, &["Imported chapter-7"]);
     after.expect("work import work.json", 0, &["already have everything"]);
+    after.expect("start 77", 2, &["no chapter"]);
     after.expect("start", 0, &["chapter-7: Volumes"]);
     after.expect_on_manager("echo $(ls) $(od -An -tx1 a/차) $(stat -c %a a/차)", "a ff 00 700");
 }

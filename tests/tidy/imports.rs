@@ -120,7 +120,8 @@ impl Crate {
     /// Returns, for each module, the sibling modules that it or its descendants depend on.
     fn edges(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut edges: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (from, mentions) in &self.0 {
+        // A module re-exports its released adapters from `compat`, which calls that module.
+        for (from, mentions) in self.0.iter().filter(|(module, _)| *module != &["compat"]) {
             let paths = mentions.imports.iter().map(|(_, path)| path).chain(&mentions.inline);
             for to in paths.filter_map(|path| self.resolve(from, path)) {
                 let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();

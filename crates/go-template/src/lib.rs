@@ -164,16 +164,11 @@ mod tests {
                 "true true true true true",
             ),
             ("{{and .Yes .Name}} {{or .Empty .N}} {{not .Yes}}", "web 3 false"),
-            ("{{println .Name 1}}{{print 1 2 \"a\" \"b\"}}", "web 1\n1 2a b"),
+            ("{{println .Name 1}}{{print 1 2 \"a\" \"b\"}}", "web 1\n1 2ab"),
             ("{{(index .List 0) | upper}}", "A"),
             ("{{slice .Name 1 2}} {{html \"<a>\"}}", "e &lt;a&gt;"),
         ] {
-            let got = run(template, data()).unwrap();
-            if template.contains("print 1 2") {
-                assert!(got.starts_with("web 1\n1 2"), "{got}");
-            } else {
-                assert_eq!(got, expected, "{template}");
-            }
+            assert_eq!(run(template, data()).unwrap(), expected, "{template}");
         }
     }
 

@@ -54,6 +54,8 @@ impl Docker {
         let output = Command::new(&self.0)
             .args(command.split(' '))
             .arg("--help")
+            // Docker's CLI would ask this machine's daemon which flags to hide.
+            .env("DOCKER_HOST", "unix:///nonexistent/docker.sock")
             .output()
             .map_err(|e| format!("docker {command} --help: {e}"))?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())

@@ -84,11 +84,7 @@ impl Pace {
 /// Returns the maximum polling interval for these checks. Checks of files, HTTP responses and command output need more
 /// frequent polling, because Docker events don't report such changes.
 pub fn max_interval_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration {
-    if checks.into_iter().all(Check::reads_api) {
-        MAX_INTERVAL_WITH_EVENTS
-    } else {
-        MAX_INTERVAL_WITHOUT_EVENTS
-    }
+    if checks.into_iter().all(Check::reads_api) { MAX_INTERVAL_WITH_EVENTS } else { MAX_INTERVAL_WITHOUT_EVENTS }
 }
 
 /// Returns the minimum delay after a poll that lasted `poll_duration`, however busy the lab is.
