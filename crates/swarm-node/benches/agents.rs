@@ -103,33 +103,39 @@ fn node(dir: &Path, ip: IpAddr) -> NodeHandle {
 fn manager(dir: &Path) -> (NodeHandle, SecretString) {
     let (send, receive) = blocking::channel();
     let dir = dir.join("manager");
-    let run = move || {
+    let thread = std::thread::Builder::new().name(NAME.into()).spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().thread_name(NAME).build().unwrap();
         runtime.block_on(async {
             let handle = node(&dir, MANAGER);
-            let options = InitOptions {
-                advertise_addr: String::new(),
-                listen_addr: String::new(),
-                force_new_cluster: false,
-                spec: ClusterSpec::default(),
-                availability: NodeAvailability::Drain,
-                default_addr_pool: Vec::new(),
-                subnet_size: 0,
-                data_path_port: 0,
-                data_path_addr: String::new(),
-            };
-            handle.swarm_init(options).await.unwrap();
-            let ControlResponse::Object(Object::Cluster(cluster)) =
-                handle.control(ControlRequest::GetCluster).await.unwrap()
-            else {
-                panic!("no cluster")
-            };
-            send.send((handle, cluster.root_ca.join_tokens.worker.clone())).unwrap();
+            let token = init_swarm(&handle).await;
+            send.send((handle, token)).unwrap();
             std::future::pending::<()>().await;
         });
-    };
-    std::thread::Builder::new().name(NAME.into()).spawn(run).unwrap();
+    });
+    thread.unwrap();
     receive.recv().unwrap()
+}
+
+/// Creates a swarm and returns its worker join token.
+async fn init_swarm(handle: &NodeHandle) -> SecretString {
+    let options = InitOptions {
+        advertise_addr: String::new(),
+        listen_addr: String::new(),
+        force_new_cluster: false,
+        spec: ClusterSpec::default(),
+        availability: NodeAvailability::Drain,
+        default_addr_pool: Vec::new(),
+        subnet_size: 0,
+        data_path_port: 0,
+        data_path_addr: String::new(),
+    };
+    handle.swarm_init(options).await.unwrap();
+
+    let ControlResponse::Object(Object::Cluster(cluster)) = handle.control(ControlRequest::GetCluster).await.unwrap()
+    else {
+        panic!("no cluster")
+    };
+    cluster.root_ca.join_tokens.worker.clone()
 }
 
 /// Starts a thread with a Tokio runtime on which worker nodes can run.
@@ -184,19 +190,24 @@ fn main() {
     if !std::env::args().any(|arg| arg == "--bench") {
         return;
     }
+
     let nodes = std::env::args().find_map(|arg| arg.parse().ok()).unwrap_or(NODES);
     let dir = tempfile::tempdir().unwrap();
     let (handle, token) = manager(dir.path());
     let started = Instant::now();
     let runtimes: Vec<Handle> = (0..WORKER_THREADS).map(|_| worker_runtime()).collect();
     let main_runtime = Builder::new_current_thread().enable_all().build().unwrap();
+
     for first in (0..nodes).step_by(CONCURRENT_JOINS) {
-        let joining = |number: usize| {
-            let (dir, token) = (dir.path().to_owned(), token.clone());
-            runtimes[number % WORKER_THREADS].spawn(async move { join(&dir, number, token).await })
-        };
-        let joined: Vec<_> = (first..nodes.min(first + CONCURRENT_JOINS)).map(joining).collect();
-        joined.into_iter().for_each(|join_handle| main_runtime.block_on(join_handle).unwrap());
+        let mut joins = Vec::new();
+        for number in first..nodes.min(first + CONCURRENT_JOINS) {
+            let dir = dir.path().to_owned();
+            let token = token.clone();
+            joins.push(runtimes[number % WORKER_THREADS].spawn(async move { join(&dir, number, token).await }));
+        }
+        for join in joins {
+            main_runtime.block_on(join).unwrap();
+        }
     }
     main_runtime.block_on(until(&handle, || ControlRequest::ListNodes(NodeFilters::default()), is_ready, nodes + 1));
     println!(
@@ -219,7 +230,9 @@ fn main() {
         rollback: None,
         endpoint: None,
     };
-    let (before, started) = (cpu_time(), Instant::now());
+
+    let before = cpu_time();
+    let started = Instant::now();
     main_runtime.block_on(async {
         handle.control(ControlRequest::CreateService(Box::new(spec))).await.unwrap();
         until(&handle, || ControlRequest::ListTasks(TaskFilters::default()), runs, nodes).await;
@@ -229,6 +242,7 @@ fn main() {
         started.elapsed().as_secs_f64(),
         cpu_time() - before
     );
+
     // Skip the graceful shutdown of a thousand nodes.
     drop(dir);
     std::process::exit(0);

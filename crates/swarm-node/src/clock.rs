@@ -28,6 +28,14 @@ pub fn calm() -> u32 {
     std::env::var("SWARMLAB_CALM").ok().and_then(|times| times.parse().ok()).unwrap_or(1).max(1)
 }
 
+/// Sleeps until `deadline`, or forever if it is `None`.
+pub(crate) async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
 /// A node's clock, shared by all clones. It is monotonic except for calls to [`Clock::follow`].
 #[derive(Debug, Clone)]
 pub struct Clock {

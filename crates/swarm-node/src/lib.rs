@@ -12,6 +12,7 @@
 pub mod agent_io;
 pub mod ca;
 pub mod clock;
+mod compat;
 pub mod core;
 pub mod gossip_io;
 pub mod networking;

@@ -39,7 +39,8 @@ impl Lanes {
         wrap: impl Fn(TaskId, RuntimeEvent) -> M + Send + Sync + 'static,
     ) -> Self {
         let report: Report = Arc::new(move |task, event| {
-            let (mailbox, message) = (mailbox.clone(), wrap(task, event));
+            let mailbox = mailbox.clone();
+            let message = wrap(task, event);
             Box::pin(async move { drop(mailbox.send(message).await) })
         });
         Self { runner, report, pacer: Arc::new(Pacer::new()), lanes: BTreeMap::new() }
@@ -53,6 +54,7 @@ impl Lanes {
                 *task
             }
         };
+
         let lane = self.lanes.entry(task).or_insert_with(|| {
             let (commands, next) = mpsc::unbounded_channel();
             let (events, event_receiver) = mpsc::unbounded_channel();
@@ -62,6 +64,7 @@ impl Lanes {
             tokio::spawn(async move { pacer.in_turns(lane).await });
             Lane { commands, events }
         });
+
         // This can't fail, because the queue's receiver keeps running as long as the sender exists.
         let _ = lane.commands.send(command);
     }
@@ -79,6 +82,7 @@ impl Lanes {
     }
 }
 
+/// Runs one task's commands in order, and reports its container's events between them.
 async fn run(
     task: TaskId,
     runner: Arc<dyn TaskRunner>,
@@ -87,6 +91,7 @@ async fn run(
     mut events: mpsc::UnboundedReceiver<RunnerEvent>,
     report: Report,
 ) {
+    // A command that arrived while the previous one was running.
     let mut next = None;
     loop {
         let command = match next.take() {
@@ -103,47 +108,59 @@ async fn run(
                 },
             },
         };
-        let answer = match command {
-            RuntimeCommand::Prepare { task, networks, secrets, configs } => {
-                let inputs = TaskInputs { secrets, configs, networks };
-                match unless_stopped(runner.prepare(task, inputs), &mut commands, &mut next).await {
-                    Some(Ok(container_id)) => Some(RuntimeEvent::Prepared { container_id }),
-                    Some(Err(error)) => Some(RuntimeEvent::PrepareFailed { reason: error.message }),
-                    None => None,
-                }
-            }
-            RuntimeCommand::Start { task } => {
-                match unless_stopped(pacer.start(runner.start(task)), &mut commands, &mut next).await {
-                    Some(Ok(running)) => Some(started(running)),
-                    Some(Err(error)) => {
-                        Some(RuntimeEvent::StartFailed { reason: error.message, exit_code: error.exit_code })
-                    }
-                    None => None,
-                }
-            }
-            RuntimeCommand::Stop { task, grace } => match runner.stop(task, grace).await {
-                // The exit is reported separately, as an event.
-                Stopped::Ended => None,
-                Stopped::NothingRan => Some(RuntimeEvent::Stopped),
-            },
-            RuntimeCommand::Remove { task } => {
-                if let Err(error) = runner.remove(task).await {
-                    // The daemon finds and removes the leftover container on its next start.
-                    tracing::warn!("failed to remove the container of task {task}: {}", error.message);
-                }
-                Some(RuntimeEvent::Removed)
-            }
-            RuntimeCommand::Recover { task } => Some(match runner.recover(task).await {
-                Recovered::Absent => RuntimeEvent::Removed,
-                Recovered::Prepared { container_id } => RuntimeEvent::Prepared { container_id },
-                Recovered::Running(running) => started(running),
-                Recovered::Exited(exit) => translate(RunnerEvent::Exited(exit)),
-            }),
-        };
-        if let Some(event) = answer {
+
+        if let Some(event) = execute(command, &*runner, &pacer, &mut commands, &mut next).await {
             report(task, event).await;
         }
     }
+}
+
+/// Runs one command, and returns the event to report, if any. See [`unless_stopped`] for `commands` and `next`.
+async fn execute(
+    command: RuntimeCommand,
+    runner: &dyn TaskRunner,
+    pacer: &Pacer,
+    commands: &mut mpsc::UnboundedReceiver<RuntimeCommand>,
+    next: &mut Option<RuntimeCommand>,
+) -> Option<RuntimeEvent> {
+    let event = match command {
+        RuntimeCommand::Prepare { task, networks, secrets, configs } => {
+            let inputs = TaskInputs { secrets, configs, networks };
+            match unless_stopped(runner.prepare(task, inputs), commands, next).await? {
+                Ok(container_id) => RuntimeEvent::Prepared { container_id },
+                Err(error) => RuntimeEvent::PrepareFailed { reason: error.message },
+            }
+        }
+
+        RuntimeCommand::Start { task } => {
+            match unless_stopped(pacer.start(runner.start(task)), commands, next).await? {
+                Ok(running) => started(running),
+                Err(error) => RuntimeEvent::StartFailed { reason: error.message, exit_code: error.exit_code },
+            }
+        }
+
+        RuntimeCommand::Stop { task, grace } => match runner.stop(task, grace).await {
+            // The exit is reported separately, as an event.
+            Stopped::Ended => return None,
+            Stopped::NothingRan => RuntimeEvent::Stopped,
+        },
+
+        RuntimeCommand::Remove { task } => {
+            if let Err(error) = runner.remove(task).await {
+                // The daemon finds and removes the leftover container on its next start.
+                tracing::warn!("failed to remove the container of task {task}: {}", error.message);
+            }
+            RuntimeEvent::Removed
+        }
+
+        RuntimeCommand::Recover { task } => match runner.recover(task).await {
+            Recovered::Absent => RuntimeEvent::Removed,
+            Recovered::Prepared { container_id } => RuntimeEvent::Prepared { container_id },
+            Recovered::Running(running) => started(running),
+            Recovered::Exited(exit) => translate(RunnerEvent::Exited(exit)),
+        },
+    };
+    Some(event)
 }
 
 /// Awaits `work`. If a stop or remove command arrives first, cancels `work`, stores the command in `next` and returns

@@ -76,6 +76,7 @@ impl Link {
     ) -> Self {
         let (queue, frames) = mpsc::channel(QUEUE);
         let logs = Logs { runner, node, addr: addr.clone(), config: config.clone() };
+
         let task = tokio::spawn(async move {
             let down = match dial(&addr, config).await {
                 Ok(connection) => run(connection, logs, frames, &mailbox, &wrap).await,
@@ -120,15 +121,18 @@ async fn run<M>(
     if let Err(refused) = opened {
         return Err(TransportError::Malformed(refused.message));
     }
+
     let (sending, mut receiving) = connection.split();
     // Dropping the link drops this set, which aborts the Tokio tasks in it.
     let mut tasks = JoinSet::new();
     tasks.spawn(send(sending, messages));
     let _ = mailbox.send(wrap(LinkEvent::Up)).await;
+
     loop {
         match receiving.receive().await? {
             ManagerFrame::Dispatcher(message) => drop(mailbox.send(wrap(LinkEvent::Message(message))).await),
             ManagerFrame::LogOpen { stream, request } => {
+                // Forget finished streams, so that they don't count toward the limit.
                 while tasks.try_join_next().is_some() {}
                 if tasks.len() <= MAX_LOG_STREAMS {
                     tasks.spawn(send_log(stream, request, logs.clone()));
@@ -149,27 +153,27 @@ async fn send(mut sending: Sending, mut messages: mpsc::Receiver<AgentMessage>) 
 }
 
 async fn send_log(stream: u64, request: TaskLogRequest, logs: Logs) {
-    let sent = async {
-        let mut connection = dial(&logs.addr, logs.config).await?;
-        connection.hello(Request::LogStream { stream }, 0).await?;
-        let (mut sending, mut receiving) = connection.split();
-        let mut lines = logs.runner.logs(&request, logs.node).ready_chunks(MAX_LINES_PER_FRAME);
-        loop {
-            let messages: Vec<LogMessage> = tokio::select! {
-                messages = lines.next() => match messages {
-                    Some(messages) => messages,
-                    None => break,
-                },
-                // The manager never sends data on a log connection, so this read only completes when the manager
-                // disconnects.
-                _ = receiving.receive_bytes() => break,
-            };
-            sending.send(&messages).await?;
-        }
-        sending.close().await;
-        Ok::<(), TransportError>(())
-    };
-    if let Err(error) = sent.await {
+    if let Err(error) = stream_log(stream, &request, logs).await {
         debug!("failed to send the log of task {}: {error}", request.task);
     }
+}
+
+async fn stream_log(stream: u64, request: &TaskLogRequest, logs: Logs) -> Result<(), TransportError> {
+    let mut connection = dial(&logs.addr, logs.config).await?;
+    connection.hello(Request::LogStream { stream }, 0).await?;
+    let (mut sending, mut receiving) = connection.split();
+
+    let mut lines = logs.runner.logs(request, logs.node).ready_chunks(MAX_LINES_PER_FRAME);
+    loop {
+        let messages: Option<Vec<LogMessage>> = tokio::select! {
+            messages = lines.next() => messages,
+            // The manager never sends data on a log connection, so this read only completes when it disconnects.
+            _ = receiving.receive_bytes() => None,
+        };
+        let Some(messages) = messages else { break };
+        sending.send(&messages).await?;
+    }
+
+    sending.close().await;
+    Ok(())
 }

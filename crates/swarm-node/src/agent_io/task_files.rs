@@ -26,25 +26,22 @@ impl TaskFiles {
     /// warning.
     pub fn open(dir: &Path) -> Result<(Self, Vec<StoredTask>, Vec<String>), StorageError> {
         create_private_dir(dir)?;
-        let io = |source| StorageError::Io { action: "list", path: dir.to_owned(), source };
-        let (mut tasks, mut damaged) = (Vec::new(), Vec::new());
-        for entry in fs::read_dir(dir).map_err(io)? {
-            let path = entry.map_err(io)?.path();
+
+        let mut tasks = Vec::new();
+        let mut damaged = Vec::new();
+        for entry in fs::read_dir(dir).map_err(StorageError::io("list", dir))? {
+            let path = entry.map_err(StorageError::io("list", dir))?.path();
             let Some(name) = path.file_name().and_then(|name| name.to_str()) else { continue };
             if name.parse::<TaskId>().is_err() {
                 continue;
             }
-            let bytes =
-                fs::read(&path).map_err(|source| StorageError::Io { action: "read", path: path.clone(), source })?;
+
+            let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
             match decode(&bytes) {
                 Some(task) => tasks.push(task),
                 None => {
                     let corrupt_path = path.with_extension("corrupt");
-                    fs::rename(&path, &corrupt_path).map_err(|source| StorageError::Io {
-                        action: "set aside",
-                        path: path.clone(),
-                        source,
-                    })?;
+                    fs::rename(&path, &corrupt_path).map_err(StorageError::io("set aside", &path))?;
                     damaged.push(format!(
                         "{}: moved this corrupt task file aside; the managers will send the task again",
                         corrupt_path.display()
@@ -52,6 +49,7 @@ impl TaskFiles {
                 }
             }
         }
+
         tasks.sort_by_key(|stored| stored.task.id);
         Ok((Self { dir: dir.to_owned() }, tasks, damaged))
     }
@@ -97,9 +95,13 @@ fn decode(bytes: &[u8]) -> Option<StoredTask> {
 }
 
 fn content(bytes: &[u8]) -> Option<&[u8]> {
+    if let Ok(content) = check(bytes) {
+        return Some(content);
+    }
+
     // Files from older releases start with a bare CRC-32.
-    let earlier = || bytes.split_first_chunk().filter(|(sum, rest)| crc32fast::hash(rest).to_le_bytes() == **sum);
-    check(bytes).ok().or_else(|| earlier().map(|(_, rest)| rest))
+    let (sum, content) = bytes.split_first_chunk()?;
+    (crc32fast::hash(content).to_le_bytes() == *sum).then_some(content)
 }
 
 #[cfg(test)]

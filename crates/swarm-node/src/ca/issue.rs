@@ -116,6 +116,7 @@ pub fn issue_node_certificate(
     let failed = CaError::new("sign the node's certificate");
     let key = KeyPair::from_pem(&root.key.0).map_err(|error| failed(&error))?;
     let issuer = Issuer::from_ca_cert_pem(&root.certificate, key).map_err(|error| failed(&error))?;
+
     // Use only the public key from the request.
     let mut params = params(now, expiry)?;
     params.distinguished_name.push(DnType::OrganizationName, cluster.to_string());
@@ -125,18 +126,20 @@ pub fn issue_node_certificate(
         let name = name.try_into().map_err(|error| failed(&error))?;
         params.subject_alt_names.push(SanType::DnsName(name));
     }
+
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     request.params = params;
     let issued = request.signed_by(&issuer).map_err(|error| failed(&error))?;
+
     // rcgen may have written an incomplete issuer name, because it keeps only one value per name attribute. A
     // user-supplied root CA can have several values, such as two organizational units. Re-signing the certificate
     // restores the exact issuer name.
     let (name, _) = subject_and_key(&pem_certificate(&root.certificate)?)?;
-    let is_named = CertificateFacts::read(issued.der())?.issuer == name;
-    if is_named { Ok(issued.pem()) } else { root.re_sign(&issued.pem()) }
+    let has_exact_issuer = CertificateFacts::read(issued.der())?.issuer == name;
+    if has_exact_issuer { Ok(issued.pem()) } else { root.re_sign(&issued.pem()) }
 }
 
 fn root_params(now: Timestamp) -> Result<CertificateParams, CaError> {
@@ -154,10 +157,12 @@ fn params(now: Timestamp, expiry: Duration) -> Result<CertificateParams, CaError
     let failed = CaError::new("create a certificate");
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
+
     let since_epoch = Duration::from_nanos(u64::try_from(now.as_nanos()).unwrap_or(0));
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     params.not_before = epoch + since_epoch.saturating_sub(BACKDATE);
     params.not_after = epoch + since_epoch + expiry;
+
     let mut serial = [0; 16];
     SystemRandom::new().fill(&mut serial).map_err(|error| failed(&error))?;
     serial[0] &= 0x7f; // Serial numbers must be positive.

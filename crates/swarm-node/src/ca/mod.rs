@@ -5,9 +5,10 @@
 //! expects `swarm-manager`. Servers take the peer's identity ([`Peer`]) from its certificate, and `transport` decides
 //! what each role may do. Join tokens need no I/O and are in `swarm_manager::ca`.
 
+pub(crate) mod cfssl;
+mod compat;
 mod der;
 mod early;
-pub mod external;
 mod given;
 mod issue;
 mod peer;
@@ -17,7 +18,8 @@ mod verified;
 #[cfg(test)]
 mod tests;
 
-pub use given::read_root;
+pub use compat::{external, read_root};
+pub(crate) use given::parse_root;
 use issue::pem;
 pub use issue::{NewKey, Root, issue_node_certificate, read_request};
 pub use peer::{CertificateFacts, Peer};

@@ -36,6 +36,7 @@ impl CertificateFacts {
     /// Parses a node certificate in DER format.
     pub fn read(der: &[u8]) -> Result<Self, CaError> {
         let (_, certificate) = X509Certificate::from_der(der).map_err(|_| CaError::NotANode("it cannot be parsed"))?;
+
         let subject = certificate.subject();
         let node = single_value(subject.iter_common_name()).and_then(|name| name.parse().ok());
         let cluster = single_value(subject.iter_organization()).and_then(|name| name.parse().ok());
@@ -44,6 +45,7 @@ impl CertificateFacts {
             Some(name) if name == role_name(NodeRole::Worker) => Some(NodeRole::Worker),
             _ => None,
         };
+
         let validity = certificate.validity();
         Ok(Self {
             peer: Peer {

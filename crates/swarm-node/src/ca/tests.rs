@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, ServerConnection};
+use rustls::{ClientConfig, ClientConnection, ConnectionCommon, ServerConnection};
 use swarm_types::{ClusterId, NodeId, NodeRole, SecretString, Timestamp};
 
 use super::*;
@@ -16,7 +16,8 @@ use crate::clock::now;
 fn certificate(root: &Root, node: u128, role: NodeRole, now: Timestamp) -> (String, SecretString) {
     let new = NewKey::create().unwrap();
     let (request, _) = read_request(&new.request).unwrap();
-    let (cluster, node) = (ClusterId::from_bits(1), NodeId::from_bits(node));
+    let cluster = ClusterId::from_bits(1);
+    let node = NodeId::from_bits(node);
     let expiry = Duration::from_secs(3600);
     (issue_node_certificate(root, request, cluster, node, role, now, expiry).unwrap(), new.key)
 }
@@ -31,27 +32,26 @@ fn handshake(client: Arc<ClientConfig>, server: &Credentials, name: &str) -> Res
     let mut client = ClientConnection::new(client, ServerName::try_from(name.to_owned()).unwrap())?;
     let mut server = ServerConnection::new(server.server.clone())?;
     for _ in 0..4 {
-        let mut wire = Vec::new();
-        while client.wants_write() {
-            client.write_tls(&mut wire).unwrap();
-        }
-        let mut rest = &wire[..];
-        while !rest.is_empty() {
-            server.read_tls(&mut rest).unwrap();
-            server.process_new_packets()?;
-        }
-        let mut wire = Vec::new();
-        while server.wants_write() {
-            server.write_tls(&mut wire).unwrap();
-        }
-        let mut rest = &wire[..];
-        while !rest.is_empty() {
-            client.read_tls(&mut rest).unwrap();
-            client.process_new_packets()?;
-        }
+        deliver(&mut client, &mut server)?;
+        deliver(&mut server, &mut client)?;
     }
     assert!(!client.is_handshaking() && !server.is_handshaking());
     Ok(server.peer_certificates().map(|chain| CertificateFacts::read(&chain[0]).unwrap().peer))
+}
+
+/// Passes everything that one side has to send to the other.
+fn deliver<A, B>(from: &mut ConnectionCommon<A>, to: &mut ConnectionCommon<B>) -> Result<(), rustls::Error> {
+    let mut wire = Vec::new();
+    while from.wants_write() {
+        from.write_tls(&mut wire).unwrap();
+    }
+
+    let mut rest = &wire[..];
+    while !rest.is_empty() {
+        to.read_tls(&mut rest).unwrap();
+        to.process_new_packets()?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -82,6 +82,7 @@ fn nodes_authenticate_each_other_during_a_rotation() {
     let cross_signed = old.re_sign(&new.certificate).unwrap();
     let rotation = new.replacing(old.digest().unwrap(), cross_signed).unwrap();
     let new = Root { certificate: rotation.certificate.clone(), key: rotation.key.clone() };
+
     // These credentials are the stages that a node goes through during a root CA rotation.
     let before = credentials(&old, 1, NodeRole::Manager, now());
     let issued = credentials(&new, 2, NodeRole::Manager, now());
@@ -89,6 +90,7 @@ fn nodes_authenticate_each_other_during_a_rotation() {
     let chain = certificate + &rotation.cross_signed;
     let between = Credentials::new(&old.certificate, &chain, &key).unwrap();
     let after = Credentials::new(&new.certificate, &chain, &key).unwrap();
+
     for (client, server) in [(&before, &between), (&between, &before), (&between, &after), (&after, &between)] {
         assert!(handshake(client.client.clone(), server, MANAGER_NAME).unwrap().is_some());
     }
@@ -97,6 +99,7 @@ fn nodes_authenticate_each_other_during_a_rotation() {
         "a node that joined after the rotation is accepted"
     );
     assert!(handshake(before.client.clone(), &after, MANAGER_NAME).is_err(), "the old root is no longer trusted");
+
     assert_eq!(between.tls_info.cert_issuer_public_key, rotation.public_key);
     assert_eq!(after.tls_info.cert_issuer_public_key, issued.tls_info.cert_issuer_public_key);
     assert_ne!(before.tls_info.cert_issuer_public_key, rotation.public_key);
@@ -127,7 +130,8 @@ fn a_worker_cannot_pass_for_a_manager() {
 
 #[test]
 fn another_swarm_is_refused_by_both_sides() {
-    let (ours, theirs) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
+    let ours = Root::create(now()).unwrap();
+    let theirs = Root::create(now()).unwrap();
     let manager = credentials(&ours, 1, NodeRole::Manager, now());
     let foreign = credentials(&theirs, 2, NodeRole::Manager, now());
     assert!(handshake(foreign.client.clone(), &manager, MANAGER_NAME).is_err());

@@ -43,7 +43,8 @@ impl Credentials {
         let end_entity = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
         let facts = CertificateFacts::read(end_entity)?;
         let (subject, public_key) = subject_and_key(chain.get(1).unwrap_or(&root_der))?;
-        let private = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
+        let private_key = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
+
         let mut trusted = roots(root)?;
         // If the chain includes a cross-signed root CA as the issuer of this node's certificate, trust that CA too.
         // While this node was offline, the swarm may have finished rotating to that CA and even started another
@@ -52,14 +53,16 @@ impl Credentials {
             trusted.add(issuer.clone()).map_err(|error| failed(&error))?;
         }
         let roots = Arc::new(trusted);
+
         let provider = provider();
-        let client = ClientConfig::builder_with_provider(provider.clone())
+        let mut client = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(|error| failed(&error))?
             .dangerous()
             .with_custom_certificate_verifier(servers(roots.clone())?)
-            .with_client_auth_cert(chain.clone(), private()?)
+            .with_client_auth_cert(chain.clone(), private_key()?)
             .map_err(|error| failed(&error))?;
+
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
             .allow_unauthenticated()
             .build()
@@ -69,13 +72,14 @@ impl Credentials {
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(|error| failed(&error))?
             .with_client_cert_verifier(Arc::new(IgnoreNotBefore(verifier)))
-            .with_single_cert(chain, private()?)
+            .with_single_cert(chain, private_key()?)
             .map_err(|error| failed(&error))?;
+
         // Disable session resumption, because a resumed session wouldn't notice that its certificate has been revoked.
         server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        let mut client = client;
         client.resumption = rustls::client::Resumption::disabled();
+
         let tls_info = NodeTlsInfo {
             trust_root: root.to_owned(),
             cert_issuer_subject: subject,
@@ -84,9 +88,7 @@ impl Credentials {
         let certificate = certificate.to_owned();
         Ok(Self { certificate, facts, client: Arc::new(client), server: Arc::new(server), tls_info })
     }
-}
 
-impl Credentials {
     /// Returns a TLS client configuration for connecting to an external CA. The CA's server certificate must chain to
     /// one of the `trusted` root certificates.
     pub fn for_authority(&self, trusted: &[&str]) -> Result<Arc<ClientConfig>, CaError> {
@@ -107,6 +109,7 @@ pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<Cer
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
     let chain = chain.map_err(|error| failed(&error))?;
     let [end_entity, intermediates @ ..] = chain.as_slice() else { return Err(failed(&"no certificate found")) };
+
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(root)?), provider());
     let verifier = verifier.build().map_err(|error| failed(&error))?;
     let since_epoch = Duration::from_nanos(u64::try_from(now.as_nanos()).unwrap_or(0));

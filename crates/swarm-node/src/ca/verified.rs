@@ -35,10 +35,12 @@ impl SignatureVerificationAlgorithm for CachingVerifier {
         // Prefix each part with its length, so that moving bytes between parts changes the digest.
         let add = |digest: Sha256, part: &[u8]| digest.chain_update(part.len().to_le_bytes()).chain_update(part);
         let digest: [u8; 32] = [key, message, signature].into_iter().fold(Sha256::new(), add).finalize().into();
+
         let verified = || self.verified.lock().unwrap_or_else(PoisonError::into_inner);
         if verified().contains(&digest) {
             return Ok(());
         }
+
         self.inner.verify_signature(key, message, signature)?;
         let mut verified = verified();
         if verified.len() >= MAX_CACHED {
@@ -64,7 +66,8 @@ mod tests {
 
     #[test]
     fn a_cached_signature_does_not_match_another_key_or_message() {
-        let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let key = KeyPair::generate().unwrap();
+        let other = KeyPair::generate().unwrap();
         let signature = key.sign(b"worker").unwrap();
         let count_valid = |key: &KeyPair, message: &[u8], signature: &[u8]| {
             super::algorithms()
@@ -72,6 +75,7 @@ mod tests {
                 .filter(|verifier| verifier.verify_signature(key.public_key_raw(), message, signature).is_ok())
                 .count()
         };
+
         for _ in 0..2 {
             assert_eq!(count_valid(&key, b"worker", &signature), 1);
             assert_eq!(count_valid(&other, b"worker", &signature), 0);

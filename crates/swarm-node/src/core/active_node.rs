@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use swarm_agent::{Agent, Input, Output, RuntimeEvent, SessionFacts};
 use swarm_manager::dispatcher;
-use swarm_types::{AgentMessage, DispatcherMessage, ManagerPeer, Network, NodeId, NodeRole, Timestamp};
+use swarm_types::{AgentMessage, DispatcherMessage, ManagerPeer, Network, NodeId, NodeRole, Reachability, Timestamp};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
@@ -57,17 +57,28 @@ pub(super) struct ActiveNode {
     pub error: Option<String>,
     /// When to try the disk again, after a failed write.
     pub disk_retry: Option<Timestamp>,
-    leaving: Option<(Timestamp, Option<Reply<()>>)>,
+    leaving: Option<Leaving>,
     left: bool,
-    /// The pending init or join request, answered once the node is active.
-    activation_reply: Option<Reply<NodeId>>,
-    /// When the pending init or join request times out. The join itself continues in the background.
-    activation_deadline: Option<Timestamp>,
+    activation: Option<Activation>,
     /// Whether to keep the swarm state if the pending init or join request fails. This is `true` if the node was
     /// already in the swarm before the request.
-    keep: bool,
+    keep_state_on_failure: bool,
     /// The Tokio tasks that read Raft messages from other managers. Dropping them closes the connections.
     pub raft_readers: JoinSet<()>,
+}
+
+/// A pending init or join request, answered once the node is active.
+struct Activation {
+    reply: Reply<NodeId>,
+    /// When the request times out. The join itself continues in the background.
+    until: Timestamp,
+}
+
+/// A pending leave request, answered once the tasks have stopped.
+struct Leaving {
+    reply: Reply<()>,
+    /// When the node leaves anyway.
+    until: Timestamp,
 }
 
 /// The state of a manager's attempt to join the Raft group.
@@ -111,17 +122,23 @@ impl ActiveNode {
         let credentials = identity.credentials().map_err(|error| unusable(error.to_string()))?;
         let role = credentials.facts.peer.role;
         let renewal = Renewal::plan(&credentials.facts);
+
         let (task_files, tasks, damaged) = TaskFiles::open(&context.dir.join("tasks"))?;
-        damaged.iter().for_each(|what| warn!("{what}"));
+        for warning in damaged {
+            warn!("{warning}");
+        }
+
         let mut description = context.options.runner.description();
         description.tls = credentials.tls_info.clone();
         let config = swarm_agent::Config { description, managers: identity.managers.clone(), seed: seed() };
         let mut agent = Agent::new(config);
         agent.set_max_backoff(context.options.tick * MAX_BACKOFF_TICKS);
         agent.handle(context.now(), Input::Restored(tasks));
+
         let epoch = context.epoch;
         let wrap = move |task, event| (epoch, LoopEvent::Runtime(task, event));
         let lanes = Lanes::new(context.options.runner.clone(), context.mailbox.clone(), wrap);
+
         let mut active = Self {
             credentials: watch::Sender::new(Arc::new(credentials)),
             agent,
@@ -140,9 +157,8 @@ impl ActiveNode {
             disk_retry: None,
             leaving: None,
             left: false,
-            activation_reply: None,
-            activation_deadline: None,
-            keep: false,
+            activation: None,
+            keep_state_on_failure: false,
             raft_readers: JoinSet::new(),
             identity,
             context,
@@ -155,22 +171,21 @@ impl ActiveNode {
 
     /// Stores the reply channel of an init or join request. The request is answered once the node is active.
     pub fn set_entering(&mut self, reply: Reply<NodeId>, until: Timestamp) {
-        self.activation_reply = Some(reply);
-        self.activation_deadline = Some(until);
+        self.activation = Some(Activation { reply, until });
     }
 
     /// Stores the reply channel of a request, as `set_entering` does. Use this for a node that is already in the swarm
     /// and must stay in the swarm even if the request fails.
     pub fn set_returning(&mut self, reply: Reply<NodeId>, until: Timestamp) {
         self.set_entering(reply, until);
-        self.keep = true;
+        self.keep_state_on_failure = true;
         // The node only counts as active again once its agent has a new session with a manager.
         self.facts = None;
     }
 
     /// Returns whether an init or join request is waiting for the node to become active.
     pub fn is_activating(&self) -> bool {
-        self.activation_reply.is_some()
+        self.activation.is_some()
     }
 
     /// Returns whether the node already listens on `addr`, either directly or through a wildcard address.
@@ -184,18 +199,15 @@ impl ActiveNode {
         if let Err(error) = self.listen() {
             return self.fail(messages::cannot_listen(self.identity.listen_addr, &error));
         }
-        match self.identity.raft_id {
-            Some(raft_id) => match RunningManager::restore(
-                &self.context,
-                &self.identity,
-                raft_id,
-                Default::default(),
-                self.credentials.subscribe(),
-            ) {
-                Ok(managing) => self.managing = Some(managing),
-                Err(error) => self.start_failed(error),
-            },
-            None => self.group_join.at = Some(self.context.now()),
+        let Some(raft_id) = self.identity.raft_id else {
+            self.group_join.at = Some(self.context.now());
+            return;
+        };
+
+        let credentials = self.credentials.subscribe();
+        match RunningManager::restore(&self.context, &self.identity, raft_id, Default::default(), credentials) {
+            Ok(managing) => self.managing = Some(managing),
+            Err(error) => self.start_failed(error),
         }
     }
 
@@ -225,13 +237,15 @@ impl ActiveNode {
         self.group_join = GroupJoin::default();
         self.listener = None;
         self.drop_manager(self.context.now());
+
         self.identity.raft_id = None;
         self.identity.lock_version = Default::default();
-        // Drop the unlock key, because autolock doesn't apply to workers.
+        // Drop the unlock key, because autolock doesn't apply to workers. The extra write replaces the locked backup.
         if self.identity.unlock_key.take().is_some() {
             self.store_identity();
         }
         self.store_identity();
+
         if let Err(error) = remove_dir(&self.context.dir.join("raft")) {
             warn!("{error}");
         }
@@ -296,10 +310,17 @@ impl ActiveNode {
 
     /// Returns when to call `tick` next.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let manager = self.managing.as_ref().map(|managing| managing.manager.poll_timeout());
-        let leaving = self.leaving.as_ref().map(|(until, _)| *until);
-        let times = [manager, leaving, self.agent.poll_timeout(), self.renewal.deadline(), self.group_join.at];
-        times.into_iter().chain([self.activation_deadline, self.held.deadline(), self.disk_retry]).flatten().min()
+        let deadlines = [
+            self.managing.as_ref().map(|managing| managing.manager.poll_timeout()),
+            self.leaving.as_ref().map(|leaving| leaving.until),
+            self.activation.as_ref().map(|activation| activation.until),
+            self.agent.poll_timeout(),
+            self.renewal.deadline(),
+            self.group_join.at,
+            self.held.deadline(),
+            self.disk_retry,
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Adjusts deadlines after the system clock jumped by `offset_nanos`. See
@@ -310,15 +331,22 @@ impl ActiveNode {
         }
         self.agent.clock_set(offset_nanos);
         self.held.clock_set(offset_nanos);
-        let leaving = self.leaving.as_mut().map(|(until, _)| until);
-        let waiting =
-            [leaving, self.activation_deadline.as_mut(), self.group_join.at.as_mut(), self.disk_retry.as_mut()];
-        waiting.into_iter().flatten().for_each(|at| *at = at.moved(offset_nanos));
+
+        let deadlines = [
+            self.leaving.as_mut().map(|leaving| &mut leaving.until),
+            self.activation.as_mut().map(|activation| &mut activation.until),
+            self.group_join.at.as_mut(),
+            self.disk_retry.as_mut(),
+        ];
+        for deadline in deadlines.into_iter().flatten() {
+            *deadline = deadline.moved(offset_nanos);
+        }
         self.renewal.clock_set(&self.credentials.borrow().facts);
     }
 
     pub fn tick(&mut self, now: Timestamp) {
         let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
+
         if let Some(managing) = &mut self.managing
             && managing.manager.poll_timeout() <= now
             && let Err(error) = managing.manager.tick(now)
@@ -328,6 +356,7 @@ impl ActiveNode {
         if due(self.agent.poll_timeout()) {
             self.agent.tick(now);
         }
+
         if due(self.renewal.deadline()) {
             self.renew(now);
         }
@@ -337,32 +366,22 @@ impl ActiveNode {
         if due(self.group_join.at) {
             self.join_group();
         }
-        if due(self.leaving.as_ref().map(|(until, _)| *until)) {
+
+        // Time out the user's pending requests.
+        if self.leaving.as_ref().is_some_and(|leaving| leaving.until <= now) {
             warn!("timed out waiting for tasks to stop; leaving the swarm anyway");
             self.left = true;
         }
-        if due(self.activation_deadline) {
-            self.activation_deadline = None;
-            if let Some(reply) = self.activation_reply.take() {
-                let _ = reply.send(Err(messages::join_timed_out()));
-            }
+        if let Some(activation) = self.activation.take_if(|activation| activation.until <= now) {
+            let _ = activation.reply.send(Err(messages::join_timed_out()));
         }
     }
 
     pub fn handle_event(&mut self, now: Timestamp, loop_event: LoopEvent) {
         match loop_event {
+            // Traffic from other nodes.
             LoopEvent::Incoming(incoming) => self.incoming(now, *incoming),
-            LoopEvent::Raft { from, bytes } => {
-                let Some(managing) = &mut self.managing else { return };
-                if managing.is_member(from) {
-                    match managing.manager.handle_raft(now, &bytes) {
-                        Ok(()) => {}
-                        Err(error) if managing.manager.has_failed() => self.fail(error.to_string()),
-                        // A malformed message from one peer must not stop this manager.
-                        Err(error) => warn!("failed to handle a Raft message from node {from}: {error}"),
-                    }
-                }
-            }
+            LoopEvent::Raft { from, bytes } => self.raft_message(now, from, &bytes),
             LoopEvent::Agent { connection, node, message } => {
                 self.agent_message(now, Sender::Remote { connection, node }, message);
             }
@@ -371,6 +390,8 @@ impl ActiveNode {
                     managing.agent_gone(connection, node);
                 }
             }
+
+            // The local agent's inputs. Events from its earlier connections are dropped.
             LoopEvent::Link(number, event) if number == self.link_number => self.link_event(now, event),
             LoopEvent::Link(..) => {}
             LoopEvent::Runtime(task, event) => {
@@ -379,6 +400,8 @@ impl ActiveNode {
                 }
                 self.agent.handle(now, Input::Runtime { task, event });
             }
+
+            // Results of background work.
             LoopEvent::GroupJoined(result) => self.group_joined(now, result),
             LoopEvent::GroupChecked(checked) => self.group_checked(now, *checked),
             LoopEvent::Signed(signed) => self.signed(now, *signed),
@@ -390,6 +413,20 @@ impl ActiveNode {
             }
             LoopEvent::Control(pending) => self.dispatch(now, *pending),
             LoopEvent::Entered(_) => {}
+        }
+    }
+
+    fn raft_message(&mut self, now: Timestamp, from: NodeId, bytes: &[u8]) {
+        let Some(managing) = &mut self.managing else { return };
+        if !managing.is_member(from) {
+            return;
+        }
+
+        match managing.manager.handle_raft(now, bytes) {
+            Ok(()) => {}
+            Err(error) if managing.manager.has_failed() => self.fail(error.to_string()),
+            // A malformed message from one peer must not stop this manager.
+            Err(error) => warn!("failed to handle a Raft message from node {from}: {error}"),
         }
     }
 
@@ -421,43 +458,21 @@ impl ActiveNode {
 
     /// Processes the outputs of the manager and the agent until neither has any left.
     pub fn settle(&mut self, now: Timestamp) -> Turn {
-        loop {
-            let mut quiet = true;
-            while let Some(event) = self.managing.as_mut().and_then(|managing| managing.next(&self.context)) {
-                quiet = false;
-                match event {
-                    Event::Done => {}
-                    Event::ToOwnAgent(message) => self.handle_local_agent_message(now, *message),
-                    Event::Removed => {
-                        self.stop_managing();
-                        self.check_membership(now);
-                    }
-                }
-            }
-            while let Some(output) = self.agent.poll_output() {
-                quiet = false;
-                self.handle_agent_output(now, output);
-            }
-            while let Some((sender, request)) = self.held.release(now, self.is_electing()) {
-                quiet = false;
-                self.dispatch_agent_message(now, sender, request);
-            }
-            if quiet {
-                break;
-            }
-        }
+        while self.process_outputs(now) {}
         self.persist_settings();
         if let Some(managing) = &self.managing {
             managing.publish_leader();
         }
+
+        // Answer a pending leave, init or join request if its outcome is known.
         if self.left {
-            return Turn::Left(self.leaving.take().and_then(|(_, reply)| reply));
+            return Turn::Left(self.leaving.take().map(|leaving| leaving.reply));
         }
         if let Some(reason) = &self.error
-            && let Some(reply) = self.activation_reply.take()
+            && let Some(Activation { reply, .. }) = self.activation.take()
         {
             let error = NodeError::new(NodeErrorKind::Internal, reason.clone());
-            if !self.keep {
+            if !self.keep_state_on_failure {
                 return Turn::NotEntered(reply, error);
             }
             let _ = reply.send(Err(error));
@@ -466,12 +481,42 @@ impl ActiveNode {
         Turn::Quiet
     }
 
+    /// Drains the manager, the agent and the held sessions once. Returns whether there was anything to do, which may have
+    /// caused more output.
+    fn process_outputs(&mut self, now: Timestamp) -> bool {
+        let mut progressed = false;
+        while let Some(event) = self.managing.as_mut().and_then(|managing| managing.next(&self.context)) {
+            progressed = true;
+            match event {
+                Event::Done => {}
+                Event::ToOwnAgent(message) => self.handle_local_agent_message(now, *message),
+                Event::Removed => {
+                    self.stop_managing();
+                    self.check_membership(now);
+                }
+            }
+        }
+
+        while let Some(output) = self.agent.poll_output() {
+            progressed = true;
+            self.handle_agent_output(now, output);
+        }
+
+        while let Some((sender, request)) = self.held.release(now, self.is_electing()) {
+            progressed = true;
+            self.dispatch_agent_message(now, sender, request);
+        }
+        progressed
+    }
+
     /// Persists the Raft configuration and the autolock key. At its next start, the daemon needs both before it can
     /// read the Raft log.
     fn persist_settings(&mut self) {
         let managing = self.managing.as_ref();
         let Some(cluster) = managing.and_then(|managing| managing.manager.store().cluster()) else { return };
         let unlock_key = cluster.unlock_key.as_ref().map(|lock| &lock.key);
+
+        // While the log is replayed, the cluster object may have an older key than the identity.
         let relock =
             unlock_key != self.identity.unlock_key.as_ref() && cluster.meta.version > self.identity.lock_version;
         if relock {
@@ -534,16 +579,8 @@ impl ActiveNode {
         match output {
             Output::Connect(manager) => self.connect(now, manager),
             Output::Disconnect => self.link = AgentLink::None,
-            Output::Send(message) => match (&mut self.link, &mut self.managing) {
-                (AgentLink::Local, Some(_)) => {
-                    self.agent_message(now, Sender::Local { link: self.link_number }, message);
-                }
-                (AgentLink::Remote(link), _) if link.send(message) => {}
-                _ => {
-                    self.link = AgentLink::None;
-                    self.agent.handle(now, Input::Disconnected);
-                }
-            },
+            Output::Send(message) => self.send_to_manager(now, message),
+
             Output::Runtime(command) => self.lanes.command(command),
             Output::Persist(task) => {
                 if let Err(error) = self.task_files.put(&task) {
@@ -555,6 +592,7 @@ impl ActiveNode {
                     warn!("{error}");
                 }
             }
+
             Output::Session(facts) => self.session_facts(now, facts),
             Output::Networks(networks) => {
                 self.networks = Some(networks);
@@ -569,16 +607,27 @@ impl ActiveNode {
         }
     }
 
+    /// Sends a message from the local agent, or ends the agent's session if that's impossible.
+    fn send_to_manager(&mut self, now: Timestamp, message: AgentMessage) {
+        let is_sent = match &self.link {
+            AgentLink::Local if self.managing.is_some() => {
+                return self.agent_message(now, Sender::Local { link: self.link_number }, message);
+            }
+            AgentLink::Remote(link) => link.send(message),
+            _ => false,
+        };
+        if !is_sent {
+            self.link = AgentLink::None;
+            self.agent.handle(now, Input::Disconnected);
+        }
+    }
+
     /// Connects the agent to the leader. If the leader is unknown, connects to the manager that the agent chose.
     fn connect(&mut self, now: Timestamp, chosen: ManagerPeer) {
         self.link_number += 1;
-        let leader = self.managing.as_ref().and_then(|managing| {
-            let members = managing.manager.members();
-            // If the Raft group has only one member, treat that member as the leader already. It will become the leader
-            // as soon as its first disk write completes.
-            managing.manager.leader().or(members.values().next().filter(|_| members.len() == 1)).cloned()
-        });
-        let target = leader.unwrap_or(chosen);
+        let leader = self.managing.as_ref().and_then(RunningManager::expected_leader);
+        let target = leader.cloned().unwrap_or(chosen);
+
         if target.node_id == self.identity.node {
             if self.managing.is_some() {
                 self.link = AgentLink::Local;
@@ -588,8 +637,10 @@ impl ActiveNode {
             }
             return;
         }
+
         let context = &self.context;
-        let (epoch, number) = (context.epoch, self.link_number);
+        let epoch = context.epoch;
+        let number = self.link_number;
         self.link = AgentLink::Remote(Link::open(
             target.addr,
             self.credentials.borrow().client.clone(),
@@ -605,12 +656,14 @@ impl ActiveNode {
             self.identity.managers.clone_from(&facts.managers);
             self.store_identity();
         }
+
         self.trust(&facts.trust_root);
         let differs = |wanted: &Vec<u8>| *wanted != self.credentials.borrow().tls_info.cert_issuer_public_key;
         let reissue = facts.issuer.as_ref().is_some_and(differs);
         if reissue || facts.node.role != self.role() {
             self.renew(now);
         }
+
         self.facts = Some(facts);
         self.check_membership(now);
         self.publish_networks();
@@ -619,7 +672,9 @@ impl ActiveNode {
     /// Passes the node's network configuration to the task runner, once the managers have sent both the session details
     /// (`facts`) and the networks.
     fn publish_networks(&self) {
-        let (Some(facts), Some(networks)) = (&self.facts, &self.networks) else { return };
+        let Some(facts) = &self.facts else { return };
+        let Some(networks) = &self.networks else { return };
+
         let address = self.identity.advertise_addr.ip();
         let manager = |peer: &ManagerPeer| Some(peer.addr.parse::<SocketAddr>().ok()?.ip());
         self.context.options.runner.networks(Some(NetworkFacts {
@@ -637,32 +692,34 @@ impl ActiveNode {
 
     /// Answers the pending init or join request if the node has become active.
     fn reply_if_active(&mut self) {
-        if self.activation_reply.is_none() {
+        if self.activation.is_none() || self.facts.is_none() {
             return;
         }
-        let managing = self.managing.as_ref().is_some_and(|managing| {
+
+        let is_working_manager = self.managing.as_ref().is_some_and(|managing| {
             managing.manager.leader().is_some() && managing.manager.store().nodes().get(self.identity.node).is_some()
         });
-        if self.facts.is_some() && (managing || self.role() == NodeRole::Worker) {
-            self.activation_deadline = None;
-            if let Some(reply) = self.activation_reply.take() {
-                let _ = reply.send(Ok(self.identity.node));
-            }
+        if (is_working_manager || self.role() == NodeRole::Worker)
+            && let Some(activation) = self.activation.take()
+        {
+            let _ = activation.reply.send(Ok(self.identity.node));
         }
     }
 
     /// Returns the warning with which `docker swarm leave` is refused unless `--force` is given. Returns `None` if the
     /// node may leave without that flag.
     pub fn leave_warning(&self) -> Option<NodeError> {
-        let managing = self.managing.as_ref();
-        let counts = managing.filter(|managing| managing.manager.leader().is_some()).map(|managing| {
-            let statuses = managing.manager.manager_statuses();
-            let unreachable =
-                |status: &&swarm_types::ManagerStatus| status.reachability == swarm_types::Reachability::Unreachable;
-            let down = statuses.values().filter(unreachable).count();
-            (statuses.len() - down, down)
-        });
-        (self.role() == NodeRole::Manager).then(|| messages::leaving_manager(counts))
+        if !self.is_manager() {
+            return None;
+        }
+        let Some(managing) = self.managing.as_ref().filter(|managing| managing.manager.leader().is_some()) else {
+            return Some(messages::leaving_manager(None));
+        };
+
+        let statuses = managing.manager.manager_statuses();
+        let unreachable = statuses.values().filter(|status| status.reachability == Reachability::Unreachable).count();
+        let reachable = statuses.len() - unreachable;
+        Some(messages::leaving_manager(Some((reachable, unreachable))))
     }
 
     /// Starts leaving the swarm: notifies the managers and stops all tasks.
@@ -672,10 +729,11 @@ impl ActiveNode {
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, message)));
             return;
         }
-        if let Some(activation_reply) = self.activation_reply.take() {
-            let _ = activation_reply.send(Err(messages::left_while_joining()));
+
+        if let Some(activation) = self.activation.take() {
+            let _ = activation.reply.send(Err(messages::left_while_joining()));
         }
-        self.leaving = Some((now.plus(LEAVE_TIMEOUT), Some(reply)));
+        self.leaving = Some(Leaving { reply, until: now.plus(LEAVE_TIMEOUT) });
         self.agent.handle(now, Input::Leave);
     }
 }

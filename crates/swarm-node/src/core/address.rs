@@ -20,10 +20,8 @@ pub(super) fn listen_addr(text: &str, default: Option<IpAddr>) -> Result<SocketA
     if host.is_empty() {
         return Ok(SocketAddr::new(default, port));
     }
-    if let Ok(ip) = host.parse() {
-        return Ok(SocketAddr::new(ip, port));
-    }
-    match interface(&host)? {
+
+    match ip_or_interface(&host)? {
         Some(ip) => Ok(SocketAddr::new(ip, port)),
         None => {
             Err(invalid("listening address must be an IP address or network interface (with optional port number)"))
@@ -39,11 +37,7 @@ pub(super) fn advertise_addr(text: &str, listen: SocketAddr) -> Result<Option<So
     }
     let message = "advertise address must be a non-zero IP address or network interface (with optional port number)";
     let (host, port) = split(text, listen.port())?;
-    let ip = match host.parse::<IpAddr>() {
-        Ok(ip) => Some(ip),
-        Err(_) => interface(&host)?,
-    };
-    match ip.filter(|ip| !ip.is_unspecified()) {
+    match ip_or_interface(&host)?.filter(|ip| !ip.is_unspecified()) {
         Some(ip) => Ok(Some(SocketAddr::new(ip, port))),
         None => Err(invalid(message)),
     }
@@ -54,11 +48,7 @@ pub(super) fn data_path_addr(text: &str) -> Result<Option<IpAddr>, NodeError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let ip = match text.parse::<IpAddr>() {
-        Ok(ip) => Some(ip),
-        Err(_) => interface(text)?,
-    };
-    match ip.filter(|ip| !ip.is_unspecified()) {
+    match ip_or_interface(text)?.filter(|ip| !ip.is_unspecified()) {
         Some(ip) => Ok(Some(ip)),
         None => Err(invalid("data path address must be a non-zero IP address or network interface")),
     }
@@ -74,6 +64,7 @@ pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
         }
         found.extend(ips.into_iter().filter(|ip| ip.is_ipv4()).map(|ip| (name.clone(), ip)));
     }
+
     match &found[..] {
         [] => Err(invalid("could not find the system's IP address - specify one with --advertise-addr")),
         [(_, ip)] => Ok(*ip),
@@ -128,6 +119,14 @@ fn split(text: &str, default_port: u16) -> Result<(String, u16), NodeError> {
     }
 }
 
+/// Parses an IP address, or else looks up the address of the interface with that name.
+fn ip_or_interface(text: &str) -> Result<Option<IpAddr>, NodeError> {
+    match text.parse() {
+        Ok(ip) => Ok(Some(ip)),
+        Err(_) => interface(text),
+    }
+}
+
 /// Returns an interface's address, preferring IPv4, or `None` if there is no such interface.
 fn interface(name: &str) -> Result<Option<IpAddr>, NodeError> {
     let Some(ips) = interfaces().remove(name) else { return Ok(None) };
@@ -148,10 +147,8 @@ fn interfaces() -> BTreeMap<String, Vec<IpAddr>> {
         }
         let Some(address) = interface.address else { continue };
         let v4 = address.as_sockaddr_in().map(|addr| IpAddr::V4(addr.ip()));
-        let v6 = address.as_sockaddr_in6().map(|addr| IpAddr::V6(addr.ip())).filter(|ip| match ip {
-            IpAddr::V6(ip) => !ip.is_unicast_link_local(),
-            IpAddr::V4(_) => true,
-        });
+        let v6 =
+            address.as_sockaddr_in6().map(|addr| addr.ip()).filter(|ip| !ip.is_unicast_link_local()).map(IpAddr::V6);
         let ips = found.entry(interface.interface_name).or_default();
         ips.extend(v4.or(v6));
     }

@@ -26,12 +26,15 @@ pub(super) async fn certificate_by_token(
         let message = format!("remote CA does not match fingerprint. Expected: {digest}");
         return Err(NodeError::new(NodeErrorKind::InvalidArgument, message));
     }
+
+    // The manager can be authenticated now, so it may see the token.
     let trusting = joiner_config(Some(&root)).map_err(internal)?;
     let mut connection = dial(addr, trusting).await.map_err(|error| unreachable(&error))?;
     let token = Some(token.clone());
     let request = IssueRequest { request, token, availability, node: None };
     let response = connection.ask::<Issued>(Request::Issue(Box::new(request)), 0).await;
     let mut issued = response.map_err(|error| unreachable(&error))??;
+
     // Trust the root CA certificate that was verified against the join token, not the one in the response.
     issued.root = root;
     Ok(issued)

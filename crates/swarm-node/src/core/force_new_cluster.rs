@@ -10,7 +10,8 @@ use super::active_node::{ActiveNode, GroupJoin};
 use super::handle::Reply;
 use super::joining::Addresses;
 use super::managing::RunningManager;
-use super::{Core, InitOptions, JOIN_TIMEOUT, NodeError, NodeErrorKind, messages};
+use super::messages::internal;
+use super::{Core, InitOptions, JOIN_TIMEOUT, NodeError, messages};
 use crate::transport::Loss;
 
 impl Core {
@@ -30,11 +31,11 @@ impl Core {
 
 impl ActiveNode {
     fn force_new_cluster(&mut self, now: Timestamp, addresses: Addresses, spec: &ClusterSpec) -> Result<(), NodeError> {
-        let internal = |message: String| NodeError::new(NodeErrorKind::Internal, message);
         let raft_id = self.identity.raft_id.ok_or_else(messages::no_state)?;
         if spec.auto_lock_managers && self.identity.unlock_key.is_none() {
             return Err(messages::lock_later());
         }
+
         let mut identity = self.identity.clone();
         identity.listen_addr = addresses.listen;
         identity.advertise_addr = addresses.advertise;
@@ -42,29 +43,34 @@ impl ActiveNode {
         identity.data_path = addresses.data_path;
         identity.raft.clone_from(&spec.raft);
         identity.managers = vec![ManagerPeer { node_id: identity.node, addr: addresses.advertise.to_string() }];
-        let listener = match self.listens_at(addresses.listen) {
-            true => None,
-            false => {
-                let failed = |error| internal(messages::cannot_listen(addresses.listen, &error));
-                Some(self.listen_at(addresses.listen).map_err(failed)?)
-            }
-        };
+
+        let mut new_listener = None;
+        if !self.listens_at(addresses.listen) {
+            let failed = |error| internal(messages::cannot_listen(addresses.listen, &error));
+            new_listener = Some(self.listen_at(addresses.listen).map_err(failed)?);
+        }
+
         // Dropping the manager flushes its pending writes to disk.
         self.drop_manager(now);
-        let written = identity
-            .store(&self.context.dir)
-            .map_err(|error| error.to_string())
-            .and_then(|()| RunningManager::write_state_of_one(&self.context, &identity, raft_id, spec));
+        let written = match identity.store(&self.context.dir) {
+            Ok(()) => RunningManager::write_state_of_one(&self.context, &identity, raft_id, spec),
+            Err(error) => Err(error.into()),
+        };
         if let Err(error) = written {
+            // Go back to the old identity and the old group.
             self.store_identity();
             self.manage();
             return Err(internal(error));
         }
+
         info!("forced a new cluster with this node as its only manager");
         self.identity = identity;
-        self.listener = listener.or(self.listener.take());
+        if new_listener.is_some() {
+            self.listener = new_listener;
+        }
         self.error = None;
         self.group_join = GroupJoin::default();
+
         // Disconnect the other managers of the old Raft group. When they reconnect, they are told to join the new
         // group.
         self.raft_readers.abort_all();

@@ -3,18 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::ClientConfig;
 use serde::de::DeserializeOwned;
+use swarm_manager::consensus::ConsensusError;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, Rotate};
 use swarm_manager::manager::NO_LEADER;
 use swarm_types::{ManagerPeer, NodeId, Timestamp};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::active_node::ActiveNode;
 use super::handle::Reply;
 use super::managing::{RunningManager, Waiting};
 use super::{LoopEvent, NodeError, NodeErrorKind};
-use crate::transport::wire::{MAX_HOPS, Request};
-use crate::transport::{TransportError, dial};
+use crate::transport::wire::{Answer, MAX_HOPS, Request};
+use crate::transport::{Spare, TransportError, dial};
 
 /// The delay before retrying a request that didn't reach the leader. The leader may have died, and a new one may not
 /// have been elected yet.
@@ -95,44 +98,19 @@ impl ActiveNode {
     /// because the old leader may be dead, and connecting to a dead host takes a long time to fail.
     fn forward_to_leader(&self, leader: ManagerPeer, pending_request: PendingRequest) {
         let Some(managing) = &self.managing else { return };
-        let (mut leads, spare) = (managing.leader.subscribe(), managing.spare.clone());
-        let config = self.credentials.borrow().client.clone();
-        let (mailbox, epoch) = (self.context.mailbox.clone(), self.context.epoch);
+        let link = LeaderLink {
+            leader,
+            current_leader: managing.leader.subscribe(),
+            spare: managing.spare.clone(),
+            config: self.credentials.borrow().client.clone(),
+        };
+
+        let mailbox = self.context.mailbox.clone();
+        let epoch = self.context.epoch;
         tokio::spawn(async move {
-            let PendingRequest { request, hops, reply, until } = pending_request;
-            let deposed = |now: &Option<NodeId>| *now != Some(leader.node_id);
-            let is_read = request.is_read();
-            if is_read {
-                let answer = tokio::select! {
-                    answer = spare.ask(&leader.addr, &config, Request::Control(request.clone()), hops + 1) => answer,
-                    Ok(_) = leads.wait_for(deposed) => None,
-                };
-                if let Some(answer) = answer {
-                    return drop(reply.send(answer));
-                }
+            if let Some(retry) = link.forward(pending_request).await {
+                let _ = mailbox.send((epoch, LoopEvent::Control(Box::new(retry)))).await;
             }
-            let dialed = tokio::select! {
-                dialed = dial(&leader.addr, config.clone()) => Some(dialed),
-                Ok(_) = leads.wait_for(deposed) => None,
-            };
-            let answer = match dialed {
-                Some(Ok(mut connection)) => {
-                    let answer = connection.ask(Request::Control(request), hops + 1).await;
-                    if is_read && answer.is_ok() {
-                        spare.keep(&leader.addr, &config, connection);
-                    }
-                    answer
-                }
-                Some(Err(error)) if Instant::now() >= until => Err(error),
-                missed => {
-                    if missed.is_some() {
-                        tokio::time::sleep(LEADER_RETRY).await;
-                    }
-                    let retry = LoopEvent::Control(Box::new(PendingRequest { request, hops, reply, until }));
-                    return drop(mailbox.send((epoch, retry)).await);
-                }
-            };
-            let _ = reply.send(answer.unwrap_or_else(|error| Err(unreachable(&error))));
         });
     }
 
@@ -147,10 +125,11 @@ impl ActiveNode {
         });
     }
 
-    pub(super) fn with_manager(&mut self, work: impl FnOnce(&mut RunningManager) -> Result<(), String>) {
+    /// Runs `work` if there is a manager, and stops the manager if it fails.
+    pub(super) fn with_manager(&mut self, work: impl FnOnce(&mut RunningManager) -> Result<(), ConsensusError>) {
         let Some(managing) = &mut self.managing else { return };
-        if let Err(reason) = work(managing) {
-            self.fail(reason);
+        if let Err(error) = work(managing) {
+            self.fail(error.to_string());
         }
     }
 
@@ -163,31 +142,81 @@ impl ActiveNode {
     ) {
         let config = self.credentials.borrow().client.clone();
         tokio::spawn(async move {
-            let answer = match dial(&leader.addr, config).await {
-                Ok(mut connection) => connection.ask(request, hops + 1).await,
-                Err(error) => Err(error),
-            };
-            let _ = reply.send(answer.unwrap_or_else(|error| Err(unreachable(&error))));
+            let _ = reply.send(ask(&leader.addr, config, request, hops + 1).await);
         });
     }
+}
+
+/// The means for one attempt to reach the leader.
+struct LeaderLink {
+    leader: ManagerPeer,
+    current_leader: watch::Receiver<Option<NodeId>>,
+    spare: Spare,
+    config: Arc<ClientConfig>,
+}
+
+impl LeaderLink {
+    /// Sends a request and passes the answer on. Returns the request if it has to be routed again.
+    async fn forward(self, pending: PendingRequest) -> Option<PendingRequest> {
+        let Self { leader, mut current_leader, spare, config } = self;
+        let is_deposed = |current: &Option<NodeId>| *current != Some(leader.node_id);
+        let hops = pending.hops + 1;
+
+        // A read is safe to repeat, so it may try the idle connection first.
+        let is_read = pending.request.is_read();
+        if is_read {
+            let answer = tokio::select! {
+                answer = spare.ask(&leader.addr, &config, Request::Control(pending.request.clone()), hops) => answer,
+                Ok(_) = current_leader.wait_for(is_deposed) => None,
+            };
+            if let Some(answer) = answer {
+                let _ = pending.reply.send(answer);
+                return None;
+            }
+        }
+
+        let dialed = tokio::select! {
+            dialed = dial(&leader.addr, config.clone()) => dialed,
+            Ok(_) = current_leader.wait_for(is_deposed) => return Some(pending),
+        };
+        let mut connection = match dialed {
+            Ok(connection) => connection,
+            Err(_) if Instant::now() < pending.until => {
+                tokio::time::sleep(LEADER_RETRY).await;
+                return Some(pending);
+            }
+            Err(error) => {
+                let _ = pending.reply.send(Err(unreachable(&error)));
+                return None;
+            }
+        };
+
+        let answer = connection.ask(Request::Control(pending.request), hops).await;
+        if is_read && answer.is_ok() {
+            spare.keep(&leader.addr, &config, connection);
+        }
+        let _ = pending.reply.send(answer.unwrap_or_else(|error| Err(unreachable(&error))));
+        None
+    }
+}
+
+/// Sends one request to a manager over a new connection.
+async fn ask<T: DeserializeOwned>(addr: &str, config: Arc<ClientConfig>, request: Request, hops: u8) -> Answer<T> {
+    let mut connection = dial(addr, config).await.map_err(|error| unreachable(&error))?;
+    connection.ask(request, hops).await.map_err(|error| unreachable(&error))?
 }
 
 /// Tries each manager in turn until one succeeds. Returns the last error if none does.
 pub(super) async fn ask_any<T: DeserializeOwned>(
     managers: &[ManagerPeer],
-    config: &Arc<rustls::ClientConfig>,
+    config: &Arc<ClientConfig>,
     request: impl Fn() -> Request,
 ) -> Result<T, NodeError> {
     let mut last = NodeError::new(NodeErrorKind::Unavailable, "this node does not know the address of any manager");
     for manager in managers {
-        let answer = match dial(&manager.addr, config.clone()).await {
-            Ok(mut connection) => connection.ask(request(), 0).await,
-            Err(error) => Err(error),
-        };
-        match answer {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(refusal)) => last = refusal,
-            Err(error) => last = unreachable(&error),
+        match ask(&manager.addr, config.clone(), request(), 0).await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => last = error,
         }
     }
     Err(last)

@@ -76,10 +76,11 @@ impl NodeHandle {
             container_id: container_id.to_owned(),
             addresses,
         };
-        let failed = |error: ControlError| {
+        let response = self.ask_for_this_node(request).await.map_err(|error| {
             ControlError::new(error.kind, format!("Could not attach to network {network}: {}", error.message))
-        };
-        match self.ask_for_this_node(request).await.map_err(failed)? {
+        })?;
+
+        match response {
             ControlResponse::Created { id: ObjectId::Task(id), .. } => Ok(id),
             _ => {
                 Err(ControlError::new(ControlErrorKind::Internal, "the manager's response does not match the request"))
@@ -160,12 +161,6 @@ impl NodeHandle {
             }
         };
         let _ = tokio::time::timeout(timeout, elected).await;
-    }
-
-    /// The former name of [`Self::wait_for_leader`].
-    #[deprecated(since = "0.2.0", note = "renamed to `wait_for_leader`")]
-    pub async fn led(&self, timeout: Duration) {
-        self.wait_for_leader(timeout).await;
     }
 
     /// Subscribes to future changes of the swarm's objects. Only managers produce events.

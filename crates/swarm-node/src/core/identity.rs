@@ -61,14 +61,16 @@ impl Identity {
     /// Creates the identity of a new node.
     pub fn new(
         node: NodeId,
-        (certificate, key, root): (String, SecretString, String),
-        (listen_addr, advertise_addr): (SocketAddr, SocketAddr),
+        certificate: String,
+        key: SecretString,
+        root: String,
+        listen_addr: SocketAddr,
+        advertise_addr: SocketAddr,
         managers: Vec<ManagerPeer>,
     ) -> std::io::Result<Self> {
         let raft_key = SealKey::generate()?;
-        let format_version = FORMAT_VERSION;
         Ok(Self {
-            format_version,
+            format_version: FORMAT_VERSION,
             node,
             certificate,
             key,
@@ -127,8 +129,12 @@ impl Identity {
             SealKey::new(unlock_key).ok_or_else(|| std::io::Error::other("the unlock key must be 32 bytes long"))?;
         let mut sealed = Vec::new();
         seal.seal(ASSOCIATED_DATA, &serde_json::to_vec(&(&self.key, &self.raft_key))?, &mut sealed)?;
-        let (key, raft_key) = Default::default();
-        Ok(Self { key, raft_key, sealed: Some(SecretBytes(sealed)), ..self.clone() })
+        Ok(Self {
+            key: SecretString::default(),
+            raft_key: SecretBytes::default(),
+            sealed: Some(SecretBytes(sealed)),
+            ..self.clone()
+        })
     }
 
     /// Returns whether the identity needs the unlock key before it can be used.

@@ -18,6 +18,7 @@ impl Core {
             let state = if self.joining.is_some() { LocalNodeState::Pending } else { LocalNodeState::Inactive };
             return SwarmInfo { state, ..SwarmInfo::default() };
         };
+
         let mut info = SwarmInfo {
             node_id: Some(active.identity.node),
             node_addr: active.identity.advertise_addr.ip().to_string(),
@@ -32,6 +33,7 @@ impl Core {
             None if active.facts.is_some() || active.managing.is_some() => LocalNodeState::Active,
             None => LocalNodeState::Pending,
         };
+
         if let Some(managing) = &active.managing {
             let store = managing.manager.store();
             info.remote_managers = managing.managers();
@@ -60,8 +62,13 @@ impl Core {
             secrets: store.secrets().len() as u64,
             configs: store.configs().len() as u64,
         };
-        store.nodes().iter().for_each(|node| *counts.nodes.entry(node.status.state).or_default() += 1);
-        store.tasks().iter().for_each(|task| *counts.tasks.entry(task.status.state).or_default() += 1);
+
+        for node in store.nodes().iter() {
+            *counts.nodes.entry(node.status.state).or_default() += 1;
+        }
+        for task in store.tasks().iter() {
+            *counts.tasks.entry(task.status.state).or_default() += 1;
+        }
         Some(counts)
     }
 }

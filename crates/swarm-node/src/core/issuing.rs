@@ -16,8 +16,11 @@ use super::active_node::ActiveNode;
 use super::forwarding::Route;
 use super::handle::Reply;
 use super::managing::{RunningManager, Waiting, role_text};
+use super::messages::internal;
 use super::{LoopEvent, NodeError, NodeErrorKind, messages, random_id};
-use crate::ca::{Peer, Root, check_issued, external, issue_node_certificate, read_request, root_digest};
+use crate::ca::{
+    CaError, Credentials, Peer, Root, cfssl, check_issued, issue_node_certificate, read_request, root_digest,
+};
 use crate::transport::wire::{IssueRequest, Issued, Request};
 
 /// An approved request: the contents of the certificate and its signer.
@@ -52,8 +55,21 @@ enum Authorities {
 /// The result of a signing request.
 pub(crate) struct Signed {
     granted: Granted,
-    certificate: Result<String, String>,
+    certificate: Result<String, SigningError>,
     reply: Reply<Issued>,
+}
+
+/// Why signing didn't produce a usable certificate.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SigningError {
+    #[error(transparent)]
+    Ca(#[from] CaError),
+    #[error(transparent)]
+    External(#[from] cfssl::SignError),
+    #[error("the certificate was issued for a different node, role or swarm")]
+    WrongNode,
+    #[error("the certificate was issued for a different key")]
+    WrongKey,
 }
 
 impl Signer {
@@ -81,39 +97,39 @@ impl ActiveNode {
         hops: u8,
         reply: Reply<Issued>,
     ) {
-        let on_behalf = request.node.or(peer.map(|peer| peer.node)).filter(|_| request.token.is_none());
-        let refusal = match (self.route(hops), &self.managing) {
-            (Err(refusal), _) => refusal,
-            (Ok(Route::There(leader)), _) => {
-                request.node = on_behalf;
-                return self.forward(leader, Request::Issue(Box::new(request)), hops, reply);
+        // A request without a token is a renewal: for the node that it was forwarded for, or else for the sender.
+        let renewing = if request.token.is_none() { request.node.or(peer.map(|peer| peer.node)) } else { None };
+        match self.route(hops) {
+            Ok(Route::Here) => self.issue_here(now, request, renewing, reply),
+            Ok(Route::There(leader)) => {
+                request.node = renewing;
+                self.forward(leader, Request::Issue(Box::new(request)), hops, reply);
             }
-            (Ok(Route::Here), None) => messages::not_a_manager(),
-            (Ok(Route::Here), Some(managing)) => match grant(managing, &request, on_behalf) {
-                Ok((granted, csr, Authorities::Here { expiry })) => {
-                    let Granted { peer, signer, .. } = &granted;
-                    let (cluster, node, role) = (peer.cluster, peer.node, peer.role);
-                    let signed = issue_node_certificate(&signer.root, csr, cluster, node, role, now, expiry);
-                    let certificate = signed.map_err(|error| error.to_string());
-                    return self.signed(now, Signed { granted, certificate, reply });
-                }
-                Ok((granted, _, Authorities::Outside(urls))) => {
-                    return self.sign_outside(granted, request.request, urls, reply);
-                }
-                Err(refusal) => refusal,
-            },
+            Err(refusal) => drop(reply.send(Err(refusal))),
+        }
+    }
+
+    fn issue_here(&mut self, now: Timestamp, request: IssueRequest, renewing: Option<NodeId>, reply: Reply<Issued>) {
+        let Some(managing) = &self.managing else { return drop(reply.send(Err(messages::not_a_manager()))) };
+        let (granted, csr, authorities) = match grant(managing, &request, renewing) {
+            Ok(approved) => approved,
+            Err(refusal) => return drop(reply.send(Err(refusal))),
         };
-        let _ = reply.send(Err(refusal));
+
+        match authorities {
+            Authorities::Here { expiry } => {
+                let Peer { cluster, node, role } = granted.peer;
+                let signed = issue_node_certificate(&granted.signer.root, csr, cluster, node, role, now, expiry);
+                self.signed(now, Signed { granted, certificate: signed.map_err(SigningError::Ca), reply });
+            }
+            Authorities::Outside(urls) => self.sign_outside(granted, request.request, urls, reply),
+        }
     }
 
     fn sign_outside(&self, granted: Granted, csr: Vec<u8>, authorities: Vec<String>, reply: Reply<Issued>) {
         let credentials = self.credentials.borrow().clone();
         self.context.spawn(async move {
-            let signer = &granted.signer;
-            let certificate = match credentials.for_authority(&[&signer.trusted, &signer.root.certificate]) {
-                Ok(tls) => external::sign(&authorities, &tls, &external::node_request(&csr, granted.peer)).await,
-                Err(error) => Err(error.to_string()),
-            };
+            let certificate = ask_authorities(&authorities, &credentials, &granted, &csr).await;
             LoopEvent::Signed(Box::new(Signed { granted, certificate, reply }))
         });
     }
@@ -134,6 +150,7 @@ impl ActiveNode {
         if !self.leads() {
             return drop(reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, NO_LEADER))));
         }
+
         self.with_manager(|managing| match record(managing, &granted, certificate, not_after) {
             Err(refusal) => {
                 let _ = reply.send(Err(refusal));
@@ -148,6 +165,16 @@ impl ActiveNode {
     }
 }
 
+async fn ask_authorities(
+    urls: &[String],
+    credentials: &Credentials,
+    granted: &Granted,
+    csr: &[u8],
+) -> Result<String, SigningError> {
+    let tls = credentials.for_authority(&[&granted.signer.trusted, &granted.signer.root.certificate])?;
+    Ok(cfssl::sign(urls, &tls, &cfssl::node_request(csr, granted.peer)).await?)
+}
+
 pub(super) fn current_root(ca: &RootCa) -> Root {
     Root { certificate: ca.certificate.clone(), key: ca.key.clone() }
 }
@@ -156,57 +183,62 @@ pub(super) fn current_root(ca: &RootCa) -> Root {
 /// configuration names no root certificate, the swarm's current one is assumed.
 pub(super) fn authorities(external: &[ExternalCa], root: &str, current: &str) -> Vec<String> {
     let Ok(wanted) = root_digest(root) else { return Vec::new() };
-    let signs = |authority: &&ExternalCa| {
+    let mut urls = Vec::new();
+    for authority in external {
         let authority_root = if authority.certificate.trim().is_empty() { current } else { &authority.certificate };
-        root_digest(authority_root).is_ok_and(|digest| digest == wanted)
-    };
-    external.iter().filter(signs).map(|authority| authority.url.clone()).collect()
+        if root_digest(authority_root).is_ok_and(|digest| digest == wanted) {
+            urls.push(authority.url.clone());
+        }
+    }
+    urls
 }
 
 /// Authorizes a certificate request and chooses its signer.
 fn grant(
     managing: &RunningManager,
     request: &IssueRequest,
-    on_behalf: Option<NodeId>,
+    renewing: Option<NodeId>,
 ) -> Result<(Granted, CertificateSigningRequestParams, Authorities), NodeError> {
-    let internal = |message: &str| NodeError::new(NodeErrorKind::Internal, message);
     let store = managing.manager.store();
     let cluster: &Cluster = store.cluster().ok_or_else(|| internal("the swarm is not initialised"))?;
     let (csr, public_key_digest) = read_request(&request.request)
         .map_err(|error| NodeError::new(NodeErrorKind::InvalidArgument, error.to_string()))?;
-    let known = match (&request.token, on_behalf) {
-        (None, Some(node)) => Some(store.nodes().get(node).ok_or_else(messages::removed_node)?),
-        _ => None,
-    };
-    let (node, role) = match (&request.token, known) {
-        (_, Some(known)) => (known.id, known.role),
-        (Some(token), None) => (random_id(), role_for_token(cluster, &token.0).ok_or_else(messages::invalid_token)?),
+
+    // A new node gets a new ID and its token's role. A renewal keeps what the store says.
+    let (node, role) = match (&request.token, renewing) {
+        (Some(token), _) => (random_id(), role_for_token(cluster, &token.0).ok_or_else(messages::invalid_token)?),
+        (None, Some(node)) => {
+            let known = store.nodes().get(node).ok_or_else(messages::removed_node)?;
+            (known.id, known.role)
+        }
         (None, None) => return Err(messages::invalid_token()),
     };
+
     let signer = Signer::of(&cluster.root_ca);
     let urls = authorities(&cluster.spec.external_cas, &signer.root.certificate, &signer.trusted);
-    let authorities = match (urls.is_empty(), signer.root.key.0.is_empty()) {
-        (false, _) => Authorities::Outside(urls),
-        (true, false) => Authorities::Here { expiry: cluster.spec.node_cert_expiry },
-        (true, true) => {
-            return Err(internal("the swarm has no key for its root CA, and no external CA is configured for it"));
-        }
+    let authorities = if !urls.is_empty() {
+        Authorities::Outside(urls)
+    } else if !signer.root.key.0.is_empty() {
+        Authorities::Here { expiry: cluster.spec.node_cert_expiry }
+    } else {
+        return Err(internal("the swarm has no key for its root CA, and no external CA is configured for it"));
     };
-    let availability = known.is_none().then_some(request.availability);
+
+    let availability = request.token.is_some().then_some(request.availability);
     let peer = Peer { node, role, cluster: cluster.id };
     Ok((Granted { peer, availability, public_key_digest, signer }, csr, authorities))
 }
 
 /// Verifies that the certificate matches the request and that nodes will accept it. Returns the chain and its expiry
 /// time.
-fn check(granted: &Granted, certificate: String, now: Timestamp) -> Result<(String, Timestamp), String> {
+fn check(granted: &Granted, certificate: String, now: Timestamp) -> Result<(String, Timestamp), SigningError> {
     let certificate = format!("{}\n{}", certificate.trim_end(), granted.signer.cross_signed);
-    let facts = check_issued(&certificate, &granted.signer.trusted, now).map_err(|error| error.to_string())?;
+    let facts = check_issued(&certificate, &granted.signer.trusted, now)?;
     if facts.peer != granted.peer {
-        return Err("the certificate was issued for a different node, role or swarm".into());
+        return Err(SigningError::WrongNode);
     }
     if facts.public_key_digest != granted.public_key_digest {
-        return Err("the certificate was issued for a different key".into());
+        return Err(SigningError::WrongKey);
     }
     Ok((certificate, facts.not_after))
 }
@@ -219,21 +251,19 @@ fn record(
     certificate: String,
     not_after: Timestamp,
 ) -> Result<(Issued, StoreAction), NodeError> {
-    let Granted { peer: Peer { node, role, .. }, availability, public_key_digest, signer, .. } = granted;
-    let (node, role) = (*node, *role);
+    let Granted { peer, availability, public_key_digest, signer } = granted;
+    let Peer { node, role, .. } = *peer;
     let store = managing.manager.store();
+
     // The swarm's state, such as its root CA, may have changed while an external CA was signing the certificate.
-    let outdated = || {
-        let message =
-            "rpc error: code = Aborted desc = the swarm changed while the certificate was being signed; try again";
-        NodeError::new(NodeErrorKind::Unavailable, message)
-    };
     let cluster = store.cluster().ok_or_else(outdated)?;
     if Signer::of(&cluster.root_ca).root.certificate != signer.root.certificate
         || cluster.root_ca.certificate != signer.trusted
     {
         return Err(outdated());
     }
+
+    // Only a new node has an initial availability.
     let certified = NodeCertificate { role, not_after, public_key_digest: public_key_digest.clone() };
     let action = match availability {
         None => {
@@ -248,8 +278,15 @@ fn record(
             StoreAction::Create(Object::Node(Arc::new(new_node(node, role, *availability, certified))))
         }
     };
+
     let managers = managing.managers();
     Ok((Issued { node, role, certificate, root: cluster.root_ca.certificate.clone(), managers }, action))
+}
+
+fn outdated() -> NodeError {
+    let message =
+        "rpc error: code = Aborted desc = the swarm changed while the certificate was being signed; try again";
+    NodeError::new(NodeErrorKind::Unavailable, message)
 }
 
 /// Builds the store's `Node` object for a newly admitted node.

@@ -38,6 +38,18 @@ pub(super) struct Joining {
     work: AbortHandle,
 }
 
+/// A validated `docker swarm join` request.
+struct JoinRequest {
+    options: JoinOptions,
+    /// The digest of the root CA certificate, from the token.
+    root_digest: String,
+    managers: Vec<String>,
+    listen: SocketAddr,
+    /// `None` if the address is to be taken from the route to a manager.
+    advertise: Option<SocketAddr>,
+    data_path: Option<IpAddr>,
+}
+
 /// A `docker swarm join` request that has obtained the node's certificate.
 pub(crate) struct Entered {
     issued: Issued,
@@ -100,6 +112,7 @@ impl Core {
         if options.force_new_cluster && self.has_log_without_identity() {
             return Err(messages::half_a_backup(&self.context.dir));
         }
+
         let addresses = self.check_init(&options)?;
         self.context.epoch += 1;
         let active = activate_with(&self.context, |context| first_state(context, &options, addresses))?;
@@ -112,6 +125,7 @@ impl Core {
         check_first_spec(&options.spec)?;
         address_pools::check(&options.default_addr_pool, options.subnet_size).map_err(internal)?;
         address_pools::check_data_path_port(options.data_path_port).map_err(internal)?;
+
         let mut listen = listen_addr(&options.listen_addr, self.context.options.listen_addr)?;
         self.default_port(&mut listen, &options.listen_addr);
         let advertise = match advertise_addr(&options.advertise_addr, listen)? {
@@ -122,6 +136,7 @@ impl Core {
             },
         };
         let data_path = data_path_addr(&options.data_path_addr)?;
+
         let already_listening = self.active.as_ref().is_some_and(|active| active.listens_at(listen));
         if !already_listening {
             check_port_free(listen)?;
@@ -134,45 +149,37 @@ impl Core {
         if self.is_taken() {
             return drop(reply.send(Err(messages::already_in_swarm())));
         }
-        let prepared = (|| {
-            let token = JoinToken::parse(&options.token.0)
-                .map_err(|error| NodeError::new(NodeErrorKind::InvalidArgument, error.to_string()))?;
-            let remotes = options.remote_addrs.iter().map(|addr| remote_addr(addr)).collect::<Result<Vec<_>, _>>()?;
-            if remotes.is_empty() {
-                let message = "at least 1 RemoteAddr is required to join";
-                return Err(NodeError::new(NodeErrorKind::InvalidArgument, message));
-            }
-            let mut listen = listen_addr(&options.listen_addr, self.context.options.listen_addr)?;
-            self.default_port(&mut listen, &options.listen_addr);
-            let advertise = advertise_addr(&options.advertise_addr, listen)?;
-            let default = self.context.options.advertise_addr.map(|ip| SocketAddr::new(ip, listen.port()));
-            let data_path = data_path_addr(&options.data_path_addr)?;
-            Ok((token.digest, remotes, (listen, advertise.or(default), data_path)))
-        })();
-        let (digest, remotes, addresses) = match prepared {
-            Ok(prepared) => prepared,
+        let request = match self.check_join(options) {
+            Ok(request) => request,
             Err(error) => return drop(reply.send(Err(error))),
         };
+
         // Nothing is written to disk until the node has a certificate.
         self.context.epoch += 1;
         let context = self.context.clone();
         let work = tokio::spawn(async move {
-            let mut last = None;
-            for manager_addr in remotes {
-                match obtain_certificate(&options, &digest, manager_addr, addresses).await {
-                    Ok(entered) => {
-                        let _ = context.mailbox.send((context.epoch, LoopEvent::Entered(Box::new(Ok(entered))))).await;
-                        return;
-                    }
-                    Err(error) => last = Some(error),
-                }
-            }
-            if let Some(error) = last {
-                let _ = context.mailbox.send((context.epoch, LoopEvent::Entered(Box::new(Err(error))))).await;
-            }
+            let result = request.ask_managers().await;
+            let _ = context.mailbox.send((context.epoch, LoopEvent::Entered(Box::new(result)))).await;
         });
+
         let until = self.context.now().plus(JOIN_TIMEOUT);
         self.joining = Some(Joining { reply: Some(reply), until, work: work.abort_handle() });
+    }
+
+    fn check_join(&self, options: JoinOptions) -> Result<JoinRequest, NodeError> {
+        let token = JoinToken::parse(&options.token.0)
+            .map_err(|error| NodeError::new(NodeErrorKind::InvalidArgument, error.to_string()))?;
+        let managers = options.remote_addrs.iter().map(|addr| remote_addr(addr)).collect::<Result<Vec<_>, _>>()?;
+        if managers.is_empty() {
+            return Err(no_remote_addr());
+        }
+
+        let mut listen = listen_addr(&options.listen_addr, self.context.options.listen_addr)?;
+        self.default_port(&mut listen, &options.listen_addr);
+        let configured = self.context.options.advertise_addr.map(|ip| SocketAddr::new(ip, listen.port()));
+        let advertise = advertise_addr(&options.advertise_addr, listen)?.or(configured);
+        let data_path = data_path_addr(&options.data_path_addr)?;
+        Ok(JoinRequest { options, root_digest: token.digest, managers, listen, advertise, data_path })
     }
 
     /// Completes or fails a join once the certificate request has been answered.
@@ -182,16 +189,17 @@ impl Core {
             info!("joined a swarm as node {} with role {}", entered.issued.node, role_text(entered.issued.role));
             activate_with(&self.context, |_| identity_of(entered))
         });
-        match (active, joining.reply) {
-            (Ok(mut active), reply) => {
-                if let Some(reply) = reply {
+
+        match active {
+            Ok(mut active) => {
+                if let Some(reply) = joining.reply {
                     active.set_entering(reply, joining.until);
                 }
                 self.active = Some(Box::new(active));
             }
-            (Err(error), reply) => {
+            Err(error) => {
                 warn!("failed to join the swarm: {error}");
-                if let Some(reply) = reply {
+                if let Some(reply) = joining.reply {
                     let _ = reply.send(Err(error));
                 }
             }
@@ -225,15 +233,7 @@ fn activate_with(
     context: &Context,
     make: impl FnOnce(&Context) -> Result<Identity, NodeError>,
 ) -> Result<ActiveNode, NodeError> {
-    let entered = remove_state(&context.dir)
-        .and_then(|()| create_private_dir(&context.dir))
-        .map_err(internal)
-        .and_then(|()| make(context))
-        .and_then(|identity| {
-            // Write the identity last, because its presence is what makes the node a swarm member.
-            identity.store(&context.dir).map_err(internal)?;
-            ActiveNode::restore(context.clone(), identity).map_err(internal)
-        });
+    let entered = write_state_and_start(context, make);
     if entered.is_err()
         && let Err(error) = remove_state(&context.dir)
     {
@@ -242,30 +242,50 @@ fn activate_with(
     entered
 }
 
+fn write_state_and_start(
+    context: &Context,
+    make: impl FnOnce(&Context) -> Result<Identity, NodeError>,
+) -> Result<ActiveNode, NodeError> {
+    remove_state(&context.dir).map_err(internal)?;
+    create_private_dir(&context.dir).map_err(internal)?;
+    let identity = make(context)?;
+
+    // Write the identity last, because its presence is what makes the node a swarm member.
+    identity.store(&context.dir).map_err(internal)?;
+    ActiveNode::restore(context.clone(), identity).map_err(internal)
+}
+
 /// Writes the initial state of a new swarm and returns the identity of its first manager.
 fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -> Result<Identity, NodeError> {
     let Addresses { listen, advertise, data_path } = addresses;
     let now = context.now();
-    let (cluster, node) = (random_id(), random_id());
+    let cluster = random_id();
+    let node = random_id();
+
+    // Create the root CA and this node's certificate.
     let root = Root::create(now).map_err(internal)?;
     let new = NewKey::create().map_err(internal)?;
     let (request, public_key_digest) = read_request(&new.request).map_err(internal)?;
     let expiry = options.spec.node_cert_expiry;
     let role = NodeRole::Manager;
     let certificate = issue_node_certificate(&root, request, cluster, node, role, now, expiry).map_err(internal)?;
+
+    // Create the store's first objects.
     let certified = NodeCertificate { role, not_after: now.plus(expiry), public_key_digest };
     let node_object = new_node(node, role, options.availability, certified);
     let cluster = new_cluster(cluster, options, &root)?;
     let unlock_key = cluster.unlock_key.as_ref().map(|lock| lock.key.clone());
 
     let local_peer = ManagerPeer { node_id: node, addr: advertise.to_string() };
-    let secrets = (certificate, new.key, root.certificate);
-    let mut identity = Identity::new(node, secrets, (listen, advertise), vec![local_peer]).map_err(internal)?;
+    let mut identity = Identity::new(node, certificate, new.key, root.certificate, listen, advertise, vec![local_peer])
+        .map_err(internal)?;
     let raft_id = seed().max(1);
     identity.raft_id = Some(raft_id);
     identity.data_path = data_path;
     identity.unlock_key = unlock_key;
     identity.raft.clone_from(&options.spec.raft);
+
+    // Start the Raft log with those objects.
     let config = ManagerConfig { raft_id, node_id: node, raft: options.spec.raft.clone(), seed: seed() };
     let state =
         Manager::bootstrap_state(now, &config, advertise.to_string(), cluster, node_object).map_err(internal)?;
@@ -280,30 +300,47 @@ fn identity_of(entered: Entered) -> Result<Identity, NodeError> {
     if managers.is_empty() {
         managers.push(ManagerPeer { node_id: random_id(), addr: manager_addr });
     }
-    let secrets = (issued.certificate, key, issued.root);
-    let mut identity = Identity::new(issued.node, secrets, (listen, advertise), managers).map_err(internal)?;
+    let mut identity = Identity::new(issued.node, issued.certificate, key, issued.root, listen, advertise, managers)
+        .map_err(internal)?;
     identity.data_path = data_path;
     identity.address_was_detected = address_was_detected;
     Ok(identity)
 }
 
-async fn obtain_certificate(
-    options: &JoinOptions,
-    digest: &str,
-    manager_addr: String,
-    (listen, advertise, data_path): (SocketAddr, Option<SocketAddr>, Option<IpAddr>),
-) -> Result<Entered, NodeError> {
-    let address_was_detected = advertise.is_none();
-    let advertise = match advertise {
-        Some(addr) => addr,
-        None => {
-            let local = dial_local_addr(&manager_addr).await.map_err(|error| super::forwarding::unreachable(&error))?;
-            SocketAddr::new(local.ip(), listen.port())
+impl JoinRequest {
+    /// Asks each manager in turn for a certificate. Returns the last error if none issues one.
+    async fn ask_managers(&self) -> Result<Entered, NodeError> {
+        let mut last_error = no_remote_addr();
+        for manager_addr in &self.managers {
+            match self.obtain_certificate(manager_addr.clone()).await {
+                Ok(entered) => return Ok(entered),
+                Err(error) => last_error = error,
+            }
         }
-    };
-    let new = NewKey::create().map_err(internal)?;
-    let issued = certificate_by_token(&manager_addr, &options.token, digest, new.request, options.availability).await?;
-    Ok(Entered { issued, key: new.key, listen, advertise, address_was_detected, data_path, manager_addr })
+        Err(last_error)
+    }
+
+    async fn obtain_certificate(&self, manager_addr: String) -> Result<Entered, NodeError> {
+        let Self { listen, advertise, data_path, .. } = *self;
+        let address_was_detected = advertise.is_none();
+        let advertise = match advertise {
+            Some(addr) => addr,
+            None => {
+                let local =
+                    dial_local_addr(&manager_addr).await.map_err(|error| super::forwarding::unreachable(&error))?;
+                SocketAddr::new(local.ip(), listen.port())
+            }
+        };
+
+        let new = NewKey::create().map_err(internal)?;
+        let JoinOptions { token, availability, .. } = &self.options;
+        let issued = certificate_by_token(&manager_addr, token, &self.root_digest, new.request, *availability).await?;
+        Ok(Entered { issued, key: new.key, listen, advertise, address_was_detected, data_path, manager_addr })
+    }
+}
+
+fn no_remote_addr() -> NodeError {
+    NodeError::new(NodeErrorKind::InvalidArgument, "at least 1 RemoteAddr is required to join")
 }
 
 fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Cluster, NodeError> {
@@ -314,11 +351,13 @@ fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Clus
         worker: format_token(&digest, &fresh.worker_token),
         manager: format_token(&digest, &fresh.manager_token),
     };
+
     let default_address_pool = match &options.default_addr_pool[..] {
         [] => vec!["10.0.0.0/8".to_owned()],
         pools => pools.to_vec(),
     };
     let lock = EncryptionKey { subsystem: "unlock".to_owned(), key: fresh.unlock_key, lamport_time: 1 };
+
     Ok(Cluster {
         spec: options.spec.clone(),
         root_ca: RootCa {

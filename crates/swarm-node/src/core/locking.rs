@@ -37,6 +37,7 @@ impl Core {
         if !force && self.locked.is_some() {
             return drop(reply.send(Err(messages::leaving_locked())));
         }
+
         let tasks = match TaskFiles::open(&self.context.dir.join("tasks")) {
             Ok((_, tasks, _)) => tasks,
             Err(error) => {
@@ -44,8 +45,10 @@ impl Core {
                 Vec::new()
             }
         };
+
         let runner = self.context.options.runner.clone();
-        (self.locked, self.broken) = (None, None);
+        self.locked = None;
+        self.broken = None;
         let result = self.forget_swarm();
         tokio::spawn(async move {
             for stored in tasks {

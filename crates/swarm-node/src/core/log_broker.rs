@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::{Context, LogRequest};
-use crate::runner::{LogMessage, TaskLogRequest};
+use crate::runner::{LogMessage, LogStream, TaskLogRequest};
 use crate::transport::wire::ManagerFrame;
 use crate::transport::{Connection, TransportError};
 
@@ -38,6 +38,25 @@ struct Reader {
     opened: BTreeSet<TaskId>,
 }
 
+impl Reader {
+    /// Returns a request and a node for each wanted log that isn't open yet, and marks it as open.
+    fn new_logs(&mut self, store: &Store) -> Vec<(NodeId, TaskLogRequest)> {
+        self.opened.retain(|task| store.tasks().get(*task).is_some());
+        let named = self.request.tasks.iter().filter_map(|id| store.tasks().get(*id));
+        let of_services = self.request.services.iter().flat_map(|id| store.service_tasks(*id));
+
+        let mut logs = Vec::new();
+        for task in named.chain(of_services).filter(|task| has_output(task)) {
+            let Some(node) = task.node_id else { continue };
+            let Some(service) = task.service_id else { continue };
+            if self.opened.insert(task.id) {
+                logs.push((node, TaskLogRequest { task: task.id, service, options: self.request.options.clone() }));
+            }
+        }
+        logs
+    }
+}
+
 impl LogBroker {
     /// Adds a client that reads logs. Call `open_streams` afterwards to open the logs that it requested.
     pub fn add(&mut self, request: LogRequest) -> mpsc::Receiver<LogMessage> {
@@ -60,30 +79,14 @@ impl LogBroker {
         if !std::mem::take(&mut self.changed) {
             return Vec::new();
         }
+
         self.readers.retain(|_, reader| !reader.lines.is_closed());
         let mut frames = Vec::new();
         for reader in self.readers.values_mut() {
-            reader.opened.retain(|task| store.tasks().get(*task).is_some());
-            let named = reader.request.tasks.iter().filter_map(|id| store.tasks().get(*id));
-            let service_tasks = reader.request.services.iter().flat_map(|id| store.service_tasks(*id));
-            let tasks: Vec<_> = named.chain(service_tasks).filter(|task| has_output(task)).cloned().collect();
-            for task in tasks {
-                let (Some(node), Some(service)) = (task.node_id, task.service_id) else { continue };
-                if !reader.opened.insert(task.id) {
-                    continue;
-                }
-                let options = reader.request.options.clone();
-                let request = TaskLogRequest { task: task.id, service, options };
+            for (node, request) in reader.new_logs(store) {
                 if node == this {
-                    let mut log = context.options.runner.logs(&request, node);
-                    let lines = reader.lines.clone();
-                    tokio::spawn(async move {
-                        while let Some(line) = until_closed(&lines, log.next()).await.flatten() {
-                            if lines.send(line).await.is_err() {
-                                return;
-                            }
-                        }
-                    });
+                    let log = context.options.runner.logs(&request, node);
+                    tokio::spawn(copy_lines(log, reader.lines.clone()));
                 } else {
                     self.next += 1;
                     self.expected.insert(self.next, (node, reader.lines.clone()));
@@ -91,6 +94,7 @@ impl LogBroker {
                 }
             }
         }
+
         // Drop the readers that didn't ask to follow the logs, so that their channels close when the last stream ends.
         self.readers.retain(|_, reader| reader.request.options.follow);
         frames
@@ -116,6 +120,15 @@ impl LogBroker {
 /// Returns whether the task has, or had, a container.
 fn has_output(task: &Task) -> bool {
     task.node_id.is_some() && task.status.state >= TaskState::Starting && task.status.state != TaskState::Rejected
+}
+
+/// Copies a local log to `lines` until either is closed.
+async fn copy_lines(mut log: LogStream, lines: mpsc::Sender<LogMessage>) {
+    while let Some(line) = until_closed(&lines, log.next()).await.flatten() {
+        if lines.send(line).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Copies log lines from `node`'s connection to `lines` until either is closed.

@@ -1,7 +1,10 @@
 //! Service and task logs. The leader requests the logs from the nodes that run the tasks. Each task's log arrives over
 //! a separate connection, and the leader merges the lines for the client.
 
+use std::sync::Arc;
+
 use futures_util::StreamExt;
+use rustls::ClientConfig;
 use tokio::sync::mpsc;
 
 use super::active_node::ActiveNode;
@@ -18,33 +21,25 @@ impl ActiveNode {
     pub fn logs(&mut self, request: LogRequest, hops: u8, reply: Reply<mpsc::Receiver<LogMessage>>) {
         match self.route(hops) {
             Err(refusal) => drop(reply.send(Err(refusal))),
+
             Ok(Route::Here) => {
                 let Some(managing) = &mut self.managing else { return };
                 let lines = managing.logs.add(request);
-                let store = managing.manager.store();
-                let frames = managing.logs.open_streams(&self.context, store, self.identity.node);
-                for (node, frame) in frames {
-                    managing.open_log(&self.context, node, frame);
-                }
+                managing.open_logs(&self.context);
                 let _ = reply.send(Ok(lines));
             }
+
             Ok(Route::There(leader)) => {
                 let config = self.credentials.borrow().client.clone();
                 tokio::spawn(async move {
-                    let exchange = async {
-                        let mut connection = dial(&leader.addr, config).await?;
-                        let answer: Answer<()> = connection.ask(Request::Logs(Box::new(request)), hops + 1).await?;
-                        Ok((connection, answer))
-                    };
-                    match exchange.await {
-                        Ok((connection, Ok(()))) => {
+                    match request_logs(&leader.addr, config, request, hops + 1).await {
+                        Ok(connection) => {
                             let (lines, receiver) = mpsc::channel(QUEUE);
                             if reply.send(Ok(receiver)).is_ok() {
                                 relay_lines(connection, leader.node_id, lines).await;
                             }
                         }
-                        Ok((_, Err(refusal))) => drop(reply.send(Err(refusal))),
-                        Err(error) => drop(reply.send(Err(unreachable(&error)))),
+                        Err(error) => drop(reply.send(Err(error))),
                     }
                 });
             }
@@ -55,33 +50,43 @@ impl ActiveNode {
     pub fn logs_for(&mut self, request: LogRequest, hops: u8, mut connection: Connection) {
         let (reply, lines) = tokio::sync::oneshot::channel();
         self.logs(request, hops, reply);
+
         tokio::spawn(async move {
             let lines = lines.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
             let answer: Answer<()> = lines.as_ref().map(drop).map_err(Clone::clone);
             if connection.send(&answer).await.is_err() {
                 return;
             }
-            let Ok(lines) = lines else { return };
-            let mut lines = tokio_stream(lines).ready_chunks(64);
-            let (mut sending, mut receiving) = connection.split();
-            loop {
-                let chunk: Vec<LogMessage> = tokio::select! {
-                    chunk = lines.next() => match chunk {
-                        Some(chunk) => chunk,
-                        None => break,
-                    },
-                    // The peer never sends data, so this read only completes when the peer disconnects.
-                    _ = receiving.receive_bytes() => return,
-                };
-                if sending.send(&chunk).await.is_err() {
-                    return;
-                }
+
+            if let Ok(lines) = lines {
+                send_lines(lines, connection).await;
             }
-            sending.close().await;
         });
     }
 }
 
-fn tokio_stream(mut lines: mpsc::Receiver<LogMessage>) -> impl futures_util::Stream<Item = LogMessage> + Unpin {
-    futures_util::stream::poll_fn(move |context| lines.poll_recv(context))
+/// Asks the leader for logs, and returns the connection on which they arrive.
+async fn request_logs(addr: &str, config: Arc<ClientConfig>, request: LogRequest, hops: u8) -> Answer<Connection> {
+    let mut connection = dial(addr, config).await.map_err(|error| unreachable(&error))?;
+    connection.ask::<()>(Request::Logs(Box::new(request)), hops).await.map_err(|error| unreachable(&error))??;
+    Ok(connection)
+}
+
+/// Sends log lines in batches, until they end or the peer disconnects.
+async fn send_lines(mut lines: mpsc::Receiver<LogMessage>, connection: Connection) {
+    let mut batches = futures_util::stream::poll_fn(move |context| lines.poll_recv(context)).ready_chunks(64);
+    let (mut sending, mut receiving) = connection.split();
+
+    loop {
+        let batch = tokio::select! {
+            batch = batches.next() => batch,
+            // The peer never sends data, so this read only completes when the peer disconnects.
+            _ = receiving.receive_bytes() => return,
+        };
+        let Some(batch) = batch else { break };
+        if sending.send(&batch).await.is_err() {
+            return;
+        }
+    }
+    sending.close().await;
 }

@@ -54,6 +54,8 @@ pub(super) struct RunningManager {
 pub(super) enum StartError {
     #[error("the Raft log key must be 32 bytes long")]
     Key,
+    #[error("{}", messages::no_state())]
+    NoState,
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
@@ -67,12 +69,12 @@ struct Session {
     connection: u64,
     peer: dispatcher::AgentNode,
     queue: mpsc::Sender<ManagerFrame>,
-    tasks: [JoinHandle<()>; 2],
+    reading: JoinHandle<()>,
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.tasks[0].abort();
+        self.reading.abort();
         // The Tokio task that writes to the connection isn't aborted. It sends its queued messages, which may say why
         // the session ended, and then exits.
     }
@@ -103,12 +105,8 @@ impl RunningManager {
         known_members: BTreeMap<u64, ManagerPeer>,
         credentials: watch::Receiver<Arc<Credentials>>,
     ) -> Result<Self, StartError> {
-        let key = SealKey::new(&identity.raft_key).ok_or(StartError::Key)?;
-        let dir = context.dir.join("raft");
-        let (log, state, repairs) = RaftLog::open(&dir, key)?;
-        for repair in repairs {
-            warn!("{repair}");
-        }
+        let (log, state) = open_raft_log(context, identity)?;
+
         let raft = identity.raft.clone();
         let config = ManagerConfig { raft_id, node_id: identity.node, raft, seed: seed() };
         let mut manager = Manager::new(context.now(), config, state)?;
@@ -116,9 +114,11 @@ impl RunningManager {
         if let Some(per_node) = context.options.runner.max_tasks() {
             manager.limit_tasks(per_node);
         }
+
         static GENERATION: AtomicU64 = AtomicU64::new(1);
         let generation = GENERATION.fetch_add(1, Ordering::Relaxed);
         let writer = RaftWriter::start(log, generation, context.written.clone()).map_err(StartError::Thread)?;
+
         Ok(Self {
             manager,
             generation,
@@ -143,11 +143,17 @@ impl RunningManager {
         self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader);
     }
 
+    /// Returns the leader, or the only member, which becomes the leader as soon as its first disk write completes.
+    pub fn expected_leader(&self) -> Option<&ManagerPeer> {
+        let members = self.manager.members();
+        let only_member = if members.len() == 1 { members.values().next() } else { None };
+        self.manager.leader().or(only_member)
+    }
+
     /// Writes the initial state of a new swarm.
-    pub fn write_first_state(context: &Context, identity: &Identity, state: &PersistedState) -> Result<(), String> {
-        let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
-        let (mut log, _, _) = RaftLog::open(&context.dir.join("raft"), key).map_err(|error| error.to_string())?;
-        log.write_state(state).map_err(|error| error.to_string())
+    pub fn write_first_state(context: &Context, identity: &Identity, state: &PersistedState) -> Result<(), StartError> {
+        let (mut log, _) = open_raft_log(context, identity)?;
+        Ok(log.write_state(state)?)
     }
 
     /// Rewrites the Raft log so that this manager is the only member, keeping the stored objects and applying `spec`.
@@ -157,21 +163,16 @@ impl RunningManager {
         identity: &Identity,
         raft_id: u64,
         spec: &ClusterSpec,
-    ) -> Result<(), String> {
-        let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
-        let (mut log, state, repairs) =
-            RaftLog::open(&context.dir.join("raft"), key).map_err(|error| error.to_string())?;
-        for repair in repairs {
-            warn!("{repair}");
-        }
+    ) -> Result<(), StartError> {
+        let (mut log, state) = open_raft_log(context, identity)?;
         if state.snapshot.is_none() {
-            return Err(messages::no_state().message);
+            return Err(StartError::NoState);
         }
+
         let config = ManagerConfig { raft_id, node_id: identity.node, raft: spec.raft.clone(), seed: seed() };
         let addr = identity.advertise_addr.to_string();
-        let single_member_state =
-            Manager::state_of_one(context.now(), &config, addr, spec, &state).map_err(|error| error.to_string())?;
-        log.write_state(&single_member_state).map_err(|error| error.to_string())
+        let single_member_state = Manager::state_of_one(context.now(), &config, addr, spec, &state)?;
+        Ok(log.write_state(&single_member_state)?)
     }
 
     /// Returns whether Raft messages from `node` are accepted. A manager that has just joined doesn't know the group's
@@ -201,7 +202,7 @@ impl RunningManager {
     }
 
     /// Registers the recipient of a request's response.
-    pub fn wait(&mut self, request: Result<RequestId, ConsensusError>, waiting: Waiting) -> Result<(), String> {
+    pub fn wait(&mut self, request: Result<RequestId, ConsensusError>, waiting: Waiting) -> Result<(), ConsensusError> {
         match request {
             Ok(request) => {
                 self.waiting.insert(request, waiting);
@@ -209,7 +210,7 @@ impl RunningManager {
             }
             Err(error) => {
                 waiting.fail(ControlError::new(NodeErrorKind::Internal, error.to_string()));
-                Err(error.to_string())
+                Err(error)
             }
         }
     }
@@ -231,11 +232,13 @@ impl RunningManager {
                 return Some(Event::ToOwnAgent(Box::new(message)));
             }
             Output::SendAgent { node, message } => self.send_agent(node, ManagerFrame::Dispatcher(message)),
+
             Output::Answered { request, answer } => {
                 if let Some(waiting) = self.waiting.remove(&request) {
                     waiting.answer(answer);
                 }
             }
+
             Output::Applied(events) => {
                 let time = context.now();
                 for event in events {
@@ -246,6 +249,7 @@ impl RunningManager {
                 self.open_logs(context);
             }
             Output::Replaced => debug!("the store was replaced by a snapshot"),
+
             Output::Leader { leader, this } => {
                 match leader {
                     _ if this => info!("this manager leads the swarm"),
@@ -256,6 +260,7 @@ impl RunningManager {
                 self.links.retain(|raft_id, _| members.is_empty() || members.contains_key(raft_id));
             }
             Output::Removed => return Some(Event::Removed),
+
             Output::RotateNetworkKeys => {
                 info!("rotating the swarm's network keys");
                 if let Err(error) = self.manager.rotate_network_keys(context.now(), super::secrets::random_bytes) {
@@ -271,6 +276,7 @@ impl RunningManager {
             debug!("dropped a Raft message for unknown member {to}");
             return;
         };
+
         if self.links.get(&to).is_none_or(|link| link.addr != member.addr) {
             let link = RaftLink::new(
                 member.addr,
@@ -280,6 +286,7 @@ impl RunningManager {
             );
             self.links.insert(to, link);
         }
+
         if self.links.get(&to).is_none_or(|link| !link.send(bytes)) {
             self.manager.unreachable(to);
         }
@@ -307,10 +314,11 @@ impl RunningManager {
         let (queue, frames) = mpsc::channel(SESSION_QUEUE);
         let (sending, receiving) = connection.split();
         let reading = tokio::spawn(read_session(receiving, peer.node, number, context.clone()));
-        let writing = tokio::spawn(write_session(sending, frames));
+        tokio::spawn(write_session(sending, frames));
+
         let peer = dispatcher::AgentNode { node_id: peer.node, role: peer.role, addr };
         let node = peer.node_id;
-        self.sessions.insert(node, Session { connection: number, peer, queue, tasks: [reading, writing] });
+        self.sessions.insert(node, Session { connection: number, peer, queue, reading });
     }
 
     pub fn agent_message(
@@ -339,14 +347,15 @@ impl RunningManager {
         self.manager.members().values().cloned().collect()
     }
 
-    fn open_logs(&mut self, context: &Context) {
+    /// Opens the task logs that readers are waiting for.
+    pub fn open_logs(&mut self, context: &Context) {
         for (node, frame) in self.logs.open_streams(context, self.manager.store(), self.node) {
             self.open_log(context, node, frame);
         }
     }
 
     /// Requests a task's log from a node. If the node's agent isn't connected, the log stream ends immediately.
-    pub fn open_log(&mut self, context: &Context, node: NodeId, frame: ManagerFrame) {
+    fn open_log(&mut self, context: &Context, node: NodeId, frame: ManagerFrame) {
         let ManagerFrame::LogOpen { stream, .. } = frame else { return };
         if self.has_session(node) {
             self.send_agent(node, frame);
@@ -387,6 +396,16 @@ impl Waiting {
             Self::Group(_, reply) => drop(reply.send(Err(error))),
         }
     }
+}
+
+/// Opens the node's Raft log, and warns about any repairs.
+fn open_raft_log(context: &Context, identity: &Identity) -> Result<(RaftLog, PersistedState), StartError> {
+    let key = SealKey::new(&identity.raft_key).ok_or(StartError::Key)?;
+    let (log, state, repairs) = RaftLog::open(&context.dir.join("raft"), key)?;
+    for repair in repairs {
+        warn!("{repair}");
+    }
+    Ok((log, state))
 }
 
 async fn read_session(mut receiving: Receiving, node: NodeId, connection: u64, context: Context) {

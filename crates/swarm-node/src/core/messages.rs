@@ -107,6 +107,8 @@ pub fn cannot_listen(addr: SocketAddr, error: &std::io::Error) -> String {
 }
 
 /// The leader cannot connect to a new manager.
+///
+/// The new manager recognizes this error by its text, so the text is part of the wire protocol.
 pub const PROSPECTIVE_MEMBER: &str = "could not connect to prospective new cluster member using its advertised address";
 
 /// The join token is invalid or has been rotated.
@@ -176,7 +178,8 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
         }
         // The remaining managers would lose quorum.
         Some((reachable, unreachable)) if reachable <= unreachable + 2 => {
-            let (left, all) = (reachable.saturating_sub(1), reachable + unreachable);
+            let left = reachable.saturating_sub(1);
+            let all = reachable + unreachable;
             message += &format!(
                 "Removing this node leaves {left} managers out of {all}. Without a Raft quorum your swarm will be \
                  inaccessible. "
@@ -185,6 +188,7 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
         Some(_) => {}
         None => message += "Doing so may lose the consensus of your cluster. ",
     }
+
     message += "The only way to restore a swarm that has lost consensus is to reinitialize it with \
                 `--force-new-cluster`. Use `--force` to suppress this message.";
     NodeError::new(NodeErrorKind::Unavailable, message)

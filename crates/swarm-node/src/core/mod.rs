@@ -54,7 +54,6 @@ use swarm_types::{AgentMessage, NodeId, TaskId, Timestamp};
 pub use swarm_types::{InitOptions, JoinOptions, LocalNodeState, LogRequest, SwarmCounts, SwarmInfo};
 use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 pub use handle::NodeHandle;
@@ -65,7 +64,7 @@ use swarm_manager::manager::TICK;
 pub use swarm_manager::store::SwarmEvent;
 
 use crate::agent_io::LinkEvent;
-use crate::clock::Clock;
+use crate::clock::{Clock, sleep_until};
 use crate::runner::{RunnerEvent, TaskRunner};
 use crate::storage::{DirLock, RaftLog, StorageError, Written, create_private_dir};
 use crate::transport::{Incoming, Loss, SWARM_PORT};
@@ -118,6 +117,7 @@ pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), Stora
     let dir = options.state_dir.join("swarm");
     create_private_dir(&options.state_dir)?;
     let lock = DirLock::take(&options.state_dir)?;
+
     let (handle, commands) = NodeHandle::new();
     let (mailbox, loop_events) = mpsc::channel(MAILBOX);
     let (written, writes) = mpsc::unbounded_channel();
@@ -125,11 +125,13 @@ pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), Stora
     let runner_events = options.runner.events();
     let context =
         Context { options: Arc::new(options), dir, mailbox, written, lost, events: handle.event_sender(), epoch: 0 };
+
     let mut core = Core { context, joining: None, active: None, locked: None, broken: None, _lock: lock };
     if let Err(error) = core.restore() {
         error!("failed to restore this node's swarm state: {error}");
         core.broken = Some(error.to_string());
     }
+
     let inputs = Inputs { commands, loop_events, writes, losses, runner_events };
     let running = tokio::spawn(core.run(inputs));
     Ok((handle, running))
@@ -152,7 +154,8 @@ pub(crate) struct Context {
 impl Context {
     /// Runs `work` in the background and delivers its result to the event loop.
     fn spawn(&self, work: impl Future<Output = LoopEvent> + Send + 'static) {
-        let (mailbox, epoch) = (self.mailbox.clone(), self.epoch);
+        let mailbox = self.mailbox.clone();
+        let epoch = self.epoch;
         tokio::spawn(async move {
             let loop_event = work.await;
             let _ = mailbox.send((epoch, loop_event)).await;
@@ -230,6 +233,7 @@ impl Core {
         for repair in repairs {
             warn!("{repair}");
         }
+
         let Some(identity) = identity else {
             if self.has_log_without_identity() {
                 warn!("{}", messages::half_a_backup(&self.context.dir).message);
@@ -243,6 +247,7 @@ impl Core {
             self.locked = Some(identity);
             return Ok(());
         }
+
         info!("node {} is in a swarm", identity.node);
         self.context.epoch += 1;
         self.active = Some(Box::new(ActiveNode::restore(self.context.clone(), identity)?));
@@ -258,6 +263,7 @@ impl Core {
     async fn run(mut self, mut inputs: Inputs) {
         let mut shutdown = None;
         self.settle();
+
         while shutdown.is_none() {
             self.follow_clock();
             let deadline = self.deadline().map(|at| self.context.options.clock.instant(at));
@@ -291,6 +297,7 @@ impl Core {
             }
             self.settle();
         }
+
         // Dropping the active node flushes the Raft log and stops its writer thread.
         drop(self);
         if let Some(reply) = shutdown {
@@ -300,11 +307,8 @@ impl Core {
 
     /// Processes all pending outputs, and deletes the swarm state if the node has left or failed to join.
     fn settle(&mut self) {
-        let turn = match &mut self.active {
-            Some(active) => active.settle(self.context.now()),
-            None => return,
-        };
-        match turn {
+        let Some(active) = &mut self.active else { return };
+        match active.settle(self.context.now()) {
             Turn::Quiet => {}
             Turn::Left(reply) => {
                 let result = self.forget_swarm();
@@ -401,13 +405,14 @@ impl Core {
             let _ = reply.send(Ok(()));
             return;
         }
+
         let Some(active) = &mut self.active else {
             let _ = reply.send(Err(messages::no_swarm()));
             return;
         };
-        match active.leave_warning().filter(|_| !force) {
-            Some(warning) => drop(reply.send(Err(warning))),
-            None => active.leave(self.context.now(), reply),
+        match active.leave_warning() {
+            Some(warning) if !force => drop(reply.send(Err(warning))),
+            _ => active.leave(self.context.now(), reply),
         }
     }
 
@@ -416,16 +421,7 @@ impl Core {
         self.active = None;
         self.context.epoch += 1;
         self.context.options.runner.networks(None);
-        active_node::remove_state(&self.context.dir)
-            .map_err(|error| NodeError::new(NodeErrorKind::Internal, error.to_string()))
-    }
-}
-
-/// Sleeps until `deadline`, or forever if it is `None`.
-async fn sleep_until(deadline: Option<Instant>) {
-    match deadline {
-        Some(deadline) => tokio::time::sleep_until(deadline).await,
-        None => std::future::pending().await,
+        active_node::remove_state(&self.context.dir).map_err(messages::internal)
     }
 }
 

@@ -9,11 +9,11 @@ use tracing::warn;
 
 use super::active_node::ActiveNode;
 use super::forwarding::PendingRequest;
-use super::issuing::{authorities, current_root};
+use super::issuing::{SigningError, authorities, current_root};
 use super::messages::internal;
 use super::secrets::fresh_secrets;
 use super::{LoopEvent, NodeError, NodeErrorKind};
-use crate::ca::{Credentials, Root, external, read_root, root_digest};
+use crate::ca::{Credentials, Root, cfssl, parse_root, root_digest};
 
 /// A requested change of root CA, with the settings that it depends on.
 struct RootChange {
@@ -34,7 +34,9 @@ impl ActiveNode {
     pub(super) fn decide_root(&self, now: Timestamp, mut pending: PendingRequest) -> Option<PendingRequest> {
         let root_change = self.root_change(&mut pending.request);
         let Some(root_change) = root_change else { return Some(pending) };
-        let (mailbox, epoch) = (self.context.mailbox.clone(), self.context.epoch);
+
+        let mailbox = self.context.mailbox.clone();
+        let epoch = self.context.epoch;
         tokio::spawn(async move {
             let decided = root_change.decide(now).await.and_then(|root| Ok(FreshSecrets { root, ..fresh_secrets()? }));
             match decided {
@@ -74,55 +76,39 @@ fn invalid(message: impl std::fmt::Display) -> NodeError {
     NodeError::new(NodeErrorKind::InvalidArgument, message)
 }
 
+fn is_same_root(one: &str, other: &str) -> bool {
+    matches!((root_digest(one), root_digest(other)), (Ok(one), Ok(other)) if one == other)
+}
+
 impl RootChange {
     /// Returns the rotation to start, or `None` if the root CA stays the same.
     async fn decide(self, now: Timestamp) -> Result<Option<RootRotation>, NodeError> {
         let given = self.given.as_ref().filter(|given| !given.certificate.trim().is_empty());
-        if given.is_none() && self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty()) {
+        let has_key = self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty());
+        if has_key && given.is_none() {
             return Err(invalid("if a signing CA key is provided, the signing CA cert must also be provided"));
         }
+
+        // A current root without a key needs an external CA, unless this request supplies that key.
         let current = &self.current;
-        let same = |a: &str, b: &str| root_digest(a).is_ok_and(|a| root_digest(b).is_ok_and(|b| a == b));
-        let is_current = given.is_some_and(|given| same(&given.certificate, &current.certificate));
-        let has_key = given.is_some_and(|given| !given.key.0.trim().is_empty());
+        let is_current = given.is_some_and(|given| is_same_root(&given.certificate, &current.certificate));
         let mut current_authorities = Vec::new();
         if current.key.0.is_empty() && !(is_current && has_key) {
             current_authorities = self.reachable_authorities(&current.certificate, "current").await?;
         }
-        let new = match given {
-            Some(given) => {
-                let root = read_root(given, now).map_err(invalid)?;
-                if !has_key {
-                    self.reachable_authorities(&given.certificate, "desired").await?;
-                }
-                root
-            }
-            None if self.force => Root::create(now).map_err(internal)?,
-            None => {
-                if let Some(next) = current.rotation.as_ref().filter(|next| next.key.0.is_empty()) {
-                    self.reachable_authorities(&next.certificate, "next").await?;
-                }
-                return Ok(None);
-            }
-        };
+
+        let Some(new) = self.desired_root(given, now).await? else { return Ok(None) };
         if is_current {
             return new.replacing(current.digest.clone(), String::new()).map(Some).map_err(internal);
         }
         if current_root(current).public_key().map_err(internal)? == new.public_key().map_err(internal)? {
             return Err(invalid("Cannot update to a cert with an identical key"));
         }
-        let cross_signed = match (current.key.0.is_empty(), new.key.0.is_empty()) {
-            (false, _) => current_root(current).re_sign(&new.certificate).map_err(|error| error.to_string()),
-            (true, true) => {
-                return Err(invalid("rotating from one external CA to a different external CA is not supported"));
-            }
-            (true, false) => self.cross_signed_outside(&new, &current_authorities).await,
-        };
-        let checked = cross_signed.and_then(|found| match new.is_signed_as(&found, &current.certificate, now) {
-            Ok(()) => Ok(found),
-            Err(error) => Err(error.to_string()),
-        });
-        let cross_signed = checked.map_err(|error| {
+        if current.key.0.is_empty() && new.key.0.is_empty() {
+            return Err(invalid("rotating from one external CA to a different external CA is not supported"));
+        }
+
+        let cross_signed = self.cross_sign(&new, &current_authorities, now).await.map_err(|error| {
             warn!("failed to cross-sign the new root certificate: {error}");
             internal(
                 "rpc error: code = Internal desc = unable to generate a cross-signed certificate for root rotation",
@@ -131,10 +117,40 @@ impl RootChange {
         new.replacing(current.digest.clone(), cross_signed).map(Some).map_err(internal)
     }
 
-    async fn cross_signed_outside(&self, root: &Root, authorities: &[String]) -> Result<String, String> {
-        let failed = |error: crate::ca::CaError| error.to_string();
-        let tls = self.credentials.for_authority(&[&self.current.certificate]).map_err(failed)?;
-        external::sign(authorities, &tls, &external::cross_request(root).map_err(failed)?).await
+    /// Returns the root CA that the request asks for, if any. A root without a key must have a reachable external CA.
+    async fn desired_root(&self, given: Option<&GivenRoot>, now: Timestamp) -> Result<Option<Root>, NodeError> {
+        if let Some(given) = given {
+            let root = parse_root(given, now).map_err(invalid)?;
+            if given.key.0.trim().is_empty() {
+                self.reachable_authorities(&given.certificate, "desired").await?;
+            }
+            return Ok(Some(root));
+        }
+        if self.force {
+            return Root::create(now).map(Some).map_err(internal);
+        }
+
+        // A rotation that is in progress must still be able to finish.
+        if let Some(next) = &self.current.rotation
+            && next.key.0.is_empty()
+        {
+            self.reachable_authorities(&next.certificate, "next").await?;
+        }
+        Ok(None)
+    }
+
+    /// Signs the new root with the current one, through its external CAs if the swarm doesn't have its key.
+    async fn cross_sign(&self, new: &Root, authorities: &[String], now: Timestamp) -> Result<String, SigningError> {
+        let cross_signed = if self.current.key.0.is_empty() {
+            let tls = self.credentials.for_authority(&[&self.current.certificate])?;
+            let request = cfssl::cross_request(new)?;
+            cfssl::sign(authorities, &tls, &request).await?
+        } else {
+            current_root(&self.current).re_sign(&new.certificate)?
+        };
+
+        new.is_signed_as(&cross_signed, &self.current.certificate, now)?;
+        Ok(cross_signed)
     }
 
     /// Returns the URLs of the external CAs for `root`, or an error if none of them is reachable.
@@ -142,7 +158,7 @@ impl RootChange {
         let urls = authorities(&self.external, root, &self.current.certificate);
         let tls = self.credentials.for_authority(&[root]).map_err(invalid)?;
         for url in &urls {
-            match external::reach(url, &tls).await {
+            match cfssl::reach(url, &tls).await {
                 Ok(()) => return Ok(urls),
                 Err(error) => warn!("external CA {url} is unreachable or invalid: {error}"),
             }

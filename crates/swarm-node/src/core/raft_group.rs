@@ -37,29 +37,30 @@ impl ActiveNode {
     /// could cost the group its quorum.
     pub fn add_to_group(&mut self, node: NodeId, addr: String, hops: u8, reply: Reply<Joined>) {
         match self.route(hops) {
-            Err(refusal) => drop(reply.send(Err(refusal))),
+            Err(refusal) => return drop(reply.send(Err(refusal))),
             Ok(Route::There(leader)) => {
-                self.forward(leader, Request::JoinGroup { addr, node: Some(node) }, hops, reply);
+                return self.forward(leader, Request::JoinGroup { addr, node: Some(node) }, hops, reply);
             }
-            Ok(Route::Here) => {
-                let Some(managing) = &self.managing else { return };
-                let known = managing.manager.store().nodes().get(node);
-                // Check the node's role in the store, so that a node that is being demoted can't rejoin the Raft group.
-                // Its certificate isn't enough, because the node keeps its manager certificate for a while after it
-                // leaves the group.
-                let is_manager = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
-                if !known.is_some_and(|node| is_manager(node)) {
-                    let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";
-                    let _ = reply.send(Err(NodeError::new(NodeErrorKind::FailedPrecondition, message)));
-                    return;
-                }
-                let config = self.credentials.borrow().client.clone();
-                self.context.spawn(async move {
-                    let result = dial(&addr, config).await.map(drop);
-                    LoopEvent::GroupChecked(Box::new(GroupChecked { node, addr, result, reply }))
-                });
-            }
+            Ok(Route::Here) => {}
         }
+
+        let Some(managing) = &self.managing else { return };
+        let known = managing.manager.store().nodes().get(node);
+        // Check the node's role in the store, so that a node that is being demoted can't rejoin the Raft group.
+        // Its certificate isn't enough, because the node keeps its manager certificate for a while after it
+        // leaves the group.
+        let is_manager = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
+        if !known.is_some_and(|node| is_manager(node)) {
+            let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";
+            let _ = reply.send(Err(NodeError::new(NodeErrorKind::FailedPrecondition, message)));
+            return;
+        }
+
+        let config = self.credentials.borrow().client.clone();
+        self.context.spawn(async move {
+            let result = dial(&addr, config).await.map(drop);
+            LoopEvent::GroupChecked(Box::new(GroupChecked { node, addr, result, reply }))
+        });
     }
 
     pub fn group_checked(&mut self, now: Timestamp, checked: GroupChecked) {
@@ -74,6 +75,7 @@ impl ActiveNode {
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, NO_LEADER)));
             return;
         }
+
         self.with_manager(|managing| {
             let raft = managing.manager.store().cluster().map(|cluster| cluster.spec.raft.clone());
             let pending = managing.manager.add_member(now, node, addr);
@@ -91,7 +93,8 @@ impl ActiveNode {
     /// if the node was demoted and promoted again while it was offline. The other managers then ignore messages from
     /// its old Raft ID.
     fn has_other_raft_id(&self) -> bool {
-        let (Some(facts), Some(own_raft_id)) = (&self.facts, self.identity.raft_id) else { return false };
+        let Some(facts) = &self.facts else { return false };
+        let Some(own_raft_id) = self.identity.raft_id else { return false };
         let raft_id = facts.node.manager_status.as_ref().map(|status| status.raft_id);
         self.managing.is_some() && !self.leads() && self.should_manage() && raft_id != Some(own_raft_id)
     }
@@ -122,6 +125,7 @@ impl ActiveNode {
         if self.group_join.in_flight || (self.managing.is_some() && !self.has_other_raft_id()) {
             return;
         }
+
         self.group_join.in_flight = true;
         let config = self.credentials.borrow().client.clone();
         let own_id = self.identity.node;
@@ -129,6 +133,7 @@ impl ActiveNode {
             Some(addr) => vec![ManagerPeer { node_id: own_id, addr: addr.clone() }],
             None => self.identity.managers.iter().filter(|peer| peer.node_id != own_id).cloned().collect(),
         };
+
         let addr = self.identity.advertise_addr.to_string();
         self.context.spawn(async move {
             let request = || Request::JoinGroup { addr: addr.clone(), node: None };
@@ -141,6 +146,7 @@ impl ActiveNode {
         if self.role() != NodeRole::Manager || self.disk_retry.is_some() {
             return;
         }
+
         let joined = match result {
             Ok(GroupJoined(joined)) => joined,
             Err(error) if self.is_activating() && error.message.contains(messages::PROSPECTIVE_MEMBER) => {
@@ -154,6 +160,8 @@ impl ActiveNode {
             }
         };
         self.group_join.new_cluster_addr = None;
+
+        // A running manager continues, unless it was given a new Raft ID.
         if self.managing.is_some() {
             if self.identity.raft_id == Some(joined.raft_id) {
                 return;
@@ -161,6 +169,8 @@ impl ActiveNode {
             info!("this manager was removed from the Raft group and has rejoined it");
             self.drop_manager(now);
         }
+
+        // A new member starts with an empty log.
         info!("this node is now a manager, with {} others", joined.members.len().saturating_sub(1));
         if let Err(error) = fresh_raft_dir(&self.context.dir.join("raft")) {
             return self.storage_failed(&error);
@@ -170,6 +180,7 @@ impl ActiveNode {
         if let Err(error) = self.identity.store(&self.context.dir) {
             return self.storage_failed(&error);
         }
+
         let credentials = self.credentials.subscribe();
         match RunningManager::restore(&self.context, &self.identity, joined.raft_id, joined.members, credentials) {
             Ok(managing) => self.managing = Some(managing),

@@ -9,8 +9,9 @@ use tracing::{info, warn};
 use super::active_node::ActiveNode;
 use super::forwarding::{Route, ask_any};
 use super::identity::Identity;
+use super::messages::internal;
 use super::renewal_schedule::{MAX_RETRY, Renewal};
-use super::{LoopEvent, NodeError, NodeErrorKind, messages};
+use super::{LoopEvent, NodeError, messages};
 use crate::ca::NewKey;
 use crate::transport::wire::{IssueRequest, Issued, Request};
 use swarm_agent::Input;
@@ -35,9 +36,11 @@ impl ActiveNode {
                 return;
             }
         };
+
         self.renewal.running = true;
         let key = new.key;
         let request = IssueRequest { request: new.request, token: None, availability: Default::default(), node: None };
+
         // The leader issues its own new certificate. Any other manager sends its request over the network, as a worker
         // does. It can't rely on the usual forwarding to the leader, because a manager that has just been demoted may
         // not forward requests and might not know the leader.
@@ -52,6 +55,7 @@ impl ActiveNode {
             });
             return;
         }
+
         let config = self.credentials.borrow().client.clone();
         let own_id = self.identity.node;
         let leader = match route {
@@ -75,11 +79,11 @@ impl ActiveNode {
             self.renewal.retry = (self.renewal.retry * 2).min(MAX_RETRY);
             return;
         }
-        let role = self.role();
-        match (role, self.managing.is_some()) {
-            (NodeRole::Manager, false) => self.manage(),
-            (NodeRole::Worker, _) => self.stop_managing(),
-            _ => {}
+
+        match self.role() {
+            NodeRole::Manager if self.managing.is_none() => self.manage(),
+            NodeRole::Manager => {}
+            NodeRole::Worker => self.stop_managing(),
         }
     }
 
@@ -90,9 +94,11 @@ impl ActiveNode {
         identity.key = key;
         // Prefer the root certificate from the agent's session, because the managers may have announced a new root
         // while this request was in flight.
-        let session_root =
-            self.facts.as_ref().filter(|_| self.agent.in_session()).map(|facts| facts.trust_root.clone());
-        identity.root = session_root.filter(|root| !root.is_empty()).unwrap_or(issued.root);
+        identity.root = match &self.facts {
+            Some(facts) if self.agent.in_session() && !facts.trust_root.is_empty() => facts.trust_root.clone(),
+            _ => issued.root,
+        };
+
         self.take_identity(identity)?;
         info!("installed a new {} certificate", super::managing::role_text(self.role()));
         Ok(())
@@ -113,14 +119,15 @@ impl ActiveNode {
 
     /// Persists an identity with new certificates and starts using them.
     fn take_identity(&mut self, identity: Identity) -> Result<(), NodeError> {
-        let internal = |message: String| NodeError::new(NodeErrorKind::Internal, message);
-        let credentials = identity.credentials().map_err(|error| internal(error.to_string()))?;
+        let credentials = identity.credentials().map_err(internal)?;
         if credentials.facts.peer.node != identity.node {
-            return Err(internal("the managers sent a certificate for another node".to_owned()));
+            return Err(internal("the managers sent a certificate for another node"));
         }
-        identity.store(&self.context.dir).map_err(|error| internal(error.to_string()))?;
+
+        identity.store(&self.context.dir).map_err(internal)?;
         self.identity = identity;
         self.renewal = Renewal::plan(&credentials.facts);
+
         let mut description = self.context.options.runner.description();
         description.tls = credentials.tls_info.clone();
         self.credentials.send_replace(Arc::new(credentials));

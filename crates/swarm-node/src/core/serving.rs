@@ -1,6 +1,8 @@
 //! Serves requests from other nodes on the swarm port, subject to what their certificates allow.
 
-use swarm_types::{NodeRole, Timestamp};
+use std::net::SocketAddr;
+
+use swarm_types::{NodeId, NodeRole, Timestamp};
 use tokio::sync::oneshot;
 use tracing::info;
 
@@ -15,23 +17,14 @@ impl ActiveNode {
     /// Dispatches a request on the swarm port. The listener has already authorized it for the peer's certificate.
     pub fn incoming(&mut self, now: Timestamp, incoming: Incoming) {
         let Incoming { peer, addr, hops, request, mut connection, again } = incoming;
-        if let (Some(peer), Some(managing)) = (&peer, &self.managing)
-            && !managing.knows(peer)
+        if let Some(peer) = &peer
+            && let Err(refusal) = self.check_standing(peer, addr, &request)
         {
-            info!("refused node {} at {addr}: it was removed from the swarm", peer.node);
-            return refuse(connection, messages::removed_node());
+            return refuse(connection, refusal);
         }
-        // Refuse manager-only requests from a demoted manager. Raft requests are exempt, because they are checked
-        // against the member list.
-        if let (Some(peer), Some(managing)) = (&peer, &self.managing)
-            && matches!(request, Request::Control(_) | Request::Logs(_) | Request::Issue(_))
-            && managing.demoted(peer)
-            && !request.allowed(Some(&Peer { role: NodeRole::Worker, ..*peer }))
-        {
-            info!("refused node {} at {addr}: it is no longer a manager", peer.node);
-            return refuse(connection, messages::former_manager(request.name()));
-        }
+
         match (request, peer) {
+            // Requests with one response.
             (Request::Root, _) => {
                 let root: Answer<String> = Ok(self.identity.root.clone());
                 tokio::spawn(async move {
@@ -50,26 +43,11 @@ impl ActiveNode {
                 let reply = reply_over(connection, request.is_read().then_some(again));
                 self.control(now, request, hops, reply);
             }
-            (Request::Raft { from }, Some(peer)) => {
-                if self.managing.as_ref().is_some_and(|managing| managing.manager.has_left_behind(from)) {
-                    return refuse(connection, messages::left_behind());
-                }
-                let (mailbox, epoch) = (self.context.mailbox.clone(), self.context.epoch);
-                while self.raft_readers.try_join_next().is_some() {}
-                self.raft_readers.spawn(async move {
-                    let (_sending, mut receiving) = connection.split();
-                    while let Ok(Some(bytes)) = receiving.receive_bytes().await {
-                        if mailbox.send((epoch, LoopEvent::Raft { from: peer.node, bytes })).await.is_err() {
-                            return;
-                        }
-                    }
-                });
-            }
+
+            // Requests that open a stream.
+            (Request::Raft { from }, Some(peer)) => self.accept_raft(peer.node, from, connection),
             (Request::Session, Some(peer)) => match &mut self.managing {
-                Some(managing) => {
-                    let context = self.context.clone();
-                    managing.add_session(&context, peer, addr.ip().to_string(), connection);
-                }
+                Some(managing) => managing.add_session(&self.context, peer, addr.ip().to_string(), connection),
                 None => refuse(connection, self.not_managing()),
             },
             (Request::Logs(request), Some(_)) => self.logs_for(*request, hops, connection),
@@ -78,8 +56,51 @@ impl ActiveNode {
                     managing.logs.connected(peer.node, stream, connection);
                 }
             }
+
             (_, None) => refuse(connection, messages::removed_node()),
         }
+    }
+
+    /// Refuses a node that has been removed or demoted since its certificate was issued.
+    fn check_standing(&self, peer: &Peer, addr: SocketAddr, request: &Request) -> Result<(), NodeError> {
+        let Some(managing) = &self.managing else { return Ok(()) };
+        if !managing.knows(peer) {
+            info!("refused node {} at {addr}: it was removed from the swarm", peer.node);
+            return Err(messages::removed_node());
+        }
+
+        // A demoted manager may do what a worker may. Raft requests are exempt, because they are checked against the
+        // member list.
+        let as_worker = Peer { role: NodeRole::Worker, ..*peer };
+        if matches!(request, Request::Control(_) | Request::Logs(_) | Request::Issue(_))
+            && managing.demoted(peer)
+            && !request.allowed(Some(&as_worker))
+        {
+            info!("refused node {} at {addr}: it is no longer a manager", peer.node);
+            return Err(messages::former_manager(request.name()));
+        }
+        Ok(())
+    }
+
+    /// Passes another manager's Raft messages to the event loop, until the connection closes.
+    fn accept_raft(&mut self, node: NodeId, raft_id: u64, connection: Connection) {
+        if self.managing.as_ref().is_some_and(|managing| managing.manager.has_left_behind(raft_id)) {
+            return refuse(connection, messages::left_behind());
+        }
+
+        // Forget the readers that have finished.
+        while self.raft_readers.try_join_next().is_some() {}
+
+        let mailbox = self.context.mailbox.clone();
+        let epoch = self.context.epoch;
+        self.raft_readers.spawn(async move {
+            let (_sending, mut receiving) = connection.split();
+            while let Ok(Some(bytes)) = receiving.receive_bytes().await {
+                if mailbox.send((epoch, LoopEvent::Raft { from: node, bytes })).await.is_err() {
+                    return;
+                }
+            }
+        });
     }
 }
 

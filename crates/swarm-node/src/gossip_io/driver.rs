@@ -1,6 +1,8 @@
 //! The Tokio task that drives a node's gossip state machine with commands, packets, keys and timers.
 
+use std::io;
 use std::net::SocketAddr;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use tokio::time::Instant;
 
 use super::sealing::{Keyring, OVERHEAD, Transport};
 use super::streams::Streams;
-use crate::clock::Clock;
+use crate::clock::{Clock, sleep_until};
 
 /// The maximum number of commands or packets handled before the resulting output is sent.
 const BATCH: usize = 256;
@@ -84,9 +86,11 @@ impl Driver {
         let mut state = LoopState::default();
         let mut packet = vec![0; 64 << 10];
         let mut overdue = 0;
+
         loop {
             self.process_outputs(&random).await;
             self.reply_and_warn(&mut state);
+
             let wake = self.gossip.poll_timeout().map(|at| self.clock.instant(at));
             // Handle waiting packets before overdue timers, so that a node isn't declared dead while its reply is still
             // unread. Limit how long the timers are postponed, so that a flood of packets can't starve them.
@@ -95,34 +99,16 @@ impl Driver {
                 self.gossip.tick(self.clock.now());
                 continue;
             }
+
             tokio::select! {
                 biased;
                 command = self.commands.recv() => {
                     let Some(command) = command else { return };
-                    if self.command(command, &mut state, &random).await {
+                    if self.command_batch(command, &mut state, &random).await.is_break() {
                         return;
                     }
-                    for _ in 1..BATCH {
-                        let Ok(command) = self.commands.try_recv() else { break };
-                        if self.command(command, &mut state, &random).await {
-                            return;
-                        }
-                    }
                 }
-                received = self.udp.recv_from(&mut packet) => {
-                    let mut received = received;
-                    for _ in 0..BATCH {
-                        match received {
-                            Ok((length, from)) => self.datagram(from, packet.get(..length).unwrap_or_default(), &mut state),
-                            Err(ref error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
-                            Err(error) => {
-                                tracing::debug!(%error, "cannot receive gossip");
-                                break;
-                            }
-                        }
-                        received = self.udp.try_recv_from(&mut packet);
-                    }
-                }
+                received = self.udp.recv_from(&mut packet) => self.datagram_batch(received, &mut packet, &mut state),
                 Some((from, sealed)) = self.arrived.recv() => {
                     if let Some(bytes) = self.open(Transport::Stream, from, sealed, &mut state) {
                         self.gossip.handle(self.clock.now(), Input::Stream { from, bytes });
@@ -133,8 +119,38 @@ impl Driver {
         }
     }
 
-    /// Handles a command. Returns `true` if the gossip driver should exit.
-    async fn command(&mut self, command: Command, state: &mut LoopState, random: &SystemRandom) -> bool {
+    /// Handles a command and those that are queued behind it.
+    async fn command_batch(&mut self, first: Command, state: &mut LoopState, random: &SystemRandom) -> ControlFlow<()> {
+        self.command(first, state, random).await?;
+        for _ in 1..BATCH {
+            let Ok(command) = self.commands.try_recv() else { break };
+            self.command(command, state, random).await?;
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Handles the datagram that was `received` into `packet`, and those that are queued behind it.
+    fn datagram_batch(
+        &mut self,
+        mut received: io::Result<(usize, SocketAddr)>,
+        packet: &mut [u8],
+        state: &mut LoopState,
+    ) {
+        for _ in 0..BATCH {
+            match received {
+                Ok((length, from)) => self.datagram(from, packet.get(..length).unwrap_or_default(), state),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                Err(error) => {
+                    tracing::debug!(%error, "cannot receive gossip");
+                    break;
+                }
+            }
+            received = self.udp.try_recv_from(packet);
+        }
+    }
+
+    /// Handles a command. Breaks if the gossip driver should exit.
+    async fn command(&mut self, command: Command, state: &mut LoopState, random: &SystemRandom) -> ControlFlow<()> {
         match command {
             Command::Input(input) => {
                 if let Input::Seeds(seeds) = &input {
@@ -142,6 +158,7 @@ impl Driver {
                 }
                 self.gossip.handle(self.clock.now(), input);
             }
+
             Command::Keys(keys) => {
                 let could_seal = self.keys.can_seal();
                 self.keys = Keyring::new(&keys);
@@ -151,15 +168,16 @@ impl Driver {
                     self.gossip.handle(self.clock.now(), Input::Seeds(state.seeds.clone()));
                 }
             }
+
             Command::Settled(network, id, reply) => state.waiting.push((network, id, reply)),
             Command::Leave(reply) => {
                 self.gossip.handle(self.clock.now(), Input::Leave);
                 self.process_outputs(random).await;
                 let _ = reply.send(());
-                return true;
+                return ControlFlow::Break(());
             }
         }
-        false
+        ControlFlow::Continue(())
     }
 
     fn datagram(&mut self, from: SocketAddr, sealed: &[u8], state: &mut LoopState) {
@@ -215,15 +233,14 @@ impl Driver {
 
     /// Replies to each waiting caller whose record the peers have now acknowledged. Also logs new errors.
     fn reply_and_warn(&self, state: &mut LoopState) {
-        let settled = |network: &NetworkId, id: &String| self.gossip.acknowledged(*network, id);
-        let waiting = std::mem::take(&mut state.waiting);
-        for (network, id, reply) in waiting {
-            if settled(&network, &id) {
+        for (network, id, reply) in std::mem::take(&mut state.waiting) {
+            if self.gossip.acknowledged(network, &id) {
                 let _ = reply.send(());
             } else if !reply.is_closed() {
                 state.waiting.push((network, id, reply));
             }
         }
+
         let stats = self.gossip.stats();
         if stats.refused > state.stats.refused && state.refused.is_due() {
             let count = stats.refused;
@@ -239,12 +256,5 @@ impl Driver {
             );
         }
         state.stats = stats;
-    }
-}
-
-async fn sleep_until(wake: Option<Instant>) {
-    match wake {
-        Some(at) => tokio::time::sleep_until(at).await,
-        None => std::future::pending().await,
     }
 }

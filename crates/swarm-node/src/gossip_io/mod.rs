@@ -73,6 +73,7 @@ impl GossipHandle {
             me.addr.set_port(udp.local_addr()?.port());
         }
         let addr = me.addr;
+
         let mut seed = [0; 8];
         SystemRandom::new()
             .fill(&mut seed)
@@ -80,11 +81,13 @@ impl GossipHandle {
         let clock = Clock::default();
         let timings = Timings::default().calmer(calm());
         let gossip = Gossip::new(clock.now(), Config { me, seed: u64::from_le_bytes(seed), timings });
+
         let (commands, commanded) = mpsc::unbounded_channel();
         let (events, event_receiver) = mpsc::unbounded_channel();
         let (arrivals, arrived) = mpsc::channel(STREAM_QUEUE);
         let unopened = Arc::new(AtomicU64::new(0));
         tokio::spawn(streams::listen(tcp, arrivals));
+
         let driver = Driver {
             gossip,
             clock,

@@ -53,7 +53,8 @@ impl hkdf::KeyType for Length {
 /// secrets of any length (managers generate 16 bytes, as in SwarmKit) and makes the key specific to gossip.
 fn derive(secret: &[u8]) -> Option<(KeyId, LessSafeKey)> {
     let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab gossip 2").extract(secret);
-    let (mut id, mut key) = ([0; KEY_ID], [0; 32]);
+    let mut id = [0; KEY_ID];
+    let mut key = [0; 32];
     root.expand(&[b"id"], Length(KEY_ID)).ok()?.fill(&mut id).ok()?;
     root.expand(&[b"key"], Length(32)).ok()?.fill(&mut key).ok()?;
     Some((id, LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key).ok()?)))
@@ -96,11 +97,13 @@ impl Keyring {
         let key = self.keys.get(&id)?;
         let mut nonce = [0; NONCE_LEN];
         random.fill(&mut nonce).ok()?;
+
         let mut sealed = Vec::with_capacity(payload.len() + OVERHEAD);
         sealed.push(VERSION);
         sealed.extend_from_slice(&id);
         sealed.extend_from_slice(&nonce);
         let aad = aad(transport, &sealed);
+
         sealed.extend_from_slice(payload);
         let tag = key
             .seal_in_place_separate_tag(Nonce::assume_unique_for_key(nonce), Aad::from(aad), sealed.get_mut(HEAD..)?)

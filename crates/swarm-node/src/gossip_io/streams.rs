@@ -47,6 +47,7 @@ pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketA
                 continue;
             }
         };
+
         // Close connections over the limit immediately. The sender retries later.
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let arrived = arrived.clone();
@@ -71,6 +72,7 @@ async fn receive(mut stream: TcpStream) -> io::Result<Vec<u8>> {
     if !(OVERHEAD..=MAX_STREAM + OVERHEAD).contains(&length) {
         return Err(io::Error::new(io::ErrorKind::InvalidData, format!("invalid payload length: {length} bytes")));
     }
+
     let mut sealed = Vec::new();
     while sealed.len() < length {
         let rest = u64::try_from(length - sealed.len()).unwrap_or(CHUNK);
@@ -98,30 +100,42 @@ impl Streams {
     /// Sends a payload in the background. If a connection limit is reached or the peer doesn't respond, the payload is
     /// dropped, and gossip retransmits it later.
     pub(super) fn send(&self, to: SocketAddr, sealed: Vec<u8>) {
-        {
-            let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
-            if busy.values().sum::<usize>() >= MAX_CONNECTIONS
-                || busy.get(&to).is_some_and(|n| *n >= MAX_CONNECTIONS_PER_PEER)
-            {
-                return;
-            }
-            *busy.entry(to).or_default() += 1;
+        if !self.reserve(to) {
+            return;
         }
+
         let this = self.clone();
         tokio::spawn(async move {
-            let sent = async {
-                let mut stream = timeout(CONNECT_TIMEOUT, this.connect(to)).await??;
-                timeout(TRANSFER_TIMEOUT, transfer(&mut stream, &sealed)).await?
-            };
-            if let Err::<(), io::Error>(error) = sent.await {
+            if let Err(error) = this.deliver(to, &sealed).await {
                 tracing::debug!(%to, %error, "failed to send a gossip stream");
             }
-            let mut busy = this.busy.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(n) = busy.get_mut(&to) {
-                *n -= 1;
-            }
-            busy.retain(|_, n| *n > 0);
+            this.release(to);
         });
+    }
+
+    /// Counts a new connection. Returns `false` if it would exceed a limit.
+    fn reserve(&self, to: SocketAddr) -> bool {
+        let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        let total: usize = busy.values().sum();
+        let to_peer = busy.get(&to).copied().unwrap_or(0);
+        if total >= MAX_CONNECTIONS || to_peer >= MAX_CONNECTIONS_PER_PEER {
+            return false;
+        }
+        busy.insert(to, to_peer + 1);
+        true
+    }
+
+    fn release(&self, to: SocketAddr) {
+        let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(count) = busy.get_mut(&to) {
+            *count -= 1;
+        }
+        busy.retain(|_, count| *count > 0);
+    }
+
+    async fn deliver(&self, to: SocketAddr, sealed: &[u8]) -> io::Result<()> {
+        let mut stream = timeout(CONNECT_TIMEOUT, self.connect(to)).await??;
+        timeout(TRANSFER_TIMEOUT, transfer(&mut stream, sealed)).await?
     }
 
     async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {

@@ -107,6 +107,7 @@ async fn a_thousand_records_of_five_nodes_converge() {
         node.until("all records are known", |node| node.records.len() == 800).await;
     }
     println!("1,000 records on 5 nodes converged in {:?}", started.elapsed());
+
     for (n, node) in nodes.iter().enumerate() {
         (0..200).for_each(|i| node.handle.withdraw(NETWORK, format!("{n}-{i}")));
     }
@@ -127,6 +128,7 @@ async fn a_settled_record_has_reached_all_nodes() {
         }
         assert_eq!(node.records.len(), 1);
     }
+
     // If the peers are unreachable, the wait for their acknowledgements ends at the time limit.
     let silent: Vec<GossipHandle> = nodes.drain(1..).map(|node| node.handle).collect();
     drop(silent);
@@ -144,17 +146,20 @@ async fn a_node_with_the_wrong_key_is_ignored() {
     stranger.handle.publish(record("evil"));
     let addr = stranger.handle.addr();
     nodes[0].handle.seeds(vec![addr]);
+
     let both_rejected = async {
         while nodes[0].handle.unopened() == 0 || stranger.handle.unopened() == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::time::timeout(LIMIT, both_rejected).await.unwrap();
+
     // Gossip between the other nodes is unaffected.
     nodes[1].handle.publish(record("good"));
     nodes[0].until("the member's record arrives", |node| node.records.len() == 1).await;
     assert_eq!((nodes[0].peers.len(), stranger.peers.len()), (1, 0));
     assert!(stranger.events.try_recv().is_err());
+
     // With the right key, the node can join.
     stranger.handle.keys(vec![key(1, 1)]);
     stranger.until("it joins", |node| node.peers.len() == 2 && node.records.len() == 1).await;
@@ -172,6 +177,7 @@ async fn nothing_is_sent_until_keys_arrive() {
     nodes[0].until("the member's record arrives", |node| node.records.len() == 1).await;
     let silence = tokio::time::timeout(Duration::from_millis(1500), listener.recv(&mut [0; 2000])).await;
     assert!(silence.is_err(), "something was sent without a key");
+
     late.handle.keys(vec![key(1, 1)]);
     tokio::time::timeout(LIMIT, listener.recv(&mut [0; 2000])).await.unwrap().unwrap();
     late.until("it joins", |node| node.peers.len() == 2 && node.records.len() == 1).await;
@@ -206,13 +212,16 @@ async fn leaving_notifies_peers_and_frees_the_port() {
     let addr = leaver.handle.addr();
     let clone = leaver.handle.clone();
     leaver.handle.leave().await;
+
     for node in &mut nodes {
         node.until("it is gone", |node| node.peers.len() == 1 && node.records.is_empty()).await;
     }
+
     // Calls on the remaining handles do nothing and don't hang.
     clone.publish(record("b"));
     clone.settled(NETWORK, "b".into(), LIMIT).await;
     clone.leave().await;
+
     let free = async {
         while bind(LOCALHOST, addr.port()).await.is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -238,6 +247,7 @@ async fn garbage_on_the_ports_is_ignored() {
     for length in [0, 1, 20, 37, 1500, 60_000] {
         noise.send_to(&vec![1; length], addr).await.unwrap();
     }
+
     let mut held = Vec::new();
     // Open more connections than the limit allows, with oversized, invalid, truncated and empty payloads.
     for (prefix, body) in [(u32::MAX, 10), (100, 100), (100, 10), (0, 0)] {
@@ -248,9 +258,11 @@ async fn garbage_on_the_ports_is_ignored() {
             held.push(stream);
         }
     }
+
     // Datagrams keep working meanwhile, and streams work again once those connections are closed.
     nodes[1].handle.publish(record("a"));
     nodes[0].until("a datagram arrives", |node| node.records.len() == 1).await;
+
     drop(held);
     let mut large = record("large");
     large.aliases = (0..100).map(|n| format!("{n}-{}", "x".repeat(100))).collect();

@@ -26,6 +26,7 @@ pub fn task_networks(task: &Task, networks: &[Arc<Network>]) -> Result<TaskNetwo
             found.local = Some(name);
             continue;
         }
+
         found.swarm.push(SwarmAttachment {
             network: network.id,
             name,
@@ -42,20 +43,19 @@ pub fn task_networks(task: &Task, networks: &[Arc<Network>]) -> Result<TaskNetwo
 /// Returns the service details that gossip advertises for a task on one network, or `None` for a standalone container.
 fn binding(task: &Task, network: &Network, aliases: &[String]) -> Option<ServiceBinding> {
     let id = task.service_id?;
-    let endpoint = task.endpoint.as_deref();
-    let by_address = endpoint.is_none_or(|endpoint| endpoint.spec.mode == EndpointMode::Vip);
-    let virtual_ips = endpoint
-        .into_iter()
-        .flat_map(|endpoint| &endpoint.virtual_ips)
-        .filter(|vip| by_address && vip.network_id == network.id)
-        .map(|vip| vip.address.address)
-        .collect();
-    let ports = endpoint
-        .into_iter()
-        .flat_map(|endpoint| &endpoint.ports)
-        .filter(|port| network.spec.ingress && port.publish_mode == PublishMode::Ingress)
-        .cloned()
-        .collect();
+
+    let mut virtual_ips = Vec::new();
+    let mut ports = Vec::new();
+    if let Some(endpoint) = &task.endpoint {
+        if endpoint.spec.mode == EndpointMode::Vip {
+            let on_network = endpoint.virtual_ips.iter().filter(|vip| vip.network_id == network.id);
+            virtual_ips.extend(on_network.map(|vip| vip.address.address));
+        }
+        if network.spec.ingress {
+            ports.extend(endpoint.ports.iter().filter(|port| port.publish_mode == PublishMode::Ingress).cloned());
+        }
+    }
+
     Some(ServiceBinding {
         id,
         name: task.service_annotations.name.clone(),

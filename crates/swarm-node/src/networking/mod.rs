@@ -27,7 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use attachments::{TaskNetworks, task_networks};
 pub use facts::NetworkFacts;
-use reconciler::{Command, NetworkReconciler};
+use reconciler::{Command, JoinError, NetworkReconciler};
 
 /// The operations that swarm networks need from the node's local networks.
 pub trait Gateway: Send + Sync + 'static {
@@ -83,7 +83,7 @@ impl Networking {
     pub async fn join(&self, joining: JoiningContainer) -> Result<(), String> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(Command::Join(Box::new(joining), reply));
-        answer.await.unwrap_or_else(|_| Err("the node is shutting down".to_owned()))
+        answer.await.unwrap_or(Err(JoinError::ShuttingDown)).map_err(|error| error.to_string())
     }
 
     /// Adds a container to its service's load balancer, or removes it. Calls take effect in order.

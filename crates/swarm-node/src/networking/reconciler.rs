@@ -5,6 +5,7 @@
 //! therefore doesn't matter, and a retry repairs any failure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,11 +53,40 @@ const DRAIN_DELAY: Duration = Duration::from_millis(500);
 /// A request to the reconciler.
 pub(super) enum Command {
     Facts(Option<Box<NetworkFacts>>),
-    Join(Box<JoiningContainer>, oneshot::Sender<Result<(), String>>),
+    Join(Box<JoiningContainer>, oneshot::Sender<Result<(), JoinError>>),
     Serve { container: String, serving: bool, done: oneshot::Sender<()> },
     Leave { container: String, network: Option<NetworkId>, done: oneshot::Sender<()> },
     Status(NetworkId, oneshot::Sender<Option<NetworkStatus>>),
     Known(oneshot::Sender<Vec<Arc<Network>>>),
+}
+
+/// Why a container couldn't join its networks.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum JoinError {
+    #[error("the node is shutting down")]
+    ShuttingDown,
+    #[error("this node is not part of a swarm")]
+    NoSwarm,
+    #[error("network {name}: {source}")]
+    Network { name: String, source: NetworkError },
+}
+
+/// Why a change to one network failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NetworkError {
+    #[error("this node has not received the network from the managers")]
+    Unknown,
+    #[error("overlay networks are unavailable on this machine; run `swarmlab doctor`")]
+    NoDriver,
+    #[error("the container was not assigned an IPv4 address")]
+    NoAddress,
+    #[error(transparent)]
+    Plan(#[from] plan::Unusable),
+    #[error(transparent)]
+    Driver(#[from] overlay_network::NetError),
+    /// A message from the [`Gateway`].
+    #[error("{0}")]
+    Gateway(String),
 }
 
 /// Reconciles the data plane with the desired state of the node's networks.
@@ -69,7 +99,7 @@ pub(super) struct NetworkReconciler {
     driver: Option<OverlayDriver>,
     gossip: Option<GossipHandle>,
     events: Option<mpsc::UnboundedReceiver<Event>>,
-    records: BTreeMap<NodeId, BTreeMap<(NetworkId, String), EndpointRecord>>,
+    records: Records,
     peers: BTreeMap<NodeId, NetworkPeer>,
     local: BTreeMap<String, JoiningContainer>,
     /// The networks that need to be reconciled.
@@ -82,7 +112,7 @@ pub(super) struct NetworkReconciler {
     /// The ingress rules that were last applied through [`Gateway`]. `None` if they may no longer be in place.
     ingress_rules: Option<Option<IngressRules>>,
     /// Replies to send once the data plane is up to date.
-    waiting: Vec<oneshot::Sender<Result<(), String>>>,
+    waiting: Vec<oneshot::Sender<Result<(), JoinError>>>,
     retry: bool,
     /// The time before which the data plane must not be reconciled.
     hold_until: Option<tokio::time::Instant>,
@@ -121,6 +151,7 @@ impl NetworkReconciler {
             self.apply_facts(Box::new(facts)).await;
             self.reconcile().await;
         }
+
         let mut audit = tokio::time::interval_at(tokio::time::Instant::now() + AUDIT_INTERVAL, AUDIT_INTERVAL);
         audit.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -134,6 +165,7 @@ impl NetworkReconciler {
                 () = tokio::time::sleep(RETRY), if self.retry => {}
                 _ = audit.tick() => self.audit(),
             }
+
             // Drain all pending commands and events first, so that a burst needs only one pass over the data plane.
             loop {
                 if let Ok(command) = inbox.try_recv() {
@@ -152,7 +184,9 @@ impl NetworkReconciler {
     fn audit(&mut self) {
         self.verified.clear();
         self.dirty.extend(self.present.iter().copied());
-        self.ingress_rules = self.ingress_rules.take().filter(Option::is_none);
+        if matches!(self.ingress_rules, Some(Some(_))) {
+            self.ingress_rules = None;
+        }
         self.sweep = true;
     }
 
@@ -161,14 +195,17 @@ impl NetworkReconciler {
     /// A daemon that crashes before it removes a deleted network leaves such a namespace behind. The cleanup doesn't
     /// run until the first full reconciliation (`audit`), by which time the running containers have been recovered.
     async fn sweep(&mut self) -> Result<(), overlay_network::NetError> {
-        let (Some(facts), Some(driver)) = (&self.facts, &mut self.driver) else { return Ok(()) };
+        let Some(facts) = &self.facts else { return Ok(()) };
         let known = facts.networks.iter().map(|network| network.id);
-        let used = self
-            .local
-            .values()
-            .flat_map(|joining| joining.attachments.iter().map(|(attachment, _)| attachment.network));
-        let keep = known.chain(used).chain(self.present.iter().copied()).map(|id| id.to_string()).collect();
+        let keep =
+            known.chain(self.used_networks()).chain(self.present.iter().copied()).map(|id| id.to_string()).collect();
+        let Some(driver) = &mut self.driver else { return Ok(()) };
         driver.retain(&keep).await
+    }
+
+    /// Returns the networks that local containers are attached to.
+    fn used_networks(&self) -> impl Iterator<Item = NetworkId> {
+        self.local.values().flat_map(|joining| &joining.attachments).map(|(attachment, _)| attachment.network)
     }
 
     async fn command(&mut self, command: Command) {
@@ -185,6 +222,7 @@ impl NetworkReconciler {
                 self.leave(&container, network).await;
                 let _ = done.send(());
             }
+
             Command::Status(network, reply) => drop(reply.send(self.status(network))),
             Command::Known(reply) => {
                 let known = self.facts.as_ref().map(|facts| facts.networks.clone());
@@ -223,8 +261,9 @@ impl NetworkReconciler {
         if let Some(driver) = &mut self.driver {
             driver.set_secrets(in_use(&facts.keys, ENCRYPTION));
         }
+
         let seeds = facts.managers.iter().filter(|ip| **ip != facts.address);
-        let seeds = seeds.map(|ip| std::net::SocketAddr::new(*ip, GOSSIP_PORT)).collect();
+        let seeds = seeds.map(|ip| SocketAddr::new(*ip, GOSSIP_PORT)).collect();
         match &self.gossip {
             Some(gossip) => {
                 gossip.keys(facts.keys.clone());
@@ -232,13 +271,20 @@ impl NetworkReconciler {
             }
             None => self.start_gossip(&facts, seeds).await,
         }
+
+        // Reconcile the networks of both the old and the new configuration.
+        let before = self.facts.take();
         self.verified.clear();
-        let before = self.facts.replace(facts);
-        let Some(facts) = &self.facts else { return };
-        let old = before.iter().flat_map(|facts| &facts.networks).map(|network| network.id);
-        self.dirty.extend(facts.networks.iter().map(|network| network.id).chain(old));
+        self.dirty.extend(before.iter().flat_map(|before| &before.networks).map(|network| network.id));
+        self.dirty.extend(facts.networks.iter().map(|network| network.id));
+        self.announce_load_balancers(before.as_deref(), &facts);
+        self.facts = Some(facts);
+    }
+
+    /// Announces this node's new or changed load balancer addresses, and withdraws those that it no longer has.
+    fn announce_load_balancers(&mut self, before: Option<&NetworkFacts>, facts: &NetworkFacts) {
         for (id, attachment) in &facts.attachments {
-            let known = before.as_ref().and_then(|before| before.attachments.get(id));
+            let known = before.and_then(|before| before.attachments.get(id));
             if known != Some(attachment) {
                 let record = EndpointRecord {
                     network: *id,
@@ -253,23 +299,25 @@ impl NetworkReconciler {
                 publish(&self.gossip, &mut self.records, facts.node, record);
             }
         }
+
         let gone = before.iter().flat_map(|before| before.attachments.keys());
         for id in gone.filter(|id| !facts.attachments.contains_key(id)) {
             withdraw(&self.gossip, &mut self.records, facts.node, *id, &balancer_id(facts.node));
         }
     }
 
-    async fn start_gossip(&mut self, facts: &NetworkFacts, seeds: Vec<std::net::SocketAddr>) {
+    async fn start_gossip(&mut self, facts: &NetworkFacts, seeds: Vec<SocketAddr>) {
         let me = NetworkPeer {
             id: facts.node,
             name: facts.name.clone(),
-            addr: std::net::SocketAddr::new(facts.address, GOSSIP_PORT),
+            addr: SocketAddr::new(facts.address, GOSSIP_PORT),
             data_path: facts.data_path,
         };
         self.peers.insert(facts.node, me.clone());
+
         let wildcard = match facts.address {
-            std::net::IpAddr::V4(_) => std::net::IpAddr::from([0, 0, 0, 0]),
-            std::net::IpAddr::V6(_) => std::net::Ipv6Addr::UNSPECIFIED.into(),
+            IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
         };
         match GossipHandle::start(me, wildcard, GOSSIP_PORT, facts.keys.clone()).await {
             Ok((gossip, events)) => {
@@ -277,7 +325,8 @@ impl NetworkReconciler {
                 for record in self.records.values().flat_map(BTreeMap::values) {
                     gossip.publish(record.clone());
                 }
-                (self.gossip, self.events) = (Some(gossip), Some(events));
+                self.gossip = Some(gossip);
+                self.events = Some(events);
             }
             Err(error) => {
                 warn!("failed to listen on gossip port {GOSSIP_PORT}: {error}; retrying");
@@ -294,6 +343,7 @@ impl NetworkReconciler {
         for network in std::mem::take(&mut self.present) {
             self.dns.update(|names| names.remove_network(&network.to_string()));
         }
+
         if let Some(gossip) = self.gossip.take() {
             gossip.leave().await;
         }
@@ -303,6 +353,7 @@ impl NetworkReconciler {
         self.dirty.clear();
         self.verified.clear();
         self.facts = None;
+
         self.apply_ingress_rules(None).await;
         self.gateway.release_ingress();
         if let Some(mut driver) = self.driver.take()
@@ -310,6 +361,7 @@ impl NetworkReconciler {
         {
             warn!("failed to remove the overlay networks: {error}");
         }
+
         if let Err(error) = self.file.remove() {
             warn!("{error}");
         }
@@ -319,20 +371,26 @@ impl NetworkReconciler {
         match event {
             Event::Up(peer) => {
                 info!("node {} ({}) joined the gossip cluster", peer.name, peer.id);
-                self.dirty.extend(self.records.get(&peer.id).into_iter().flatten().map(|((network, _), _)| *network));
+                if let Some(records) = self.records.get(&peer.id) {
+                    self.dirty.extend(records.keys().map(|(network, _)| *network));
+                }
                 self.peers.insert(peer.id, peer);
             }
+
             Event::Down(node) => {
                 if let Some(peer) = self.peers.remove(&node) {
                     info!("node {} ({node}) left the gossip cluster", peer.name);
                 }
-                let gone = self.records.remove(&node);
-                self.dirty.extend(gone.into_iter().flatten().map(|((network, _), _)| network));
+                if let Some(records) = self.records.remove(&node) {
+                    self.dirty.extend(records.keys().map(|(network, _)| *network));
+                }
             }
+
             Event::Changed { owner, record } => {
                 self.dirty.insert(record.network);
                 self.records.entry(owner).or_default().insert((record.network, record.id.clone()), record);
             }
+
             Event::Removed { owner, network, id } => {
                 self.dirty.insert(network);
                 if let Some(records) = self.records.get_mut(&owner) {
@@ -342,10 +400,11 @@ impl NetworkReconciler {
         }
     }
 
-    async fn join(&mut self, mut joining: JoiningContainer) -> Result<(), String> {
+    async fn join(&mut self, mut joining: JoiningContainer) -> Result<(), JoinError> {
         let mut joined = Ok(());
         let before = self.local.get(&joining.container).into_iter().flat_map(|known| &known.attachments);
         let mut attached: BTreeSet<NetworkId> = before.map(|(attachment, _)| attachment.network).collect();
+
         for (attachment, interface) in &joining.attachments {
             joined = self.attach(&joining, attachment, interface).await;
             if joined.is_err() {
@@ -354,6 +413,7 @@ impl NetworkReconciler {
             }
             attached.insert(attachment.network);
         }
+
         // Record the attachments that succeeded even if others failed, because `leave` only undoes what is recorded
         // here.
         joining.attachments.retain(|(attachment, _)| attached.contains(&attachment.network));
@@ -369,15 +429,15 @@ impl NetworkReconciler {
         joining: &JoiningContainer,
         attachment: &SwarmAttachment,
         interface: &str,
-    ) -> Result<(), String> {
-        let Some(facts) = &self.facts else { return Err("this node is not part of a swarm".to_owned()) };
+    ) -> Result<(), JoinError> {
+        let Some(facts) = &self.facts else { return Err(JoinError::NoSwarm) };
         let node = facts.node;
         let id = attachment.network;
-        let named = |error: String| format!("network {}: {error}", attachment.name);
-        self.ensure(id).await.map_err(named)?;
+        let failed = |source| JoinError::Network { name: attachment.name.clone(), source };
+        self.ensure(id).await.map_err(failed)?;
+
         let hosts: Vec<_> = attachment.addresses.iter().map(|cidr| cidr.address).collect();
-        let mac =
-            plan::mac(&hosts).ok_or_else(|| named("the container was not assigned an IPv4 address".to_owned()))?;
+        let mac = plan::mac(&hosts).ok_or_else(|| failed(NetworkError::NoAddress))?;
         let port = OverlayPort {
             endpoint: joining.container.clone(),
             pid: joining.pid,
@@ -385,19 +445,21 @@ impl NetworkReconciler {
             addresses: attachment.addresses.clone(),
             mac,
         };
-        let Some(driver) = &mut self.driver else {
-            return Err(named("overlay networks are unavailable on this machine; run `swarmlab doctor`".to_owned()));
-        };
-        driver.attach(&id.to_string(), &port).await.map_err(|error| named(error.to_string()))?;
+        let Some(driver) = &mut self.driver else { return Err(failed(NetworkError::NoDriver)) };
+        driver.attach(&id.to_string(), &port).await.map_err(|error| failed(error.into()))?;
+
         self.dirty.insert(id);
         let record = record(joining, attachment, hosts);
         publish(&self.gossip, &mut self.records, node, record);
         Ok(())
     }
 
+    /// Announces whether a container takes its service's traffic. Dropping `done` also tells the caller to continue.
     fn serve(&mut self, container: &str, serving: bool, done: oneshot::Sender<()>) {
-        let (Some(facts), Some(joining)) = (&self.facts, self.local.get_mut(container)) else { return };
+        let Some(facts) = &self.facts else { return };
+        let Some(joining) = self.local.get_mut(container) else { return };
         joining.serving = serving;
+
         let mut published = Vec::new();
         for (attachment, _) in joining.attachments.iter().filter(|(attachment, _)| attachment.service.is_some()) {
             let hosts = attachment.addresses.iter().map(|cidr| cidr.address).collect();
@@ -406,9 +468,13 @@ impl NetworkReconciler {
             self.dirty.insert(record.network);
             publish(&self.gossip, &mut self.records, facts.node, record);
         }
+
         // Only a stopping task has to wait until the other nodes have acknowledged the change. A starting task doesn't,
         // because each node simply begins routing to the task once it learns about it.
-        if let Some(gossip) = self.gossip.clone().filter(|_| !serving && !published.is_empty()) {
+        if !serving
+            && !published.is_empty()
+            && let Some(gossip) = self.gossip.clone()
+        {
             tokio::spawn(async move {
                 for (network, id) in published {
                     gossip.settled(network, id, ACK_TIMEOUT).await;
@@ -422,13 +488,11 @@ impl NetworkReconciler {
     async fn leave(&mut self, container: &str, network: Option<NetworkId>) {
         let Some(joining) = self.local.get_mut(container) else { return };
         let leaves = |attachment: &SwarmAttachment| network.is_none_or(|id| attachment.network == id);
-        let (left, kept) =
-            std::mem::take(&mut joining.attachments).into_iter().partition(|(attachment, _)| leaves(attachment));
-        joining.attachments = kept;
+        let left: Vec<_> = joining.attachments.extract_if(.., |(attachment, _)| leaves(attachment)).collect();
         if joining.attachments.is_empty() {
             self.local.remove(container);
         }
-        let left: Vec<(SwarmAttachment, String)> = left;
+
         for (attachment, _) in left {
             let id = attachment.network;
             if let Some(driver) = &mut self.driver
@@ -446,83 +510,97 @@ impl NetworkReconciler {
 
     /// Reconciles all networks that are marked as `dirty`.
     async fn reconcile(&mut self) {
-        self.retry = self.gossip.is_none() && self.facts.is_some();
-        if self.retry
+        self.retry = false;
+        if self.gossip.is_none()
             && let Some(facts) = self.facts.clone()
         {
-            let seeds = facts.managers.iter().map(|ip| std::net::SocketAddr::new(*ip, GOSSIP_PORT)).collect();
+            self.retry = true;
+            let seeds = facts.managers.iter().map(|ip| SocketAddr::new(*ip, GOSSIP_PORT)).collect();
             self.start_gossip(&facts, seeds).await;
         }
+
         let on_hold = self.hold_until.is_some_and(|until| tokio::time::Instant::now() < until);
-        self.retry |= on_hold;
-        let dirty = if on_hold { BTreeSet::new() } else { std::mem::take(&mut self.dirty) };
-        for id in dirty {
+        if on_hold {
+            self.retry = true;
+        } else {
+            self.update_data_plane().await;
+        }
+
+        for reply in self.waiting.drain(..) {
+            let _ = reply.send(Ok(()));
+        }
+    }
+
+    async fn update_data_plane(&mut self) {
+        for id in std::mem::take(&mut self.dirty) {
             if let Err(error) = self.reconcile_network(id).await {
                 warn!(network = %id, "failed to update the network's data plane: {error}; retrying");
                 self.dirty.insert(id);
                 self.retry = true;
             }
         }
-        if !on_hold
-            && std::mem::take(&mut self.sweep)
+
+        if std::mem::take(&mut self.sweep)
             && let Err(error) = self.sweep().await
         {
             warn!("failed to remove leftover network namespaces: {error}");
         }
-        for reply in self.waiting.drain(..) {
-            let _ = reply.send(Ok(()));
-        }
     }
 
     /// Reconciles one network's namespace, peers, services and DNS names, or removes the network.
-    async fn reconcile_network(&mut self, id: NetworkId) -> Result<(), String> {
-        let key = id.to_string();
-        // Only a pass that reaches the end puts the network back.
+    async fn reconcile_network(&mut self, id: NetworkId) -> Result<(), NetworkError> {
+        // The network only counts as verified again if this pass reaches the end.
         let is_verified = self.verified.remove(&id);
         let Some(network) = self.network(id).filter(|network| plan::is_overlay(network)) else {
-            let used = self
-                .local
-                .values()
-                .any(|joining| joining.attachments.iter().any(|(attachment, _)| attachment.network == id));
-            if !used && self.present.remove(&id) {
-                self.dns.update(|names| names.remove_network(&key));
-                if let Some(driver) = &mut self.driver {
-                    driver.remove(&key).await.map_err(|error| error.to_string())?;
-                }
-            }
-            return Ok(());
+            return self.remove_if_unused(id).await;
         };
         if self.driver.is_none() {
             return Ok(());
         }
+
         let view = self.view(id);
         if network.spec.ingress && !self.present.contains(&id) && plan::published(&view).is_empty() {
             // Don't create the ingress namespace until a port is published. Creating or removing a namespace with a
             // bridge stalls networking on the whole machine, and most lab nodes never need the ingress namespace.
             // `docker_gwbridge` is still created up front, as in Docker Engine.
-            self.gateway.ingress_link().await?;
+            self.gateway.ingress_link().await.map_err(NetworkError::Gateway)?;
             self.apply_ingress_rules(None).await;
             return Ok(());
         }
+
         if !is_verified {
             self.ensure(id).await?;
         }
         let Some(driver) = &mut self.driver else { return Ok(()) };
-        let text = |error: overlay_network::NetError| error.to_string();
-        driver.update(&key, &plan::peers(&view), &plan::services(&view)).await.map_err(text)?;
-        let name = network.spec.annotations.name.clone();
+        let key = id.to_string();
+        driver.update(&key, &plan::peers(&view), &plan::services(&view)).await?;
+
+        // The ingress network has published ports, and the others have DNS names.
         if network.spec.ingress {
-            let link = self.gateway.ingress_link().await?;
+            let link = self.gateway.ingress_link().await.map_err(NetworkError::Gateway)?;
             if !is_verified {
-                driver.connect_ingress(&key, &link).await.map_err(text)?;
+                driver.connect_ingress(&key, &link).await?;
             }
             let rules =
                 IngressRules { bridge: link.bridge, to: vec![link.address.address], ports: plan::published(&view) };
             self.apply_ingress_rules(Some(rules).filter(|rules| !rules.ports.is_empty())).await;
         } else {
-            self.dns.update(|names| names.set_network(&key, plan::names(&view, &name)));
+            self.dns.update(|names| names.set_network(&key, plan::names(&view, &network.spec.annotations.name)));
         }
+
         self.verified.insert(id);
+        Ok(())
+    }
+
+    async fn remove_if_unused(&mut self, id: NetworkId) -> Result<(), NetworkError> {
+        let is_used = self.used_networks().any(|used| used == id);
+        if !is_used && self.present.remove(&id) {
+            let key = id.to_string();
+            self.dns.update(|names| names.remove_network(&key));
+            if let Some(driver) = &mut self.driver {
+                driver.remove(&key).await?;
+            }
+        }
         Ok(())
     }
 
@@ -540,13 +618,13 @@ impl NetworkReconciler {
         }
     }
 
-    async fn ensure(&mut self, id: NetworkId) -> Result<(), String> {
-        let network = self.network(id).ok_or("this node has not received the network from the managers")?;
+    /// Creates or repairs a network's namespace.
+    async fn ensure(&mut self, id: NetworkId) -> Result<(), NetworkError> {
+        let network = self.network(id).ok_or(NetworkError::Unknown)?;
         let attachment = self.facts.as_ref().and_then(|facts| facts.attachments.get(&id));
-        let overlay = plan::overlay(&network, attachment).map_err(|error| error.to_string())?;
-        let driver =
-            self.driver.as_mut().ok_or("overlay networks are unavailable on this machine; run `swarmlab doctor`")?;
-        driver.ensure(&overlay).await.map_err(|error| error.to_string())?;
+        let overlay = plan::overlay(&network, attachment)?;
+        let driver = self.driver.as_mut().ok_or(NetworkError::NoDriver)?;
+        driver.ensure(&overlay).await?;
         self.present.insert(id);
         Ok(())
     }
@@ -564,7 +642,9 @@ impl NetworkReconciler {
     fn status(&self, id: NetworkId) -> Option<NetworkStatus> {
         let network = self.network(id)?;
         let node = self.facts.as_ref()?.node;
-        let (mut peers, mut endpoints) = (Vec::new(), Vec::new());
+
+        let mut peers = Vec::new();
+        let mut endpoints = Vec::new();
         for peer in self.peers.values() {
             let records = self.records.get(&peer.id).into_iter().flat_map(BTreeMap::values);
             let before = endpoints.len();
@@ -590,11 +670,7 @@ fn balancer_id(node: NodeId) -> String {
     format!("lb-{node}")
 }
 
-fn record(
-    joining: &JoiningContainer,
-    attachment: &SwarmAttachment,
-    addresses: Vec<std::net::IpAddr>,
-) -> EndpointRecord {
+fn record(joining: &JoiningContainer, attachment: &SwarmAttachment, addresses: Vec<IpAddr>) -> EndpointRecord {
     EndpointRecord {
         network: attachment.network,
         id: joining.container.clone(),
@@ -623,7 +699,7 @@ fn publish(gossip: &Option<GossipHandle>, records: &mut Records, me: NodeId, rec
 
 fn withdraw(gossip: &Option<GossipHandle>, records: &mut Records, me: NodeId, network: NetworkId, id: &str) {
     let known = records.get_mut(&me).is_some_and(|local| local.remove(&(network, id.to_owned())).is_some());
-    if let Some(gossip) = gossip.as_ref().filter(|_| known) {
+    if known && let Some(gossip) = gossip {
         gossip.withdraw(network, id.to_owned());
     }
 }

@@ -19,9 +19,11 @@ fn child_writes_until_killed() {
     let (log, state, repairs) = open(Path::new(&dir));
     assert!(repairs.iter().all(|repair| !repair.loss), "{repairs:?}");
     let mut next = state.entries.last().map_or(1, |last| last.index + 1);
+
     let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
     let writer = RaftWriter::start(log, 1, sender).unwrap();
     loop {
+        // Queue a varying number of writes, and wait for the last of them.
         for _ in 0..1 + next % 5 {
             writer.write(entries(next, next + next % 3));
             next += 1 + next % 3;
@@ -48,6 +50,8 @@ fn acknowledged_writes_survive_kill_9() {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
+
+        // Kill the child shortly after a random number of acknowledgements.
         let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
         for _ in 0..random.below(40) {
             acknowledged = acknowledged.max(parse(&lines.next().unwrap().unwrap()));
@@ -58,6 +62,7 @@ fn acknowledged_writes_survive_kill_9() {
         for line in lines {
             acknowledged = acknowledged.max(parse(&line.unwrap()));
         }
+
         let (_, state, repairs) = open(dir.path());
         assert!(repairs.iter().all(|repair| !repair.loss), "{repairs:?}");
         let last = state.entries.last().map_or(0, |last| last.index);

@@ -18,6 +18,23 @@ const FORMAT: u32 = 1;
 /// The maximum number of bytes read from a file. Identity files are a few kilobytes.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 
+/// What is wrong with a file. Each message follows the file's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Defect {
+    #[error("is missing")]
+    Missing,
+    #[error("has no header line")]
+    NoHeader,
+    #[error("has an unreadable header line")]
+    UnreadableHeader,
+    #[error("was not written by this program")]
+    Foreign,
+    #[error("is truncated")]
+    Truncated,
+    #[error("has an invalid checksum")]
+    Checksum,
+}
+
 /// A small, checksummed file that survives crashes.
 #[derive(Debug, Clone)]
 pub struct CheckedFile {
@@ -35,6 +52,7 @@ impl CheckedFile {
         let io = |action| StorageError::io(action, &self.path);
         let temporary = with_suffix(&self.path, ".new");
         write_new(&temporary, content)?.sync_all().map_err(io("sync"))?;
+
         if self.path.exists() {
             let previous = with_suffix(&self.path, ".previous");
             match fs::remove_file(&previous) {
@@ -44,6 +62,7 @@ impl CheckedFile {
                 _ => fs::hard_link(&self.path, &previous).map_err(io("back up"))?,
             }
         }
+
         fs::rename(&temporary, &self.path).map_err(io("replace"))?;
         sync_dir_of(&self.path)
     }
@@ -51,28 +70,27 @@ impl CheckedFile {
     /// Returns the content, or `None` if there is no file. Falls back to the previous content if the file is corrupt.
     pub fn read(&self) -> Result<(Option<Vec<u8>>, Vec<Repair>), StorageError> {
         let previous = with_suffix(&self.path, ".previous");
-        match self.read_one(&self.path)? {
-            Ok(content) => Ok((Some(content), Vec::new())),
-            Err(None) if !previous.exists() => Ok((None, Vec::new())),
-            Err(found) => {
-                let reason = found.as_deref().unwrap_or("is missing");
-                // Only move the corrupt file aside if its backup is usable. Otherwise the daemon's next start would
-                // find neither file, conclude that there is no swarm state, and delete the rest of the directory.
-                let Ok(content) = self.read_one(&previous)? else {
-                    let reason = format!(
-                        "{reason}, and there is no usable backup: restore the whole directory, or leave the swarm"
-                    );
-                    return Err(StorageError::Unusable { path: self.path.clone(), reason });
-                };
-                let moved_note = match found {
-                    Some(_) => format!(", moved to {}", set_aside(&self.path)?.display()),
-                    None => String::new(),
-                };
-                self.write(&content)?;
-                let what = format!("{reason}{moved_note}; restored the previous version");
-                Ok((Some(content), vec![Repair { path: self.path.clone(), loss: true, what }]))
-            }
-        }
+        let defect = match self.read_one(&self.path)? {
+            Ok(content) => return Ok((Some(content), Vec::new())),
+            Err(Defect::Missing) if !previous.exists() => return Ok((None, Vec::new())),
+            Err(defect) => defect,
+        };
+
+        // Only move the corrupt file aside if its backup is usable. Otherwise the daemon's next start would find neither
+        // file, conclude that there is no swarm state, and delete the rest of the directory.
+        let Ok(content) = self.read_one(&previous)? else {
+            let reason =
+                format!("{defect}, and there is no usable backup: restore the whole directory, or leave the swarm");
+            return Err(StorageError::Unusable { path: self.path.clone(), reason });
+        };
+        let moved_note = match defect {
+            Defect::Missing => String::new(),
+            _ => format!(", moved to {}", set_aside(&self.path)?.display()),
+        };
+
+        self.write(&content)?;
+        let what = format!("{defect}{moved_note}; restored the previous version");
+        Ok((Some(content), vec![Repair { path: self.path.clone(), loss: true, what }]))
     }
 
     /// Removes the file and its backup.
@@ -88,17 +106,16 @@ impl CheckedFile {
         sync_dir_of(&self.path)
     }
 
-    /// Reads and verifies one file. The inner error describes the corruption, or is `None` if the file doesn't exist.
-    #[allow(clippy::type_complexity)]
-    fn read_one(&self, path: &Path) -> Result<Result<Vec<u8>, Option<String>>, StorageError> {
+    /// Reads and verifies one file. The inner error is one that a backup can repair.
+    fn read_one(&self, path: &Path) -> Result<Result<Vec<u8>, Defect>, StorageError> {
         let file = match File::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Err(None)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Err(Defect::Missing)),
             other => other.map_err(StorageError::io("open", path))?,
         };
         let mut bytes = Vec::new();
         file.take(MAX_BYTES).read_to_end(&mut bytes).map_err(StorageError::io("read", path))?;
         refuse_newer(path, &bytes)?;
-        Ok(check(&bytes).map(<[u8]>::to_vec).map_err(|reason| Some(reason.to_owned())))
+        Ok(check(&bytes).map(<[u8]>::to_vec))
     }
 }
 
@@ -125,21 +142,23 @@ pub(super) fn refuse_newer(path: &Path, bytes: &[u8]) -> Result<(), StorageError
     if word.and_then(format_of) > Some(FORMAT) { Err(StorageError::newer(path)) } else { Ok(()) }
 }
 
-/// Verifies the header and returns the content, or a description of the corruption.
-pub(crate) fn check(bytes: &[u8]) -> Result<&[u8], &'static str> {
-    let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or("has no header line")?;
-    let (header, content) = (&bytes[..end], &bytes[end + 1..]);
-    let mut fields = std::str::from_utf8(header).map_err(|_| "has an unreadable header line")?.split(' ');
+/// Verifies the header and returns the content.
+pub(crate) fn check(bytes: &[u8]) -> Result<&[u8], Defect> {
+    let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or(Defect::NoHeader)?;
+    let header = std::str::from_utf8(&bytes[..end]).map_err(|_| Defect::UnreadableHeader)?;
+    let content = &bytes[end + 1..];
+
+    let mut fields = header.split(' ');
     if fields.next().and_then(format_of) != Some(FORMAT) {
-        return Err("was not written by this program");
+        return Err(Defect::Foreign);
     }
     let sum = fields.next().and_then(|word| u32::from_str_radix(word, 16).ok());
     let length = fields.next().and_then(|word| word.parse::<usize>().ok());
     if length != Some(content.len()) {
-        return Err("is truncated");
+        return Err(Defect::Truncated);
     }
     if sum != Some(crc32fast::hash(content)) {
-        return Err("has an invalid checksum");
+        return Err(Defect::Checksum);
     }
     Ok(content)
 }

@@ -56,7 +56,13 @@ impl StorageError {
         Self::Unusable { path: path.to_owned(), reason }
     }
 
-    fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    fn wrong_key(path: PathBuf) -> Self {
+        let reason = "was encrypted with a different key than the one in the node's identity file; restore that file, or \
+                      leave the swarm with --force";
+        Self::Unusable { path, reason: reason.to_owned() }
+    }
+
+    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { action, path, source }
     }
@@ -77,6 +83,22 @@ impl std::fmt::Display for Repair {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.path.display(), self.what)
     }
+}
+
+/// Returns the numbers of the files that are named `prefix` and 16 hex digits, in ascending order.
+fn list_numbered(dir: &Path, prefix: &str) -> Result<Vec<u64>, StorageError> {
+    let mut numbers = Vec::new();
+    for entry in std::fs::read_dir(dir).map_err(StorageError::io("list", dir))? {
+        let name = entry.map_err(StorageError::io("list", dir))?.file_name();
+        if let Some(digits) = name.to_str().and_then(|name| name.strip_prefix(prefix))
+            && digits.len() == 16
+            && let Ok(number) = u64::from_str_radix(digits, 16)
+        {
+            numbers.push(number);
+        }
+    }
+    numbers.sort_unstable();
+    Ok(numbers)
 }
 
 fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {

@@ -27,11 +27,17 @@ pub struct RaftLog {
     dir: PathBuf,
     key: SealKey,
     current: Segment,
-    /// The closed segments, each as its number and its highest entry index.
-    closed: VecDeque<(u64, u64)>,
+    closed: VecDeque<ClosedSegment>,
     highest_in_current: u64,
     hard_state: PersistedHardState,
     snapshots: VecDeque<u64>,
+}
+
+/// A segment that is no longer appended to.
+#[derive(Debug, Clone, Copy)]
+struct ClosedSegment {
+    number: u64,
+    highest_index: u64,
 }
 
 impl RaftLog {
@@ -40,65 +46,26 @@ impl RaftLog {
         create_private_dir(dir)?;
         let mut repairs = Vec::new();
         let (snapshot, snapshots) = read_snapshots(dir, &key, &mut repairs)?;
-        let mut state = PersistedState { snapshot, ..PersistedState::default() };
-        let mut replay = Replay::new(state.snapshot.as_ref());
-        let numbers = segment::list(dir)?;
-        let mut closed = VecDeque::new();
-        let mut last_valid_len = 0;
-        let mut damaged_from = None;
-        for (position, number) in numbers.iter().enumerate() {
-            let content = segment::read(dir, *number, &key)?;
-            let mut highest = 0;
-            for record in content.records {
-                if let Record::Entry(entry) = &record {
-                    highest = highest.max(entry.index);
-                }
-                replay.record(record);
-            }
-            closed.push_back((*number, highest));
-            last_valid_len = content.valid_len;
-            let last = position + 1 == numbers.len();
-            match content.damage {
-                None => {}
-                Some(Damage::TornTail) if last => repairs.push(Repair {
-                    path: segment::path_of(dir, *number),
-                    loss: false,
-                    what: format!(
-                        "discarded an incomplete write at byte {}; it had not been acknowledged",
-                        content.valid_len
-                    ),
-                }),
-                Some(_) => {
-                    replay.damaged();
-                    damaged_from = damaged_from.or(Some(*number));
-                }
-            }
-        }
-        state.entries = replay.matching_entries();
-        state.hard_state = replay.hard_state;
-        let loss = replay.gap || replay.stopped;
-        let next = numbers.last().map_or(1, |number| number + 1);
-        let mut log = if damaged_from.is_some() || last_valid_len == 0 {
-            // Write everything that was recovered to a new segment before moving corrupt files aside.
-            let mut current = Segment::create(dir, next)?;
-            let before = state
-                .entries
-                .first()
-                .map_or_else(|| state.snapshot.as_ref().map_or(0, |snapshot| snapshot.index), |entry| entry.index - 1);
-            let mut records = vec![Record::Reset { index: before }, Record::HardState(state.hard_state)];
-            records.extend(state.entries.iter().cloned().map(Record::Entry));
-            current.append(&key, &records)?;
-            current.sync()?;
-            let highest_in_current = state.entries.last().map_or(0, |entry| entry.index);
-            let hard_state = state.hard_state;
-            Self { dir: dir.to_owned(), key, current, closed, highest_in_current, hard_state, snapshots }
+
+        let mut replay = Replay::new(snapshot.as_ref());
+        let Segments { mut closed, last_valid_len, first_damaged } =
+            read_segments(dir, &key, &mut replay, &mut repairs)?;
+        let hard_state = replay.hard_state;
+        let state = PersistedState { snapshot, entries: replay.matching_entries(), hard_state };
+
+        // Continue the last segment if possible. Otherwise, write everything that was recovered to a new one.
+        let next = closed.back().map_or(1, |last| last.number + 1);
+        let is_intact = first_damaged.is_none() && last_valid_len > 0;
+        let (current, highest_in_current) = if is_intact && let Some(last) = closed.pop_back() {
+            (Segment::reopen(dir, last.number, last_valid_len)?, last.highest_index)
         } else {
-            let (number, highest) = closed.pop_back().unwrap_or((next, 0));
-            let current = Segment::reopen(dir, number, last_valid_len)?;
-            let hard_state = state.hard_state;
-            Self { dir: dir.to_owned(), key, current, closed, highest_in_current: highest, hard_state, snapshots }
+            (write_recovered(dir, &key, next, &state)?, state.entries.last().map_or(0, |entry| entry.index))
         };
-        if let Some(first) = damaged_from {
+        let mut log = Self { dir: dir.to_owned(), key, current, closed, highest_in_current, hard_state, snapshots };
+
+        // Only now is it safe to get rid of damaged files.
+        if let Some(first) = first_damaged {
+            let loss = replay.gap || replay.stopped;
             log.set_aside_from(first, &state, loss, &mut repairs)?;
         } else if last_valid_len == 0 && log.closed.pop_back().is_some() {
             // The segment was created, but not even its header was written.
@@ -148,6 +115,7 @@ impl RaftLog {
             }
             sync |= persist.sync;
         }
+
         self.flush(&mut records, sync)?;
         if self.current.len() > SEGMENT_BYTES {
             self.rotate()?;
@@ -169,6 +137,8 @@ impl RaftLog {
             self.current.append(&self.key, &[Record::Reset { index: persisted.index }])?;
             self.current.sync()?;
         }
+
+        // Keep this snapshot and `old` others.
         self.snapshots.retain(|index| *index != persisted.index);
         self.snapshots.push_back(persisted.index);
         let old = usize::try_from(old.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
@@ -178,12 +148,13 @@ impl RaftLog {
                 fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
             }
         }
-        let before = self.snapshots.iter().rev().nth(1).or(self.snapshots.front()).copied().unwrap_or(0);
-        let floor = persisted.keep_after.min(before);
-        while let Some((number, highest)) = self.closed.front().copied() {
-            if highest > floor {
-                break;
-            }
+
+        // Delete the segments that aren't needed even if this snapshot turns out to be corrupt.
+        let fallback_index = self.snapshots.iter().rev().nth(1).copied().unwrap_or(persisted.index);
+        let floor = persisted.keep_after.min(fallback_index);
+        while let Some(&ClosedSegment { number, highest_index }) = self.closed.front()
+            && highest_index <= floor
+        {
             let path = segment::path_of(&self.dir, number);
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
             self.closed.pop_front();
@@ -198,11 +169,12 @@ impl RaftLog {
         next.append(&self.key, &[Record::HardState(self.hard_state)])?;
         next.sync()?;
         let old = std::mem::replace(&mut self.current, next);
-        self.closed.push_back((old.number, self.highest_in_current));
+        self.closed.push_back(ClosedSegment { number: old.number, highest_index: self.highest_in_current });
         self.highest_in_current = 0;
         Ok(())
     }
 
+    /// Moves the closed segments from number `first` on aside, and reports what was lost.
     fn set_aside_from(
         &mut self,
         first: u64,
@@ -213,26 +185,91 @@ impl RaftLog {
         let last = state.entries.last().map(|entry| entry.index);
         let last = last.or(state.snapshot.as_ref().map(|snapshot| snapshot.index)).unwrap_or(0);
         let commit = state.hard_state.commit;
-        while let Some((number, _)) = self.closed.back().copied() {
-            if number < first {
-                break;
-            }
+        let outcome = if commit > last {
+            format!("committed entries {} to {commit} are lost", last + 1)
+        } else if loss {
+            "all later entries are lost".to_owned()
+        } else {
+            "nothing is lost".to_owned()
+        };
+
+        while let Some(&ClosedSegment { number, .. }) = self.closed.back()
+            && number >= first
+        {
             self.closed.pop_back();
             let path = segment::path_of(&self.dir, number);
             let corrupt_path = set_aside(&path)?;
-            let outcome = if commit > last {
-                format!("committed entries {} to {commit} are lost", last + 1)
-            } else if loss {
-                "all later entries are lost".to_owned()
-            } else {
-                "nothing is lost".to_owned()
-            };
             let corrupt_path = corrupt_path.display();
             let what = format!("corrupt, moved to {corrupt_path}; the log resumes after entry {last}, and {outcome}");
             repairs.push(Repair { path, loss, what });
         }
         sync_dir_of(&segment::path_of(&self.dir, first))
     }
+}
+
+/// The segments that were found on disk.
+#[derive(Default)]
+struct Segments {
+    closed: VecDeque<ClosedSegment>,
+    /// The length of the last segment's valid prefix. It is 0 if there is no segment or its header is invalid.
+    last_valid_len: u64,
+    /// The number of the first segment that is corrupt.
+    first_damaged: Option<u64>,
+}
+
+/// Feeds the readable records of all segments to `replay`.
+fn read_segments(
+    dir: &Path,
+    key: &SealKey,
+    replay: &mut Replay,
+    repairs: &mut Vec<Repair>,
+) -> Result<Segments, StorageError> {
+    let numbers = segment::list(dir)?;
+    let mut segments = Segments::default();
+    for (position, &number) in numbers.iter().enumerate() {
+        let segment::Content { records, valid_len, damage } = segment::read(dir, number, key)?;
+
+        let mut highest_index = 0;
+        for record in records {
+            if let Record::Entry(entry) = &record {
+                highest_index = highest_index.max(entry.index);
+            }
+            replay.record(record);
+        }
+        segments.closed.push_back(ClosedSegment { number, highest_index });
+        segments.last_valid_len = valid_len;
+
+        // A crash can only tear the last segment. Any other damage is corruption.
+        let is_last = position + 1 == numbers.len();
+        match damage {
+            None => {}
+            Some(Damage::TornTail) if is_last => repairs.push(Repair {
+                path: segment::path_of(dir, number),
+                loss: false,
+                what: format!("discarded an incomplete write at byte {valid_len}; it had not been acknowledged"),
+            }),
+            Some(_) => {
+                replay.damaged();
+                segments.first_damaged.get_or_insert(number);
+            }
+        }
+    }
+    Ok(segments)
+}
+
+/// Creates a segment that replaces all earlier ones with `state`.
+fn write_recovered(dir: &Path, key: &SealKey, number: u64, state: &PersistedState) -> Result<Segment, StorageError> {
+    let index_before = match state.entries.first() {
+        Some(first) => first.index - 1,
+        None => state.snapshot.as_ref().map_or(0, |snapshot| snapshot.index),
+    };
+    let mut records = vec![Record::Reset { index: index_before }, Record::HardState(state.hard_state)];
+    records.extend(state.entries.iter().cloned().map(Record::Entry));
+
+    let mut segment = Segment::create(dir, number)?;
+    segment.append(key, &records)?;
+    segment.sync()?;
+    Ok(segment)
 }
 
 /// Returns the newest readable snapshot and the indexes of all readable ones.
@@ -245,6 +282,7 @@ fn read_snapshots(
     let mut newest: Option<PersistedSnapshot> = None;
     let mut readable = VecDeque::new();
     let indexes = snapshot::list(dir)?;
+
     for index in indexes.iter().rev() {
         // Older snapshots are only read to verify them, and are dropped immediately.
         match snapshot::read(dir, key, *index)? {
@@ -267,12 +305,13 @@ fn read_snapshots(
 struct Replay {
     entries: Vec<PersistedEntry>,
     hard_state: PersistedHardState,
-    /// The index and term of the snapshot.
-    snapshot: (u64, u64),
+    snapshot_index: u64,
+    snapshot_term: u64,
     /// The highest index that the next entry may have.
     next: Option<u64>,
     /// Whether log records are missing just before the record that is read next.
     gap: bool,
+    /// Whether entries are ignored, because earlier ones are in neither the log nor the snapshot.
     stopped: bool,
 }
 
@@ -281,7 +320,8 @@ impl Replay {
         Self {
             entries: Vec::new(),
             hard_state: PersistedHardState::default(),
-            snapshot: snapshot.map_or((0, 0), |snapshot| (snapshot.index, snapshot.term)),
+            snapshot_index: snapshot.map_or(0, |snapshot| snapshot.index),
+            snapshot_term: snapshot.map_or(0, |snapshot| snapshot.term),
             next: None,
             gap: false,
             stopped: false,
@@ -291,9 +331,10 @@ impl Replay {
     /// Returns the log entries, or an empty list if they conflict with the snapshot. A conflict arises if the node
     /// crashed after storing a snapshot from the leader, but before discarding the entries that the snapshot replaces.
     fn matching_entries(&mut self) -> Vec<PersistedEntry> {
-        let (index, term) = self.snapshot;
-        let differs = |entry: &PersistedEntry| entry.index == index && entry.term != term;
-        if self.entries.iter().any(differs) || self.entries.last().is_some_and(|last| last.index <= index) {
+        let conflicts =
+            self.entries.iter().any(|entry| entry.index == self.snapshot_index && entry.term != self.snapshot_term);
+        let is_covered = self.entries.last().is_some_and(|last| last.index <= self.snapshot_index);
+        if conflicts || is_covered {
             self.entries.clear();
         }
         std::mem::take(&mut self.entries)
@@ -311,7 +352,8 @@ impl Replay {
             Record::Reset { index } => {
                 self.entries.clear();
                 self.next = Some(index + 1);
-                (self.gap, self.stopped) = (false, index > self.snapshot.0);
+                self.gap = false;
+                self.stopped = index > self.snapshot_index;
             }
             Record::Entry(_) if self.stopped => {}
             Record::Entry(entry) => self.entry(entry),
@@ -319,19 +361,18 @@ impl Replay {
     }
 
     fn entry(&mut self, entry: PersistedEntry) {
-        let follows = self.next.is_none_or(|next| entry.index <= next) && !self.gap;
-        if !follows {
-            if entry.index > self.snapshot.0 + 1 {
+        let continues_log = !self.gap && self.next.is_some_and(|next| entry.index <= next);
+        if !continues_log {
+            if entry.index > self.snapshot_index + 1 {
                 self.stopped = true;
                 return;
             }
             // The snapshot covers the earlier entries.
             self.entries.clear();
             self.gap = false;
-        } else if self.next.is_none() && entry.index > self.snapshot.0 + 1 {
-            self.stopped = true;
-            return;
         }
+
+        // An entry replaces those with the same or a later index.
         while self.entries.last().is_some_and(|last| last.index >= entry.index) {
             self.entries.pop();
         }

@@ -35,12 +35,6 @@ impl SealKey {
         Ok(SecretBytes(bytes))
     }
 
-    /// The former name of [`Self::generate`].
-    #[deprecated(since = "0.2.0", note = "renamed to `generate`")]
-    pub fn draw() -> std::io::Result<SecretBytes> {
-        Self::generate()
-    }
-
     /// Encrypts `content` with `label` as associated data, and appends the result to `out`.
     ///
     /// Each call uses a random 96-bit nonce. With at most 2^32 records in a node's lifetime, the chance of a collision

@@ -56,6 +56,7 @@ impl Segment {
             .mode(0o600)
             .open(&path)
             .map_err(io("create"))?;
+
         #[cfg(test)]
         super::full_disk::check(&path)?;
         file.write_all(&header(number)).map_err(io("write"))?;
@@ -95,6 +96,8 @@ impl Segment {
             if content.len() > MAX_RECORD {
                 return Err(io("write")(std::io::Error::other("a Raft entry is larger than 64 MiB")));
             }
+
+            // The header depends on the encrypted payload, so reserve its space and fill it in afterwards.
             bytes.extend_from_slice(&[0; RECORD_HEADER_LEN]);
             key.seal(&label, &content, &mut bytes).map_err(io("encrypt a record for"))?;
             let length = u32::try_from(bytes.len() - start - RECORD_HEADER_LEN).unwrap_or(u32::MAX).to_le_bytes();
@@ -102,6 +105,7 @@ impl Segment {
             bytes[start..start + 4].copy_from_slice(&length);
             bytes[start + 4..start + 8].copy_from_slice(&crc);
         }
+
         #[cfg(test)]
         super::full_disk::check(&self.path)?;
         if let Err(error) = self.file.write_all_at(&bytes, self.length) {
@@ -141,6 +145,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
     let path = path_of(dir, number);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
     let mut content = Content { records: Vec::new(), valid_len: 0, damage: None };
+
     if bytes.get(..HEADER_LEN) != Some(&header(number)) {
         let newer = bytes.len() >= HEADER_LEN && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
         if newer && has_valid_checksum(&bytes[..HEADER_LEN]) {
@@ -149,6 +154,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
         content.damage = Some(if bytes.len() < HEADER_LEN { Damage::TornTail } else { Damage::Corrupt });
         return Ok(content);
     }
+
     let mut offset = HEADER_LEN;
     while offset < bytes.len() {
         let Some(sealed) = record_at(&bytes, offset) else {
@@ -156,11 +162,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
             break;
         };
         let Some(opened) = key.open(&label(number, offset as u64), sealed) else {
-            let reason =
-                "was encrypted with a different key than the one in the node's identity file; restore that file, or \
-                          leave the swarm with --force"
-                    .to_owned();
-            return Err(StorageError::Unusable { path, reason });
+            return Err(StorageError::wrong_key(path));
         };
         let record = rmp_serde::from_slice(&opened).map_err(|error| {
             let reason = format!("has a record that this version of the program cannot read: {error}");
@@ -169,20 +171,14 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
         content.records.push(record);
         offset += RECORD_HEADER_LEN + sealed.len();
     }
+
     content.valid_len = offset as u64;
     Ok(content)
 }
 
 /// Returns the numbers of the segments in `dir`, in ascending order.
 pub(super) fn list(dir: &Path) -> Result<Vec<u64>, StorageError> {
-    let mut numbers = Vec::new();
-    for entry in fs::read_dir(dir).map_err(StorageError::io("list", dir))? {
-        let name = entry.map_err(StorageError::io("list", dir))?.file_name();
-        let number = name.to_str().and_then(|name| name.strip_prefix("log-")).filter(|digits| digits.len() == 16);
-        numbers.extend(number.and_then(|digits| u64::from_str_radix(digits, 16).ok()));
-    }
-    numbers.sort_unstable();
-    Ok(numbers)
+    super::list_numbered(dir, "log-")
 }
 
 /// Returns the path of a segment.

@@ -30,15 +30,15 @@ pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<Persi
     let path = path_of(dir, index);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
     refuse_newer(&path, &bytes)?;
+
     let sealed = match bytes.strip_prefix(LEGACY_MAGIC).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, sealed)) => (crc32fast::hash(sealed).to_le_bytes() == *sum).then_some(sealed),
         None => check(&bytes).ok(),
     };
     let Some(sealed) = sealed else { return Ok(None) };
+
     let Some(content) = key.open(&label(index), sealed) else {
-        let reason = "was encrypted with a different key than the one in the node's identity file; restore that file, or leave \
-                      the swarm with --force";
-        return Err(StorageError::Unusable { path, reason: reason.to_owned() });
+        return Err(StorageError::wrong_key(path));
     };
     rmp_serde::from_slice(&content).map(Some).map_err(|error| {
         let reason = format!("cannot be read by this version of the program: {error}");
@@ -48,14 +48,7 @@ pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<Persi
 
 /// Returns the indexes of the snapshots in `dir`, in ascending order.
 pub(super) fn list(dir: &Path) -> Result<Vec<u64>, StorageError> {
-    let mut indexes = Vec::new();
-    for entry in fs::read_dir(dir).map_err(StorageError::io("list", dir))? {
-        let name = entry.map_err(StorageError::io("list", dir))?.file_name();
-        let index = name.to_str().and_then(|name| name.strip_prefix("snapshot-")).filter(|digits| digits.len() == 16);
-        indexes.extend(index.and_then(|digits| u64::from_str_radix(digits, 16).ok()));
-    }
-    indexes.sort_unstable();
-    Ok(indexes)
+    super::list_numbered(dir, "snapshot-")
 }
 
 /// Returns the path of a snapshot.

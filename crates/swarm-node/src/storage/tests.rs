@@ -120,12 +120,14 @@ fn a_torn_tail_is_cut_off_and_reported_without_loss() {
     let before = fs::read(&files(whole.path(), "log-")[0]).unwrap();
     open(whole.path()).0.write(&[entries(10, 10)]).unwrap();
     let after = fs::read(&files(whole.path(), "log-")[0]).unwrap();
+
     for cut in before.len() + 1..after.len() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("log-0000000000000001"), &after[..cut]).unwrap();
         let (mut log, state, repairs) = open(dir.path());
         assert!(indexes(&state).starts_with(&[1, 2, 3, 4, 5, 6, 7, 8, 9]), "cut at {cut}");
         assert!(repairs.iter().all(|repair| !repair.loss), "{repairs:?}");
+
         log.write(&[entries(10, 11)]).unwrap();
         drop(log);
         let (_, state, repairs) = open(dir.path());
@@ -143,11 +145,13 @@ fn a_corrupt_middle_keeps_the_good_prefix_and_the_old_file() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x40;
     fs::write(path, &bytes).unwrap();
+
     let (mut log, state, repairs) = open(dir.path());
     let good = state.entries.len();
     assert!((3..8).contains(&good));
     assert!(repairs[0].loss && repairs[0].what.contains(".corrupt"), "{repairs:?}");
     assert_eq!(fs::read(dir.path().join("log-0000000000000001.corrupt")).unwrap(), bytes);
+
     log.write(&[entries(good as u64 + 1, 20)]).unwrap();
     drop(log);
     let (_, state, repairs) = open(dir.path());
@@ -185,10 +189,12 @@ fn a_corrupt_snapshot_falls_back_to_the_previous_one_without_loss() {
         .unwrap();
     drop(log);
     assert_eq!(open(dir.path()).1.snapshot, Some(snapshot(20, false)));
+
     let path = &files(dir.path(), "snapshot-")[1];
     let mut bytes = fs::read(path).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(path, bytes).unwrap();
+
     let (_, state, repairs) = open(dir.path());
     assert_eq!(state.snapshot, Some(snapshot(10, false)));
     assert_eq!(indexes(&state).last(), Some(&22));
@@ -259,10 +265,12 @@ fn damage_before_the_snapshot_loses_nothing() {
     log.write(&[big]).unwrap();
     log.write(&[entries(15, 20), with_snapshot(15, false), entries(21, 22)]).unwrap();
     drop(log);
+
     let path = &files(dir.path(), "log-")[0];
     let mut bytes = fs::read(path).unwrap();
     bytes[500_000] ^= 1;
     fs::write(path, bytes).unwrap();
+
     let (_, state, repairs) = open(dir.path());
     assert_eq!(state.snapshot.as_ref().unwrap().index, 15);
     assert_eq!(indexes(&state), (15..=22).collect::<Vec<_>>());

@@ -69,6 +69,7 @@ fn run(mut log: RaftLog, writes: &Receiver<Persist>, epoch: u64, results: &mpsc:
         {
             batch.push(next);
         }
+
         let through = batch.last().map_or(0, |persist| persist.number);
         let result = log.write(&batch);
         batch.clear();

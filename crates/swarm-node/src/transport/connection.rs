@@ -148,6 +148,7 @@ impl Receiving {
                 count => filled += count,
             }
         }
+
         let length = u32::from_be_bytes(prefix) as usize;
         if length > self.limit {
             return Err(TransportError::TooLarge { length, limit: self.limit });

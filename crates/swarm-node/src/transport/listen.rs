@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use swarm_manager::control_api::{ControlError, ControlErrorKind};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::{TlsAcceptor, TlsStream};
@@ -105,30 +105,43 @@ async fn accept<M: Send + 'static>(
                 continue;
             }
         };
-        let (credentials, mailbox, convert) = (credentials.clone(), mailbox.clone(), convert.clone());
-        tokio::spawn(async move {
-            let current = credentials.borrow().clone();
-            let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &current)).await;
-            drop(permit);
-            let end = Instant::now() + MAX_REUSE;
-            loop {
-                let (peer, Hello { hops, request, .. }, connection) = match received {
-                    Ok(Ok(Some(allowed))) => allowed,
-                    Ok(Ok(None)) => return,
-                    Ok(Err(error)) => return debug!("connection from {addr}: {error}"),
-                    Err(_) => return debug!("connection from {addr}: timed out waiting for a request"),
-                };
-                let (again, answered) = oneshot::channel();
-                let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
-                let Ok(connection) = answered.await else { return };
-                received = timeout_at(end, receive_request(connection, peer, addr, &current)).await;
-                // Stop reusing the connection if it is too old or this node's credentials have changed. After such a
-                // change, the root CA that signed the peer's certificate may no longer be trusted.
-                if Instant::now() >= end || !Arc::ptr_eq(&current, &credentials.borrow()) {
-                    return;
-                }
-            }
-        });
+        tokio::spawn(serve(stream, addr, permit, credentials.clone(), mailbox.clone(), convert.clone()));
+    }
+}
+
+/// Passes one connection's requests to the event loop. The `permit` is held until the first has arrived.
+async fn serve<M>(
+    stream: TcpStream,
+    addr: SocketAddr,
+    permit: OwnedSemaphorePermit,
+    credentials: watch::Receiver<Arc<Credentials>>,
+    mailbox: mpsc::Sender<M>,
+    convert: impl Fn(Incoming) -> M,
+) {
+    let current = credentials.borrow().clone();
+    let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &current)).await;
+    drop(permit);
+
+    let end = Instant::now() + MAX_REUSE;
+    loop {
+        let (peer, Hello { hops, request, .. }, connection) = match received {
+            Ok(Ok(Some(allowed))) => allowed,
+            Ok(Ok(None)) => return,
+            Ok(Err(error)) => return debug!("connection from {addr}: {error}"),
+            Err(_) => return debug!("connection from {addr}: timed out waiting for a request"),
+        };
+
+        // The connection comes back after the response if it may carry another request.
+        let (again, answered) = oneshot::channel();
+        let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
+        let Ok(connection) = answered.await else { return };
+        received = timeout_at(end, receive_request(connection, peer, addr, &current)).await;
+
+        // Stop reusing the connection if it is too old or this node's credentials have changed. After such a
+        // change, the root CA that signed the peer's certificate may no longer be trusted.
+        if Instant::now() >= end || !Arc::ptr_eq(&current, &credentials.borrow()) {
+            return;
+        }
     }
 }
 
@@ -140,19 +153,16 @@ async fn handshake(stream: TcpStream, addr: SocketAddr, credentials: &Credential
     tune(&stream);
     let tls = |source| TransportError::Tls { addr: addr.to_string(), source };
     let stream = TlsAcceptor::from(credentials.server.clone()).accept(stream).await.map_err(tls)?;
+
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let peer = match certificate.map(|der| CertificateFacts::read(der)) {
         Some(Ok(facts)) => Some(facts.peer),
         Some(Err(error)) => return Err(TransportError::Malformed(error.to_string())),
         None => None,
     };
-    receive_request(
-        Connection::new(TlsStream::Server(stream), addr.to_string(), MAX_ANONYMOUS_REQUEST),
-        peer,
-        addr,
-        credentials,
-    )
-    .await
+
+    let connection = Connection::new(TlsStream::Server(stream), addr.to_string(), MAX_ANONYMOUS_REQUEST);
+    receive_request(connection, peer, addr, credentials).await
 }
 
 /// Reads a request and refuses it if the peer isn't authorized.
@@ -164,7 +174,24 @@ async fn receive_request(
 ) -> ReceivedRequest {
     connection.set_limit(if peer.is_some() { MAX_NODE_REQUEST } else { MAX_ANONYMOUS_REQUEST });
     let hello: Hello = connection.receive().await?;
-    let refusal = if hello.version != VERSION {
+
+    if let Some(message) = refusal(&hello, peer, credentials) {
+        debug!("connection from {addr} refused: {message}");
+        let answer: Answer<()> = Err(ControlError::new(ControlErrorKind::InvalidArgument, message));
+        connection.send(&answer).await?;
+        connection.split().0.close().await;
+        return Ok(None);
+    }
+
+    if peer.is_some() {
+        connection.set_limit(MAX_FRAME);
+    }
+    Ok(Some((peer, hello, connection)))
+}
+
+/// Returns the message with which a request is refused, or `None` if it's allowed.
+fn refusal(hello: &Hello, peer: Option<Peer>, credentials: &Credentials) -> Option<String> {
+    if hello.version != VERSION {
         Some(format!("this manager uses version {VERSION} of the node protocol, not {}", hello.version))
     } else if hello.hops > MAX_HOPS {
         Some("the managers disagree about which one is the leader; try again".to_owned())
@@ -175,16 +202,5 @@ async fn receive_request(
         Some(format!("rpc error: code = PermissionDenied desc = {} requested with {role}", hello.request.name()))
     } else {
         None
-    };
-    if let Some(message) = refusal {
-        debug!("connection from {addr} refused: {message}");
-        let answer: Answer<()> = Err(ControlError::new(ControlErrorKind::InvalidArgument, message));
-        connection.send(&answer).await?;
-        connection.split().0.close().await;
-        return Ok(None);
     }
-    if peer.is_some() {
-        connection.set_limit(MAX_FRAME);
-    }
-    Ok(Some((peer, hello, connection)))
 }

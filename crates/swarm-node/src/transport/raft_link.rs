@@ -73,6 +73,7 @@ impl RaftLink {
     }
 }
 
+/// Sends the queued messages. `loss` names both ends of the link, and is reported to `lost` after each failure.
 async fn send(
     loss: Loss,
     credentials: watch::Receiver<Arc<Credentials>>,
@@ -82,6 +83,7 @@ async fn send(
     let mut link: Option<Sending> = None;
     let mut backoff = FIRST_BACKOFF;
     let mut retry = Instant::now();
+
     while let Some(message) = messages.recv().await {
         if link.is_none() && Instant::now() >= retry {
             match connect(&loss, &credentials, &lost).await {
@@ -96,6 +98,7 @@ async fn send(
                 }
             }
         }
+
         let sent = match &mut link {
             Some(sending) => matches!(timeout(SEND_TIMEOUT, sending.send_bytes(&message)).await, Ok(Ok(()))),
             None => false,
@@ -120,7 +123,9 @@ async fn connect(
     let mut connection = dial(&loss.addr, config).await?;
     connection.hello(Request::Raft { from: loss.from }, 0).await?;
     let (sending, mut receiving) = connection.split();
-    let (loss, lost) = (loss.clone(), lost.clone());
+
+    let loss = loss.clone();
+    let lost = lost.clone();
     // The only message that the peer ever sends is a refusal. Reading also detects a closed connection and processes
     // TLS messages.
     tokio::spawn(async move {

@@ -18,7 +18,8 @@ use crate::clock::now;
 fn credentials(root: &Root, node: u128, role: NodeRole) -> Arc<Credentials> {
     let new = NewKey::create().unwrap();
     let (request, _) = read_request(&new.request).unwrap();
-    let (cluster, node) = (ClusterId::from_bits(1), NodeId::from_bits(node));
+    let cluster = ClusterId::from_bits(1);
+    let node = NodeId::from_bits(node);
     let certificate =
         issue_node_certificate(root, request, cluster, node, role, now(), Duration::from_secs(3600)).unwrap();
     Arc::new(Credentials::new(&root.certificate, &certificate, &new.key).unwrap())
@@ -69,13 +70,17 @@ async fn a_reused_connection_is_authorized_per_request_until_the_credentials_cha
             again.send(connection).unwrap();
         }
     });
-    let (worker, spare) = (credentials(&root, 2, NodeRole::Worker).client.clone(), Spare::default());
+
+    let worker = credentials(&root, 2, NodeRole::Worker).client.clone();
+    let spare = Spare::default();
     let connect = async || spare.keep(&addr, &worker, dial(&addr, worker.clone()).await.unwrap());
     let ask = async |request| spare.ask::<u16>(&addr, &worker, request, 0).await;
+
     connect().await;
     let port = ask(Request::Root).await.unwrap().unwrap();
     assert_eq!(ask(Request::Root).await, Some(Ok(port)));
     assert!(ask(control()).await.unwrap().is_err(), "workers cannot send control requests");
+
     connect().await;
     ask(Request::Root).await.unwrap().unwrap();
     credentials_sender.send_replace(credentials(&root, 1, NodeRole::Manager));
@@ -109,6 +114,7 @@ async fn an_anonymous_certificate_request_needs_a_token() {
             node: None,
         }))
     };
+
     let anonymous = joiner_config(Some(&server.root.certificate)).unwrap();
     let mut connection = dial(&addr, anonymous.clone()).await.unwrap();
     assert!(connection.ask::<u32>(issue(None), 0).await.unwrap().is_err());
@@ -146,6 +152,7 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
     let mut server = server().await;
     let (_, watched) = watch::channel(credentials(&server.root, 2, NodeRole::Manager));
     let (lost, mut losses) = mpsc::channel(4);
+
     // This port is bound but has no listener, so it refuses connections.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -153,10 +160,12 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
     let dead = RaftLink::new(closed_addr, (2, 9), watched.clone(), lost.clone());
     assert!(dead.send(b"hello".to_vec()));
     assert_eq!(losses.recv().await.map(|loss| (loss.to, loss.refusal)), Some((9, None)));
+
     let link = RaftLink::new(server.listener.addr.to_string(), (2, 3), watched, lost);
     assert!(link.send(b"hello".to_vec()));
     let (mut sending, mut receiving) = server.incoming.recv().await.unwrap().connection.split();
     assert_eq!(receiving.receive_bytes().await.unwrap().unwrap(), b"hello");
+
     let refusal = ControlError::new(ControlErrorKind::FailedPrecondition, "not here");
     let answer: Answer<()> = Err(refusal.clone());
     sending.send(&answer).await.unwrap();

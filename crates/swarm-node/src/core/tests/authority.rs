@@ -32,10 +32,16 @@ pub(super) enum Behavior {
 
 pub(super) struct Authority {
     pub url: String,
-    behavior: Arc<Mutex<Behavior>>,
-    /// The common names of the certificates signed so far.
-    signed: Arc<Mutex<Vec<String>>>,
+    server: Arc<Server>,
     work: JoinHandle<()>,
+}
+
+struct Server {
+    root: Root,
+    acceptor: TlsAcceptor,
+    behavior: Mutex<Behavior>,
+    /// The common names of the certificates signed so far.
+    signed: Mutex<Vec<String>>,
 }
 
 impl Drop for Authority {
@@ -49,63 +55,73 @@ impl Authority {
     pub async fn start(root: &Root, clients: &[&str]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://{}/api/v1/cfssl/sign", listener.local_addr().unwrap());
-        let key = KeyPair::generate().unwrap();
-        let server_certificate =
-            CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, &issuer(root)).unwrap();
-        let mut roots = RootCertStore::empty();
-        for client in clients {
-            roots.add(CertificateDer::from_pem_slice(client.as_bytes()).unwrap()).unwrap();
-        }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build().unwrap();
-        let config = rustls::ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(
-                vec![server_certificate.der().clone()],
-                PrivateKeyDer::try_from(key.serialize_der()).unwrap(),
-            )
-            .unwrap();
-        let acceptor = TlsAcceptor::from(Arc::new(config));
-        let (behavior, signed) = (Arc::new(Mutex::new(Behavior::Honest)), Arc::<Mutex<Vec<String>>>::default());
-        let (root, shared_behavior, record) = (root.clone(), behavior.clone(), signed.clone());
+        let server = Arc::new(Server {
+            root: root.clone(),
+            acceptor: acceptor(root, clients),
+            behavior: Mutex::new(Behavior::Honest),
+            signed: Mutex::default(),
+        });
+
+        let shared = server.clone();
         let work = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let (acceptor, root, behavior, record) =
-                    (acceptor.clone(), root.clone(), shared_behavior.clone(), record.clone());
-                tokio::spawn(async move {
-                    // A reachability probe sends no request.
-                    let Some((request, mut stream)) = receive(acceptor, socket).await else { return };
-                    let behavior = *behavior.lock().unwrap();
-                    let answer = match behavior {
-                        Behavior::Silent => std::future::pending().await,
-                        Behavior::Refusing => {
-                            json!({"success": false, "result": null, "errors": [{"code": 1, "message": "not today"}]})
-                        }
-                        _ => {
-                            let certificate = sign(&root, &request, behavior == Behavior::WrongRole);
-                            record.lock().unwrap().push(request["subject"]["CN"].as_str().unwrap().to_owned());
-                            json!({"success": true, "result": {"certificate": certificate}, "errors": [], "messages": []})
-                        }
-                    };
-                    let answer = answer.to_string();
-                    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", answer.len());
-                    let _ = stream.write_all((head + &answer).as_bytes()).await;
-                    let _ = stream.shutdown().await;
-                });
+                tokio::spawn(serve(shared.clone(), socket));
             }
         });
-        Self { url, behavior, signed, work }
+        Self { url, server, work }
     }
 
     pub fn set(&self, behavior: Behavior) {
-        *self.behavior.lock().unwrap() = behavior;
+        *self.server.behavior.lock().unwrap() = behavior;
     }
 
     pub fn has_signed_for(&self, name: &str) -> bool {
-        self.signed.lock().unwrap().iter().any(|signed| signed == name)
+        self.server.signed.lock().unwrap().iter().any(|signed| signed == name)
     }
+}
+
+fn acceptor(root: &Root, clients: &[&str]) -> TlsAcceptor {
+    let key = KeyPair::generate().unwrap();
+    let server_certificate =
+        CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, &issuer(root)).unwrap();
+
+    let mut roots = RootCertStore::empty();
+    for client in clients {
+        roots.add(CertificateDer::from_pem_slice(client.as_bytes()).unwrap()).unwrap();
+    }
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build().unwrap();
+
+    let config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(vec![server_certificate.der().clone()], PrivateKeyDer::try_from(key.serialize_der()).unwrap())
+        .unwrap();
+    TlsAcceptor::from(Arc::new(config))
+}
+
+async fn serve(server: Arc<Server>, socket: TcpStream) {
+    // A reachability probe sends no request.
+    let Some((request, mut stream)) = receive(server.acceptor.clone(), socket).await else { return };
+
+    let behavior = *server.behavior.lock().unwrap();
+    let answer = match behavior {
+        Behavior::Silent => std::future::pending().await,
+        Behavior::Refusing => {
+            json!({"success": false, "result": null, "errors": [{"code": 1, "message": "not today"}]})
+        }
+        _ => {
+            let certificate = sign(&server.root, &request, behavior == Behavior::WrongRole);
+            server.signed.lock().unwrap().push(request["subject"]["CN"].as_str().unwrap().to_owned());
+            json!({"success": true, "result": {"certificate": certificate}, "errors": [], "messages": []})
+        }
+    };
+
+    let answer = answer.to_string();
+    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", answer.len());
+    let _ = stream.write_all((head + &answer).as_bytes()).await;
+    let _ = stream.shutdown().await;
 }
 
 async fn receive(
@@ -138,6 +154,7 @@ fn sign(root: &Root, request: &Value, mistaken: bool) -> String {
     let hosts = request["hosts"].as_array().into_iter().flatten().map(|host| host.as_str().unwrap().to_owned());
     let mut params = CertificateParams::new(hosts.collect::<Vec<_>>()).unwrap();
     params.distinguished_name = DistinguishedName::new();
+
     let subject = &request["subject"];
     for (kind, value) in [
         (DnType::OrganizationName, &subject["names"][0]["O"]),
@@ -150,10 +167,12 @@ fn sign(root: &Root, request: &Value, mistaken: bool) -> String {
             params.distinguished_name.push(kind, DnValue::PrintableString(value.try_into().unwrap()));
         }
     }
+
     if request["profile"] == "CA" {
         assert_eq!(request["extensions"][0]["id"], "2.5.29.19");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     }
+
     csr.params = params;
     csr.signed_by(&issuer(root)).unwrap().pem()
 }

@@ -16,12 +16,14 @@ type Backup = BTreeMap<PathBuf, Vec<u8>>;
 
 fn read(state_dir: &Path) -> Backup {
     let top = state_dir.join("swarm");
-    let (mut files, mut folders) = (Backup::new(), vec![top.clone()]);
+    let mut files = Backup::new();
+    let mut folders = vec![top.clone()];
     while let Some(folder) = folders.pop() {
         for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
-            match path.is_dir() {
-                true => folders.push(path),
-                false => drop(files.insert(path.strip_prefix(&top).unwrap().to_owned(), fs::read(&path).unwrap())),
+            if path.is_dir() {
+                folders.push(path);
+            } else {
+                files.insert(path.strip_prefix(&top).unwrap().to_owned(), fs::read(&path).unwrap());
             }
         }
     }
@@ -39,7 +41,8 @@ fn write(backup: &Backup, state_dir: &Path) {
 
 /// Starts a node on a new machine from `backup`.
 fn restored(backup: &Backup) -> TestNode {
-    let (dir, ip) = (TempDir::new().unwrap(), own_ip());
+    let dir = TempDir::new().unwrap();
+    let ip = own_ip();
     write(backup, dir.path());
     start_at(dir, (ip, own_port(ip)), "spare")
 }
@@ -131,6 +134,7 @@ async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demot
     let backup = read(stopped.dir.path());
     let third = stopped.start();
     let id = third.handle.swarm_info().await.node_id.unwrap();
+
     // The leader only notices that the third manager has lost entries if that manager acknowledged them earlier. Stop
     // the second manager, so that the secret can't be committed without the third manager's acknowledgement.
     let second = managers.remove(1).stop().await;
@@ -150,6 +154,7 @@ async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demot
     };
     let info = timeout(TIMEOUT, wait_for_state(LocalNodeState::Error)).await.unwrap();
     assert!(info.error.contains("an older copy") && info.error.contains("docker node demote"), "{}", info.error);
+
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
     timeout(TIMEOUT, wait_for_state(LocalNodeState::Active)).await.unwrap();
     change_role(&managers[0], id, NodeRole::Manager).await.unwrap();

@@ -25,6 +25,7 @@ async fn swarm_of_two() -> [TestNode; 2] {
 async fn clock_jumps_keep_live_nodes_ready_and_dead_nodes_are_still_detected() {
     let [manager, worker] = swarm_of_two().await;
     let mut events = manager.handle.subscribe();
+
     let mut replicas = 0;
     for (node, by) in [(&manager, HOUR), (&worker, HOUR), (&worker, -2 * HOUR), (&manager, -2 * HOUR)] {
         node.clock.set(by);
@@ -36,14 +37,18 @@ async fn clock_jumps_keep_live_nodes_ready_and_dead_nodes_are_still_detected() {
         }
         running(&manager, replicas as usize).await;
     }
+
     while let Ok(event) = events.try_recv() {
         if let Event::Updated { new: Object::Node(node), .. } = &*event.event {
             assert_eq!(node.status.state, NodeState::Ready, "{:?}", node.status);
         }
     }
+
     worker.stop().await;
     let lost = |nodes: &[Node]| nodes.iter().any(|node| node.status.state == NodeState::Down);
     manager.wait_for_nodes("the dead worker is down", lost).await;
+
+    // The dead worker's four tasks still count as running, beside their replacements.
     running(&manager, replicas as usize + 4).await;
 }
 
@@ -57,7 +62,8 @@ async fn a_certificate_renewed_after_a_clock_jump_still_works_after_jumping_back
     let renewed = |nodes: &[Node]| ends(nodes) >= first.moved(79 * DAY);
     manager.wait_for_nodes("both have new certificates", renewed).await;
     set(-80 * DAY);
-    let [manager, worker] = [manager.restart().await, worker.restart().await];
+    let manager = manager.restart().await;
+    let worker = worker.restart().await;
     manager.wait_for_nodes("both are back", all_ready(2)).await;
     assert!(manager.handle.control(ControlRequest::GetCluster).await.is_ok());
     worker.stop().await;

@@ -42,6 +42,7 @@ async fn an_external_ca_signs_for_a_root_without_a_local_key() {
         let refused = TestNode::start("worker2").join(&manager, &token).await.unwrap_err();
         assert!(refused.message.contains("failed to sign CSR") && refused.message.contains(fragment), "{refused}");
     }
+
     authority.set(Behavior::Honest);
     let needed = update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
     assert!(needed.message.ends_with("external CA corresponding to the current CA certificate"), "{needed}");
@@ -51,6 +52,7 @@ async fn an_external_ca_signs_for_a_root_without_a_local_key() {
     let next = new_root(&manager, &root.certificate).await;
     assert!(authority.has_signed_for("swarm-ca"));
     manager.wait_for_nodes("a root with a key again", |nodes| all_ready(2)(nodes) && trust(&next)(nodes)).await;
+
     update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap();
     drop(authority);
     let token = manager.cluster().await.root_ca.join_tokens.worker;
@@ -62,7 +64,8 @@ async fn an_untrusted_or_unresponsive_external_ca_causes_errors() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await;
-    let (root, untrusted) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
+    let root = Root::create(now()).unwrap();
+    let untrusted = Root::create(now()).unwrap();
     let authority = Authority::start(&untrusted, &[&before.root_ca.certificate]).await;
     let external = signs(&authority, &root);
     let refused =
@@ -75,6 +78,7 @@ async fn an_untrusted_or_unresponsive_external_ca_causes_errors() {
     authority.set(Behavior::Silent);
     let external = signs(&authority, &root);
     update_root(&manager, Some((&root.certificate, "")), |spec| spec.external_cas = external).await.unwrap();
+
     let token = before.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let joining = worker.join(&manager, &token);

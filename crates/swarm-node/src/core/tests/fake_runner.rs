@@ -71,7 +71,9 @@ impl TaskRunner for FakeRunner {
     }
 
     fn logs(&self, request: &TaskLogRequest, node: NodeId) -> LogStream {
-        let (task, service, name) = (request.task, request.service, self.name.clone());
+        let task = request.task;
+        let service = request.service;
+        let name = self.name.clone();
         let line = move |number: u32| LogMessage {
             node,
             task,

@@ -59,6 +59,7 @@ async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     running(&managers[0], 3).await;
     create_secret(&managers[0], &managers[1]).await;
     let cluster = managers[0].cluster().await;
+
     let survivor = managers.remove(1);
     let id = survivor.handle.swarm_info().await.node_id.unwrap();
     // Stop the other two managers at the same time, so that the remaining manager never becomes leader.
@@ -71,6 +72,7 @@ async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     assert_eq!(survivor.cluster().await.id, cluster.id);
     assert_eq!(service(&survivor).await, created);
     assert!(secret_exists(&survivor).await);
+
     let tasks = async {
         while survivor.runner.running().len() < 3 {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -115,11 +117,13 @@ async fn force_new_cluster_on_a_single_manager_keeps_its_state_across_a_restart(
     create_service(&manager, 2).await;
     let before = running(&manager, 2).await;
     let token = manager.cluster().await.root_ca.join_tokens.worker;
+
     assert_eq!(force_new_cluster(&manager).await, id);
     let after = running(&manager, 2).await;
     let ids = |tasks: &[swarm_types::Task]| tasks.iter().map(|task| task.id).collect::<BTreeSet<_>>();
     assert_eq!(ids(&before), ids(&after), "the tasks keep running");
     assert_eq!(manager.cluster().await.spec.heartbeat_period, Duration::from_millis(200));
+
     let manager = manager.restart().await;
     manager.wait_for_nodes("ready again", all_ready(1)).await;
     assert_eq!(manager.cluster().await.root_ca.join_tokens.worker, token);

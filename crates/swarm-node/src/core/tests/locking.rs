@@ -61,7 +61,8 @@ async fn a_locked_manager_waits_for_its_key_and_then_restores_its_state() {
     let mut options = init_options();
     options.spec.auto_lock_managers = true;
     let id = timeout(TIMEOUT, manager.handle.swarm_init(options)).await.unwrap().unwrap();
-    let (cluster, key) = (manager.cluster().await, unlock_key(&manager).await);
+    let cluster = manager.cluster().await;
+    let key = unlock_key(&manager).await;
     assert!(key.0.starts_with("SWMKEY-1-"));
     assert!(!on_disk(manager.dir.path())[0].contains(PLAINTEXT_KEY));
     assert!(unlock(&manager, &key).await.unwrap_err().message.contains("swarm is not locked"));
@@ -76,6 +77,7 @@ async fn a_locked_manager_waits_for_its_key_and_then_restores_its_state() {
     assert!(refused.message.starts_with("This node is already part of a swarm."), "{refused}");
     let refused = manager.handle.swarm_leave(false).await.unwrap_err();
     assert!(refused.message.starts_with("Swarm is encrypted and locked."), "{refused}");
+
     let other = SecretString(format_unlock_key(&[7; 32]));
     for (wrong, fragment) in
         [("", "invalid key string"), ("SWMKEY-1-AAAA", "invalid key provided"), (&other.0, "provided")]
@@ -98,6 +100,7 @@ async fn all_managers_apply_enabling_rotating_and_disabling_autolock() {
     for manager in &managers {
         wait_for_identity(manager, "locked", is_locked).await;
     }
+
     let first = unlock_key(&managers[0]).await;
     let before = on_disk(managers[2].dir.path());
     update(&managers[0], true, Rotate { unlock_key: true, ..Rotate::default() }).await;

@@ -53,6 +53,7 @@ async fn followers_forward_requests_and_elect_a_new_leader() {
     // A follower forwards the request to the leader.
     let nodes = managers[2].nodes().await.unwrap();
     assert_eq!(reachable(&nodes), 3);
+
     let dead = managers.remove(0);
     dead.handle.shutdown().await;
     drop(dead);
@@ -60,6 +61,7 @@ async fn followers_forward_requests_and_elect_a_new_leader() {
         nodes.iter().filter(|node| node.manager_status.as_ref().is_some_and(|status| status.leader)).count() == 1
             && reachable(nodes) == 2
     };
+
     // During the election, users must get a "no leader" error, not a connection error.
     loop {
         match managers[0].nodes().await {
@@ -96,9 +98,11 @@ async fn a_worker_is_promoted_and_demoted() {
     let worker = TestNode::start("worker1");
     let id = worker.join(&manager, &token).await.unwrap();
     manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
+
     change_role(&manager, id, NodeRole::Manager).await.unwrap();
     manager.wait_for_nodes("two managers", |nodes| reachable(nodes) == 2).await;
     worker.wait_for_nodes("the new manager answering", |nodes| nodes.len() == 2).await;
+
     let (stolen, _) = Identity::load(&worker.dir.path().join("swarm")).unwrap();
     let stolen = stolen.unwrap().credentials().unwrap();
     let send_request = async || {
@@ -117,6 +121,7 @@ async fn a_worker_is_promoted_and_demoted() {
     timeout(TIMEOUT, refused).await.unwrap();
     assert!(worker.nodes().await.unwrap_err().message.contains("Worker nodes can't be used"));
     assert!(!worker.dir.path().join("swarm/raft").exists());
+
     let refused = send_request().await.unwrap_err();
     assert!(refused.message.contains("certificate of a former manager"), "{refused:?}");
 }

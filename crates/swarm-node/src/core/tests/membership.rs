@@ -66,7 +66,8 @@ async fn wrong_and_rotated_tokens_are_refused() {
     assert!(foreign.message.starts_with("remote CA does not match fingerprint. Expected: "), "{foreign}");
 
     let rotate = Rotate { worker_token: true, ..Rotate::default() };
-    let (version, spec) = (cluster.meta.version, Box::new(cluster.spec));
+    let version = cluster.meta.version;
+    let spec = Box::new(cluster.spec);
     let request = ControlRequest::UpdateCluster { version, spec, rotate, fresh: None };
     manager.handle.control(request).await.unwrap();
     let refused = joiner.join(&manager, &old).await.unwrap_err();
@@ -86,7 +87,8 @@ async fn everything_survives_a_restart_of_all_nodes() {
     let worker = TestNode::start("worker1");
     let worker_id = worker.join(&manager, &token).await.unwrap();
     manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
-    let (manager, worker) = (manager.restart().await, worker.restart().await);
+    let manager = manager.restart().await;
+    let worker = worker.restart().await;
     let nodes = manager.wait_for_nodes("two ready nodes again", all_ready(2)).await;
     assert!(nodes.iter().any(|node| node.id == id) && nodes.iter().any(|node| node.id == worker_id));
     assert_eq!(manager.cluster().await.root_ca.join_tokens.worker, token);
@@ -101,7 +103,10 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     let names = ["identity", "identity.previous"].map(|name| stopped.dir.path().join("swarm").join(name));
     let files: Vec<_> = names.into_iter().filter(|file| file.exists()).collect();
     let intact: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
-    files.iter().zip(&intact).for_each(|(file, intact)| std::fs::write(file, &intact[..intact.len() / 2]).unwrap());
+    for (file, intact) in files.iter().zip(&intact) {
+        std::fs::write(file, &intact[..intact.len() / 2]).unwrap();
+    }
+
     let broken = stopped.start();
     let info = broken.handle.swarm_info().await;
     assert_eq!(info.state, LocalNodeState::Error);
@@ -111,7 +116,9 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     assert!(second_init.message.starts_with("This node is already part of a swarm."), "{second_init}");
 
     let stopped = broken.stop().await;
-    files.iter().zip(&intact).for_each(|(file, intact)| std::fs::write(file, intact).unwrap());
+    for (file, intact) in files.iter().zip(&intact) {
+        std::fs::write(file, intact).unwrap();
+    }
     let back = stopped.start();
     assert_eq!(back.wait_for_nodes("the same node", all_ready(1)).await[0].id, id);
 
@@ -131,10 +138,12 @@ async fn a_worker_that_leaves_is_down_and_can_rejoin() {
     let worker = TestNode::start("worker1");
     let first = worker.join(&manager, &token).await.unwrap();
     manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
+
     worker.handle.swarm_leave(false).await.unwrap();
     assert_eq!(worker.handle.swarm_info().await.state, LocalNodeState::Inactive);
     let is_down = |nodes: &[Node]| nodes.iter().any(|node| node.id == first && node.status.state == NodeState::Down);
     manager.wait_for_nodes("the worker down", is_down).await;
+
     manager.handle.control(ControlRequest::RemoveNode { node: first.to_string(), force: false }).await.unwrap();
     let second = worker.join(&manager, &token).await.unwrap();
     assert_ne!(first, second);

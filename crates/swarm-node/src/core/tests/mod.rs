@@ -81,7 +81,8 @@ fn start_at(dir: TempDir, (ip, port): (IpAddr, u16), name: &str) -> TestNode {
     let mut options = NodeOptions::new(dir.path().to_owned(), runner.clone());
     options.advertise_addr = Some(ip);
     options.listen_addr = Some(ip);
-    (options.port, options.tick) = (port, TICK);
+    options.port = port;
+    options.tick = TICK;
     let clock = options.clock.clone();
     let (handle, running) = start(options).unwrap();
     TestNode { handle, ip, port, dir, running, runner, clock }
@@ -97,7 +98,8 @@ fn show_log() {
 impl TestNode {
     fn start(name: &str) -> Self {
         show_log();
-        let (dir, ip) = (TempDir::new().unwrap(), own_ip());
+        let dir = TempDir::new().unwrap();
+        let ip = own_ip();
         start_at(dir, (ip, own_port(ip)), name)
     }
 

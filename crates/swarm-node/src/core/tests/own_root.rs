@@ -46,8 +46,10 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
         return;
     }
     let (supplied, key) = openssl_root();
-    let (supplied, key) = (supplied.as_str(), key.as_str());
     assert!(key.starts_with("-----BEGIN RSA PRIVATE KEY-----"));
+    let supplied = supplied.as_str();
+    let key = key.as_str();
+
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await.root_ca;
@@ -62,6 +64,7 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
         .await;
     let shown = manager.cluster().await;
     assert_eq!((shown.root_ca.key, shown.root_ca.rotation), (SecretString::default(), None));
+
     let late = TestNode::start("worker2");
     late.join(&manager, &shown.root_ca.join_tokens.worker).await.unwrap();
     let manager = manager.restart().await;
@@ -80,8 +83,10 @@ async fn an_invalid_root_is_refused_and_changes_nothing() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await;
-    let (supplied, other) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
+    let supplied = Root::create(now()).unwrap();
+    let other = Root::create(now()).unwrap();
     let both = supplied.certificate.clone() + &other.certificate;
+
     for (certificate, key, fragment) in [
         ("", supplied.key.0.as_str(), "if a signing CA key is provided, the signing CA cert must also be provided"),
         (&supplied.certificate, &other.key.0, "certificate key mismatch"),

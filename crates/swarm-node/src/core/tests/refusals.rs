@@ -64,6 +64,7 @@ fn refused_inits(ip: IpAddr) -> Vec<(InitOptions, String)> {
         change(&mut options);
         options
     };
+
     let cases: [(InitOptions, &str); 12] = [
         (with(&|o| o.listen_addr = "no-such-interface".into()), "listening address must be"),
         (with(&|o| o.listen_addr = "1.2.3.4:99999".into()), "invalid address"),
@@ -94,9 +95,10 @@ fn refused_joins(manager: &TestNode, token: &SecretString, closed: SocketAddr) -
         change(&mut options);
         options
     };
-    let other_secret =
-        SecretString(format!("{}{}", token.0.rsplit_once('-').unwrap().0, "-0".to_owned() + &"1".repeat(24)));
+    let (without_secret, _) = token.0.rsplit_once('-').unwrap();
+    let other_secret = SecretString(format!("{without_secret}-0{}", "1".repeat(24)));
     let other_swarm = SecretString(format!("SWMTKN-1-{}-{}", "0".repeat(50), "1".repeat(25)));
+
     vec![
         (with(&|o| o.token = SecretString("SWMTKN-1-x".into())), "invalid join token"),
         (with(&|o| o.token = other_secret.clone()), "A valid join token is necessary"),
@@ -117,6 +119,7 @@ async fn outside_a_swarm_a_refused_init_or_join_leaves_no_trace() {
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let node = TestNode::start("node1");
     let before = content(node.dir.path());
+
     for (options, fragment) in refused_inits(node.ip) {
         for force_new_cluster in [false, true] {
             let options = InitOptions { force_new_cluster, ..options.clone() };
@@ -125,12 +128,14 @@ async fn outside_a_swarm_a_refused_init_or_join_leaves_no_trace() {
             assert_eq!(content(node.dir.path()), before, "{fragment}");
         }
     }
+
     let closed = ClosedPort::at(manager.ip);
     for (options, fragment) in refused_joins(&manager, &token, closed.addr) {
         let refused = timeout(TIMEOUT, node.handle.swarm_join(options)).await.unwrap().unwrap_err();
         assert!(refused.message.contains(fragment), "{refused} instead of {fragment}");
         assert_eq!(content(node.dir.path()), before, "{fragment}");
     }
+
     assert!(node.handle.swarm_leave(true).await.is_err());
     assert!(node.handle.swarm_unlock(SecretString::default()).await.is_err());
     assert_eq!(content(node.dir.path()), before);
@@ -160,6 +165,7 @@ async fn refused_requests_leave_a_manager_unchanged() {
         assert!(refused.message.starts_with("This node is already part of a swarm."), "{refused}");
         untouched("init on a manager");
     }
+
     let refused = manager.join(&other, &other_token).await.unwrap_err();
     assert!(refused.message.starts_with("This node is already part of a swarm."), "{refused}");
     untouched("joining another swarm");
@@ -200,6 +206,7 @@ async fn refused_requests_leave_a_worker_unchanged() {
     let id = worker.join(&manager, &token).await.unwrap();
     manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     let before = content(worker.dir.path());
+
     let forced = InitOptions { force_new_cluster: true, ..init_options() };
     let refused = worker.handle.swarm_init(forced).await.unwrap_err();
     assert!(refused.message.contains("Worker nodes can't be used"), "{refused}");
@@ -234,6 +241,7 @@ async fn a_pending_join_blocks_other_joins_and_is_cancelled_by_leaving() {
         assert!(refused.message.starts_with(fragment), "{refused}");
     }
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Pending);
+
     node.handle.swarm_leave(false).await.unwrap();
     assert!(first.await.unwrap().is_err());
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Inactive);

@@ -64,6 +64,7 @@ pub(super) async fn running(manager: &TestNode, count: usize) -> Vec<Task> {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
+
     if timeout(TIMEOUT, waiting).await.is_err() {
         let states: Vec<_> = last.iter().map(|task| (task.status.state, task.status.err.clone())).collect();
         panic!("{count} tasks should run: {states:?}");
@@ -120,7 +121,8 @@ pub(super) async fn scale(manager: &TestNode, replicas: u64) {
         let ControlResponse::Object(Object::Service(service)) = answer else { panic!("{answer:?}") };
         let mut spec = Box::new(service.spec.clone());
         spec.mode = ServiceMode::Replicated { replicas };
-        let (service, version) = ("web".to_owned(), service.meta.version);
+        let version = service.meta.version;
+        let service = "web".to_owned();
         match manager.handle.control(ControlRequest::UpdateService { service, version, spec, rollback: false }).await {
             Err(error) if error.kind == NodeErrorKind::OutOfSequence => {}
             other => return drop(other.unwrap()),
@@ -169,6 +171,7 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
         let request = ControlRequest::CreateNetwork(Box::new(create(name, attachable)));
         nodes[0].handle.control(request).await.unwrap();
     }
+
     let worker = &nodes[1];
     let denied = worker.handle.attach_network("closed", "c0ffee", Vec::new()).await.unwrap_err();
     assert_eq!(
@@ -176,6 +179,7 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
         "Could not attach to network closed: rpc error: code = PermissionDenied desc = network closed not manually \
          attachable"
     );
+
     let task = worker.handle.attach_network("open", "c0ffee", Vec::new()).await.unwrap();
     let waiting = async {
         while worker.runner.running() != [task] {
@@ -183,6 +187,7 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
         }
     };
     timeout(TIMEOUT, waiting).await.expect("the worker's runner gets the attachment");
+
     let Ok(ControlResponse::Object(Object::Task(attached))) =
         nodes[0].handle.control(ControlRequest::GetTask(task.to_string())).await
     else {
