@@ -99,6 +99,7 @@ impl Call {
         if bytes.iter().all(u8::is_ascii_whitespace) {
             return Ok(None);
         }
+
         let content_type = self.parts.headers.get(CONTENT_TYPE).map(|value| value.to_str().unwrap_or("")).unwrap_or("");
         let mime = content_type.split(';').next().unwrap_or("").trim();
         if !content_type.is_empty() && !mime.eq_ignore_ascii_case("application/json") {
@@ -106,10 +107,12 @@ impl Call {
                 "unsupported Content-Type header ({content_type}): must be 'application/json'"
             )));
         }
-        serde_json::from_slice(&bytes).map(Some).map_err(|error| match error.is_eof() {
-            true => ApiError::bad_request("invalid JSON: unexpected EOF"),
-            false => ApiError::bad_request(format!("invalid JSON: {error}")),
-        })
+
+        match serde_json::from_slice(&bytes) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) if error.is_eof() => Err(ApiError::bad_request("invalid JSON: unexpected EOF")),
+            Err(error) => Err(ApiError::bad_request(format!("invalid JSON: {error}"))),
+        }
     }
 
     /// Reads the body, failing if it is longer than `limit` bytes.

@@ -10,6 +10,7 @@
 #![recursion_limit = "256"]
 
 mod call;
+mod compat;
 pub mod convert;
 mod handlers;
 pub mod metrics;
@@ -28,16 +29,14 @@ use container_engine::Engine;
 use container_runtime::Input;
 use tokio::sync::mpsc::{Sender, WeakSender};
 
+#[allow(deprecated)]
+pub use compat::Asked;
 pub use handlers::attach::Unread;
 pub use handlers::system::ENGINE_VERSION;
 pub use reply::Answer;
 pub use route::answer;
 pub use swarm_gossip::view::NetworkStatus;
 pub use swarm_side::{Swarm, SwarmReply};
-
-/// The former name of `SwarmReply`.
-#[deprecated(since = "0.2.0", note = "renamed to `SwarmReply`")]
-pub type Asked<'a, T> = SwarmReply<'a, T>;
 
 /// The state shared by all handlers.
 pub struct Api {
@@ -63,8 +62,13 @@ impl Api {
         data_root: impl Into<PathBuf>,
     ) -> Arc<Self> {
         handlers::events::follow(&*swarm, engine.clone());
-        let (hostname, data_root) = (hostname.into(), data_root.into());
-        Arc::new(Self { swarm, engine, hostname, data_root, exec_inputs: Mutex::default() })
+        Arc::new(Self {
+            swarm,
+            engine,
+            hostname: hostname.into(),
+            data_root: data_root.into(),
+            exec_inputs: Mutex::default(),
+        })
     }
 
     fn remember_exec(&self, id: &str, input: &Sender<Input>) {

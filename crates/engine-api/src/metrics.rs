@@ -113,6 +113,7 @@ fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
         "state",
         states,
     )?;
+
     let (events, listeners) = api.engine.events().counts();
     scrape.counter("engine_daemon_events_total", "The number of events logged", events as f64)?;
     scrape.gauge(
@@ -120,6 +121,7 @@ fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
         "The number of current subscribers to events",
         listeners as f64,
     )?;
+
     let (checks, failed) = api.engine.runtime().health_checks();
     scrape.counter("engine_daemon_health_checks_total", "The total number of health checks", checks as f64)?;
     scrape.counter(
@@ -127,6 +129,7 @@ fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
         "The total number of failed health checks",
         failed as f64,
     )?;
+
     scrape.gauge(
         "engine_daemon_engine_cpus_cpus",
         "The number of cpus that the host system of the engine has",
@@ -137,13 +140,13 @@ fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
         "The number of bytes of memory that the host system of the engine has",
         container_engine::memory_bytes() as f64,
     )?;
-    let kernel = nix::sys::utsname::uname().map(|name| name.release().to_string_lossy().into_owned());
+
     scrape.info(
         "engine_daemon_engine_info",
         "The information related to the engine and the OS it is running on",
         &[
             ("architecture", std::env::consts::ARCH),
-            ("kernel", kernel.as_deref().unwrap_or_default()),
+            ("kernel", &system::kernel_version()),
             ("os_type", "linux"),
             ("version", system::ENGINE_VERSION),
         ],
@@ -159,6 +162,7 @@ async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
         let labels = [("node_id", &*node.to_string()), ("swarm_id", &*swarm)];
         scrape.info("swarm_node_info", "Information related to the swarm", &labels)?;
     }
+
     let counts = api.swarm.counts().await.unwrap_or_default();
     scrape.gauge(
         "swarm_manager_leader",
@@ -174,6 +178,7 @@ async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
         let help = format!("The number of {name} in the cluster object store");
         scrape.gauge(&format!("swarm_manager_{name}_total"), &help, count as f64)?;
     }
+
     let nodes = counts.nodes.iter().map(|(state, count)| (state.as_str(), *count as f64));
     scrape.gauge_vec("swarm_manager_nodes", "The number of nodes", "state", nodes)?;
     let tasks = counts.tasks.iter().map(|(state, count)| (state.as_str(), *count as f64));
@@ -187,16 +192,18 @@ fn process(scrape: &Scrape) -> Result<()> {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);
-    // SAFETY: `sysconf` has no preconditions, and the arguments are constants.
-    let (ticks, page) = unsafe {
-        (nix::libc::sysconf(nix::libc::_SC_CLK_TCK) as f64, nix::libc::sysconf(nix::libc::_SC_PAGESIZE) as f64)
-    };
+
+    // SAFETY: `sysconf` has no preconditions.
+    let sysconf = |name| unsafe { nix::libc::sysconf(name) } as f64;
+    let ticks = sysconf(nix::libc::_SC_CLK_TCK);
+    let page = sysconf(nix::libc::_SC_PAGESIZE);
     scrape.counter(
         "process_cpu_seconds_total",
         "Total user and system CPU time spent in seconds.",
         (field(14) + field(15)) / ticks,
     )?;
     scrape.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", field(24) * page)?;
+
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |all| all.count());
     scrape.gauge("process_open_fds", "Number of open file descriptors.", open as f64)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use docker_api::query::QueryError;
 use docker_api::version::VersionError;
 use docker_api::{ErrorBody, FilterError};
-use futures_util::stream::unfold;
+use futures_util::stream::poll_fn;
 use futures_util::{Stream, StreamExt};
 use http::header::CONTENT_TYPE;
 use http::{Response, StatusCode};
@@ -186,7 +186,10 @@ pub(crate) fn archive<E>(pieces: mpsc::Receiver<std::result::Result<Bytes, E>>) 
 where
     E: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,
 {
-    let pieces =
-        unfold(pieces, |mut pieces| async move { Some((pieces.recv().await?.map_err(io::Error::other), pieces)) });
-    stream_or_fail("application/x-tar", pieces)
+    stream_or_fail("application/x-tar", received(pieces).map(|piece| piece.map_err(io::Error::other)))
+}
+
+/// Returns a channel's messages as a stream.
+pub(crate) fn received<T>(mut channel: mpsc::Receiver<T>) -> impl Stream<Item = T> {
+    poll_fn(move |context| channel.poll_recv(context))
 }

@@ -14,7 +14,7 @@ use crate::Api;
 use crate::call::{Body, BoxError, Call, blocking};
 use crate::handlers::{
     archives, attach, build, containers, events, exec, files, images, logs, networks, nodes, prune, registry, secrets,
-    services, swarm, system, tasks, volumes,
+    services, stats, swarm, system, tasks, volumes,
 };
 use crate::reply::{self, Answer, ApiError, Result};
 
@@ -42,6 +42,7 @@ async fn respond(api: Arc<Api>, parts: Parts, body: Body) -> Answer {
             error.into_answer()
         }
     };
+
     let headers = answer.headers_mut();
     headers.insert(
         "Api-Version",
@@ -66,13 +67,12 @@ async fn dispatch(api: Arc<Api>, parts: Parts, body: Body) -> Result {
 
 /// Dispatches to the handler. There is one line per route, grouped by resource.
 async fn to_handler(call: Call, method: &Method, path: &[&str]) -> Result {
-    let (get, post, delete, head, put) = (
-        method == Method::GET,
-        method == Method::POST,
-        method == Method::DELETE,
-        method == Method::HEAD,
-        method == Method::PUT,
-    );
+    let get = method == Method::GET;
+    let post = method == Method::POST;
+    let delete = method == Method::DELETE;
+    let head = method == Method::HEAD;
+    let put = method == Method::PUT;
+
     match path {
         ["_ping"] if get || head => system::ping(&call).await,
         ["version"] if get => Ok(system::version()),
@@ -155,7 +155,7 @@ async fn to_handler(call: Call, method: &Method, path: &[&str]) -> Result {
         ["containers", id, "json"] if get => containers::inspect(&call, id).await,
         ["containers", id, "logs"] if get => logs::container(&call, id).await,
         ["containers", id, "top"] if get => containers::top(&call, id),
-        ["containers", id, "stats"] if get => containers::stats(&call, id),
+        ["containers", id, "stats"] if get => stats::stats(&call, id),
         ["containers", id, "archive"] if get => files::read(&call, id).await,
         ["containers", id, "archive"] if head => files::stat(&call, id).await,
         ["containers", id, "archive"] if put => files::write(&call, id).await,

@@ -76,7 +76,9 @@ impl Node {
         }
         let request = request.body(Full::<bytes::Bytes>::from(body.into())).unwrap();
         let answer = answer(self.api.clone(), request).await;
-        let (status, headers) = (answer.status(), answer.headers().clone());
+
+        let status = answer.status();
+        let headers = answer.headers().clone();
         let body = answer.into_body().collect().await.unwrap().to_bytes();
         Answer { status, headers, body: String::from_utf8(body.to_vec()).unwrap() }
     }
@@ -141,11 +143,13 @@ async fn unsupported_features_are_rejected_by_name() {
         let answer = node.post("/containers/create", body).await;
         assert_eq!(answer.status, 400, "{host}: {}", answer.body);
     }
+
     for path in ["/session", "/grpc", "/auth", "/plugins/pull", "/images/x/push"] {
         let answer = node.post(path, json!({})).await;
         assert_eq!(answer.status, 501, "{path}: {}", answer.body);
         assert!(answer.message().contains("support"), "{path}");
     }
+
     let pull = node.post("/images/create?fromImage=docker.io/library/nope&tag=1", json!({})).await;
     assert_eq!(pull.status, 404);
     assert!(pull.message().contains("no registry access"));
@@ -155,6 +159,7 @@ async fn unsupported_features_are_rejected_by_name() {
 async fn files_and_images_are_refused_with_dockers_status() {
     let node = Node::start().await;
     node.create("one", tools()).await;
+
     for (path, status) in [
         ("/containers/one/archive", 400),
         ("/containers/nope/archive?path=/", 404),
@@ -163,6 +168,7 @@ async fn files_and_images_are_refused_with_dockers_status() {
     ] {
         assert_eq!(node.get(path).await.status, status, "{path}");
     }
+
     for (path, status) in [
         ("/commit?container=nope", 404),
         ("/commit?container=one&repo=BAD", 400),
@@ -175,6 +181,7 @@ async fn files_and_images_are_refused_with_dockers_status() {
     ] {
         assert_eq!(node.post(path, json!({})).await.status, status, "{path}");
     }
+
     let images = node.get("/images/json?all=1").await.json();
     assert!(images.as_array().unwrap().iter().all(|image| image["RepoTags"] != json!([])), "{images}");
 }
@@ -202,6 +209,7 @@ async fn inspect_merges_the_request_with_the_image_config() {
     body["HostConfig"] =
         json!({"RestartPolicy": {"Name": "on-failure", "MaximumRetryCount": 3}, "Binds": ["data:/data:ro"]});
     let id = node.create("shown", body).await;
+
     let shown = node.get(&format!("/containers/{id}/json")).await.json();
     assert_eq!(shown["Name"], "/shown");
     assert_eq!(shown["State"]["Status"], "created");
@@ -214,10 +222,12 @@ async fn inspect_merges_the_request_with_the_image_config() {
     // The `bollard-stubs` types, which are generated from Docker's API spec and used by other clients, must be able to
     // parse the response.
     serde_json::from_value::<bollard_stubs::models::ContainerInspectResponse>(shown).unwrap();
+
     let list = node.get("/containers/json?all=1").await.json();
     serde_json::from_value::<Vec<bollard_stubs::models::ContainerSummary>>(list.clone()).unwrap();
     assert_eq!((&list[0]["Status"], &list[0]["State"]), (&json!("Created"), &json!("created")));
     assert_eq!(node.get("/containers/json").await.json(), json!([]));
+
     assert_eq!(node.get("/volumes").await.json()["Volumes"][0]["Name"], "data");
     let used = node.delete("/volumes/data").await;
     assert_eq!((used.status.as_u16(), used.message()), (409, format!("remove data: volume is in use - [{id}]")));
@@ -228,16 +238,19 @@ async fn a_container_that_does_not_run_answers_as_docker_does() {
     let node = Node::start().await;
     let id = node.create("still", tools()).await;
     assert_eq!(node.post("/containers/still/stop", json!({})).await.status, 304);
+
     let kill = node.post("/containers/still/kill", json!({})).await;
     assert_eq!(kill.status, 409);
     assert_eq!(kill.message(), format!("cannot kill container: still: container {id} is not running"));
     let exec = node.post("/containers/still/exec", json!({"Cmd": ["true"]})).await;
     assert_eq!((exec.status.as_u16(), exec.message()), (409, format!("container {id} is not running")));
+
     assert_eq!(node.post("/containers/still/wait", json!({})).await.json()["StatusCode"], 0);
     assert_eq!(
         node.post("/containers/still/wait?condition=maybe", json!({})).await.message(),
         "invalid condition: \"maybe\""
     );
+
     assert_eq!(
         node.get("/containers/still/logs").await.message(),
         "Bad parameters: you must choose at least one stream"
@@ -246,6 +259,7 @@ async fn a_container_that_does_not_run_answers_as_docker_does() {
         node.get("/containers/still/logs?stdout=1").await.headers["content-type"],
         "application/vnd.docker.multiplexed-stream"
     );
+
     assert_eq!(node.post("/containers/still/rename?name=moved", json!({})).await.status, 204);
     assert_eq!(node.delete("/containers/moved").await.status, 204);
     assert_eq!(node.delete("/containers/moved").await.status, 404);
@@ -291,11 +305,13 @@ async fn prune_filters_by_label_and_age() {
         body["Labels"] = json!({"a": label});
         node.create(name, body).await;
     }
+
     let prune = async |kind: &str, filters: Value| {
         let filters = filters.to_string().replace('"', "%22");
         node.post(&format!("/{kind}/prune?filters={filters}"), json!({})).await
     };
     let left = async || node.get("/containers/json?all=1").await.json().as_array().unwrap().len();
+
     // The `until` filter accepts a duration. This prune removes nothing, because no object in the test is two days old.
     assert_eq!(prune("containers", json!({"until": ["48h"]})).await.json()["ContainersDeleted"], json!([]));
     assert_eq!(prune("images", json!({"until": ["48h"], "dangling": ["false"]})).await.status, 200);
@@ -303,9 +319,11 @@ async fn prune_filters_by_label_and_age() {
         prune("containers", json!({"until": ["1h", "2h"]})).await.message(),
         "more than one until filter specified"
     );
+
     let old = node.get("/images/json?filters={%22until%22:[%221999-01-01%22]}").await;
     assert_eq!(old.json(), json!([]), "{}", old.body);
     assert_eq!(left().await, 2);
+
     assert_eq!(prune("containers", json!({"label!": ["a=1"], "until": ["0"]})).await.status, 200);
     assert_eq!(left().await, 1);
     assert!(prune("volumes", json!({"label!": ["a=1"]})).await.status.is_success());

@@ -3,8 +3,10 @@
 use std::io::Error;
 use std::time::Duration;
 
+use bytes::Bytes;
 use container_runtime::image::ChannelReader;
 use http_body_util::BodyExt;
+use hyper::body::Body;
 use tokio::sync::mpsc;
 
 use crate::call::Call;
@@ -20,32 +22,37 @@ const MAX_DRAIN_BYTES: u64 = 16 << 20;
 /// the reader returns an error, so a partial body is never mistaken for a complete body.
 pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
     let (send, pieces) = mpsc::channel(8);
-    if let Some(mut body) = call.body.take() {
+    if let Some(body) = call.body.take() {
         tokio::spawn(async move {
-            let mut left = limit;
-            loop {
-                let piece = match tokio::time::timeout(STALL_TIMEOUT, body.frame()).await {
-                    Ok(None) => return,
-                    Ok(Some(Ok(frame))) => match frame.into_data() {
-                        Ok(data) if data.len() as u64 <= left => Ok(data),
-                        Ok(_) => Err(Error::other(format!("the upload is larger than {limit} bytes"))),
-                        Err(_) => continue,
-                    },
-                    Ok(Some(Err(error))) => Err(error),
-                    Err(_) => Err(Error::other(format!("the upload stalled for {} seconds", STALL_TIMEOUT.as_secs()))),
-                };
-                left -= piece.as_ref().map_or(0, |piece| piece.len() as u64);
-                if piece.is_err() {
-                    let _ = send.send(piece).await;
-                    return;
-                }
-                // If the upload has been rejected, keep reading and discard up to `MAX_DRAIN_BYTES` more. Many clients
-                // that can't finish sending report a broken pipe instead of showing the error response.
-                if send.send(piece).await.is_err() {
-                    left = left.min(MAX_DRAIN_BYTES);
-                }
+            if let Err(error) = forward(body, limit, &send).await {
+                let _ = send.send(Err(error)).await;
             }
         });
     }
     ChannelReader::new(pieces)
+}
+
+/// Passes a body to the reader, piece by piece.
+async fn forward(
+    mut body: impl Body<Data = Bytes, Error = Error> + Unpin,
+    limit: u64,
+    reader: &mpsc::Sender<Result<Bytes, Error>>,
+) -> Result<(), Error> {
+    let stalled = |_| Error::other(format!("the upload stalled for {} seconds", STALL_TIMEOUT.as_secs()));
+    let mut left = limit;
+
+    while let Some(frame) = tokio::time::timeout(STALL_TIMEOUT, body.frame()).await.map_err(stalled)? {
+        let Ok(data) = frame?.into_data() else { continue };
+        if data.len() as u64 > left {
+            return Err(Error::other(format!("the upload is larger than {limit} bytes")));
+        }
+        left -= data.len() as u64;
+
+        // If the upload has been rejected, keep reading and discard up to `MAX_DRAIN_BYTES` more. Many clients that
+        // can't finish sending report a broken pipe instead of showing the error response.
+        if reader.send(Ok(data)).await.is_err() {
+            left = left.min(MAX_DRAIN_BYTES);
+        }
+    }
+    Ok(())
 }

@@ -13,7 +13,7 @@ use swarm_types::{Driver, Mount, MountKind};
 use super::container_spec::{read_health, read_ulimit};
 use super::mount::{mount, read_mount};
 use super::ports::read_ports;
-use super::{Fields, InvalidField, Result};
+use super::{Fields, InvalidField, Result, list_or_null};
 
 /// Parses a request to create a container. If the request sets an unsupported field, the error names that field.
 pub fn read_create(body: &Value) -> Result<CreateContainer> {
@@ -21,24 +21,27 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if body.as_object().is_none_or(Map::is_empty) {
         return Err(InvalidField::Value("config cannot be empty in order to create a container".into()));
     }
+
     let mut request = CreateContainer { config: read_config(&fields)?, ..CreateContainer::default() };
     let host = fields.object("HostConfig")?;
     if let Some(host) = &host {
         read_host_config(host, &mut request)?;
     }
+
     // Each path in `Volumes` becomes an anonymous volume, unless `HostConfig` already mounts something at that path.
     for target in fields.set("Volumes")? {
         if request.mounts.iter().all(|mount| mount.target != target) {
             request.mounts.push(Mount { kind: MountKind::Volume, target, ..Mount::default() });
         }
     }
+
     if request.network.is_empty() || request.network == "default" {
         request.network = "bridge".into();
     }
     request.ports = read_ports(&fields, host.as_ref())?;
     let networking = fields.object("NetworkingConfig")?;
     request.attachments = read_networking(networking.as_ref(), &request.network)?;
-    if let Some(mac) = fields.opt_string("MacAddress")?.filter(|mac| !mac.is_empty())
+    if let Some(mac) = fields.non_empty("MacAddress")?
         && let Some(first) = request.attachments.first_mut()
     {
         // Before API 1.44, clients set one MAC address for the whole container instead of one per network. Apply that
@@ -48,6 +51,8 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if request.network.starts_with("container:") {
         check_shared(&request, &fields)?;
     }
+
+    // Keep the client's settings for `docker inspect`.
     request.config_json = config_with_defaults(body);
     request.host_json = merge_defaults(host_template(), fields.get("HostConfig").unwrap_or(&Value::Null));
     request.host_json["NetworkMode"] = json!(request.network);
@@ -60,29 +65,24 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
 fn read_config(fields: &Fields<'_>) -> Result<ContainerConfig> {
     fields.refuse("Shell", ": name the shell in Cmd or Entrypoint instead")?;
     fields.refuse("NetworkDisabled", ": use network mode none instead")?;
-    let optional = |key| Ok::<_, InvalidField>(fields.opt_string(key)?.filter(|text| !text.is_empty()));
+
     let grace = fields.opt_int::<i64>("StopTimeout")?.map(grace_of);
     Ok(ContainerConfig {
         image: fields.string("Image")?,
         entrypoint: fields.command("Entrypoint")?,
         cmd: fields.command("Cmd")?,
         env: fields.strings("Env")?,
-        user: optional("User")?,
-        working_dir: optional("WorkingDir")?,
-        hostname: optional("Hostname")?,
-        domainname: optional("Domainname")?,
+        user: fields.non_empty("User")?,
+        working_dir: fields.non_empty("WorkingDir")?,
+        hostname: fields.non_empty("Hostname")?,
+        domainname: fields.non_empty("Domainname")?,
         labels: fields.map("Labels")?,
         tty: fields.boolean("Tty")?,
         open_stdin: fields.boolean("OpenStdin")?,
         stdin_once: fields.boolean("StdinOnce")?,
-        stop_signal: optional("StopSignal")?,
+        stop_signal: fields.non_empty("StopSignal")?,
         stop_grace: grace,
-        healthcheck: fields
-            .object("Healthcheck")?
-            .map(|health| read_health(&health))
-            .transpose()?
-            .as_ref()
-            .map(healthcheck),
+        healthcheck: fields.nested("Healthcheck", read_health)?.as_ref().map(healthcheck),
         ..ContainerConfig::default()
     })
 }
@@ -131,9 +131,11 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
     check_allowed(host, "Runtime", &["", "runc"])?;
     check_allowed(host, "Isolation", &["", "default"])?;
     check_allowed(host, "VolumeDriver", &["", "local"])?;
+
     request.network = host.string("NetworkMode")?;
     request.auto_remove = host.boolean("AutoRemove")?;
     request.restart = read_restart(host, request.auto_remove)?;
+
     for bind in host.strings("Binds")? {
         request.mounts.push(read_bind(&bind)?);
     }
@@ -143,6 +145,7 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
     for (target, options) in host.map("Tmpfs")? {
         request.mounts.push(read_tmpfs(target, &options)?);
     }
+
     let config = &mut request.config;
     config.groups = host.strings("GroupAdd")?;
     config.init = host.boolean("Init")?;
@@ -151,8 +154,7 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
     config.privileged = host.boolean("Privileged")?;
     config.read_only = host.boolean("ReadonlyRootfs")?;
     config.sysctls = host.map("Sysctls")?;
-    config.ulimits =
-        host.objects("Ulimits")?.iter().map(|u| read_ulimit(u).map(|u| ulimit(&u))).collect::<Result<_>>()?;
+    config.ulimits = host.list("Ulimits", read_ulimit)?.iter().map(ulimit).collect();
     config.extra_hosts = host.strings("ExtraHosts")?.iter().map(|text| read_extra_host(text)).collect::<Result<_>>()?;
     config.dns =
         Dns { servers: host.strings("Dns")?, search: host.strings("DnsSearch")?, options: host.strings("DnsOptions")? };
@@ -161,24 +163,29 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
     config.shm_size = host.opt_int("ShmSize")?.filter(|size: &u64| *size > 0);
     config.resources = read_resources(host)?;
     for option in host.strings("SecurityOpt")? {
-        match option.as_str() {
-            "no-new-privileges" | "no-new-privileges:true" | "no-new-privileges=true" => {
-                config.no_new_privileges = Some(true)
-            }
-            "no-new-privileges:false" | "no-new-privileges=false" => config.no_new_privileges = Some(false),
-            "seccomp=unconfined" | "seccomp:unconfined" => config.seccomp_unconfined = true,
-            // These options have no effect, because the engine never applies an AppArmor profile or an SELinux label.
-            "apparmor=unconfined" | "apparmor:unconfined" | "label=disable" | "label:disable" => {}
-            other => {
-                return Err(InvalidField::Value(format!(
-                    "invalid --security-opt: {other:?} is not supported by this engine"
-                )));
-            }
-        }
+        apply_security_option(&option, config)?;
     }
+
     if let Some(log) = host.object("LogConfig")? {
         request.log = Driver { name: log.string("Type")?, options: log.map("Config")? };
         config.log = log_limits(&request.log.name, &request.log.options).map_err(invalid_field)?;
+    }
+    Ok(())
+}
+
+fn apply_security_option(option: &str, config: &mut ContainerConfig) -> Result<()> {
+    match option {
+        "no-new-privileges" | "no-new-privileges:true" | "no-new-privileges=true" => {
+            config.no_new_privileges = Some(true)
+        }
+        "no-new-privileges:false" | "no-new-privileges=false" => config.no_new_privileges = Some(false),
+        "seccomp=unconfined" | "seccomp:unconfined" => config.seccomp_unconfined = true,
+        // These options have no effect, because the engine never applies an AppArmor profile or an SELinux label.
+        "apparmor=unconfined" | "apparmor:unconfined" | "label=disable" | "label:disable" => {}
+        other => {
+            let why = format!("invalid --security-opt: {other:?} is not supported by this engine");
+            return Err(InvalidField::Value(why));
+        }
     }
     Ok(())
 }
@@ -205,6 +212,7 @@ pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
         }
         (memory, total) => Some(total.saturating_sub(memory)),
     };
+
     settings.swappiness = host.opt_int("MemorySwappiness")?.filter(|percent| *percent != -1);
     match settings.swappiness {
         Some(percent @ (..0 | 101..)) => {
@@ -216,16 +224,19 @@ pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
 
 fn check_allowed(host: &Fields<'_>, key: &str, allowed: &[&str]) -> Result<()> {
     let value = host.string(key)?;
-    match allowed.contains(&value.as_str()) {
-        true => Ok(()),
-        false => Err(InvalidField::Value(format!("{} {value:?} is not supported by this engine", host.path(key)))),
+    if !allowed.contains(&value.as_str()) {
+        return Err(InvalidField::Value(format!("{} {value:?} is not supported by this engine", host.path(key))));
     }
+    Ok(())
 }
 
 fn read_resources(host: &Fields<'_>) -> Result<Resources> {
-    let some = |value: i64| (value > 0).then_some(value);
-    let (period, quota) = (host.int::<i64>("CpuPeriod")?, host.int::<i64>("CpuQuota")?);
-    let mut nano_cpus = some(host.int("NanoCpus")?);
+    let positive = |value: i64| (value > 0).then_some(value);
+
+    // A quota per period is another way to give the CPU limit.
+    let period: i64 = host.int("CpuPeriod")?;
+    let quota: i64 = host.int("CpuQuota")?;
+    let mut nano_cpus = positive(host.int("NanoCpus")?);
     if quota > 0 {
         if nano_cpus.is_some() {
             return Err(InvalidField::Value("conflicting options: Nano CPUs and CPU Quota cannot both be set".into()));
@@ -233,16 +244,18 @@ fn read_resources(host: &Fields<'_>) -> Result<Resources> {
         let period = if period > 0 { period } else { 100_000 };
         nano_cpus = quota.checked_mul(1_000_000_000).map(|nanos| nanos / period);
     }
+
     let memory = host.int::<i64>("Memory")?;
     if memory != 0 && memory < 6 << 20 {
         return Err(InvalidField::Value("Minimum memory limit allowed is 6MB".into()));
     }
+
     Ok(Resources {
-        memory: some(memory),
-        memory_reservation: some(host.int("MemoryReservation")?),
+        memory: positive(memory),
+        memory_reservation: positive(host.int("MemoryReservation")?),
         nano_cpus,
         cpu_shares: host.opt_int::<u64>("CpuShares")?.filter(|shares| *shares > 0),
-        cpuset: Some(host.string("CpusetCpus")?).filter(|set| !set.is_empty()),
+        cpuset: host.non_empty("CpusetCpus")?,
         pids: host.opt_int::<i64>("PidsLimit")?.filter(|pids| *pids > 0),
     })
 }
@@ -260,12 +273,21 @@ pub fn read_update(body: &Value) -> Result<Update> {
         "NanoCpus",
         "PidsLimit",
     ];
+
     let fields = Fields::new(body, "UpdateConfig")?;
     fields.refuse_all(&UNSUPPORTED)?;
     fields.refuse("Ulimits", ": they can only be set when a container is created")?;
-    let is_zero = |value: &Value| matches!(value, Value::Null) || *value == json!(0) || *value == json!("");
-    let shown = ECHOED_KEYS.iter().filter_map(|key| Some(((*key).to_owned(), fields.get(key)?.clone())));
-    let mut host_json: Map<String, Value> = shown.filter(|(_, value)| !is_zero(value)).collect();
+
+    // Keep the changed settings for `docker inspect`.
+    let mut host_json = Map::new();
+    for key in ECHOED_KEYS {
+        if let Some(value) = fields.get(key)
+            && !is_zero(value)
+        {
+            host_json.insert(key.to_owned(), value.clone());
+        }
+    }
+
     let restart = match fields.object("RestartPolicy")? {
         Some(policy) if !policy.string("Name")?.is_empty() => {
             host_json.insert("RestartPolicy".into(), body["RestartPolicy"].clone());
@@ -284,6 +306,7 @@ fn read_restart(host: &Fields<'_>, auto_remove: bool) -> Result<RestartPolicy> {
     if name != "on-failure" && retries != 0 {
         return invalid("maximum retry count can only be used with 'on-failure'");
     }
+
     let restart = match (name.as_str(), u64::try_from(retries)) {
         ("" | "no", _) => RestartPolicy::No,
         ("always", _) => RestartPolicy::Always,
@@ -296,6 +319,7 @@ fn read_restart(host: &Fields<'_>, auto_remove: bool) -> Result<RestartPolicy> {
             ));
         }
     };
+
     if auto_remove && restart != RestartPolicy::No {
         return Err(InvalidField::Value("can't create 'AutoRemove' container with restart policy".into()));
     }
@@ -312,6 +336,7 @@ fn read_bind(text: &str) -> Result<Mount> {
         [source, target, options] if !source.is_empty() => (source, target, options),
         _ => return Err(invalid()),
     };
+
     let kind = if source.starts_with('/') { MountKind::Bind } else { MountKind::Volume };
     let mut mount = Mount { kind, source: source.into(), target: target.into(), ..Mount::default() };
     // If the directory to mount doesn't exist on the node, `-v` creates it, but `--mount` doesn't.
@@ -329,6 +354,7 @@ fn read_bind(text: &str) -> Result<Mount> {
             _ => return Err(InvalidField::Value(format!("invalid mode: {options}"))),
         }
     }
+
     if !target.starts_with('/') {
         return Err(InvalidField::Value(format!(
             "invalid volume specification: '{text}': invalid mount config for type \"{}\": invalid mount path: '{target}' mount path must be absolute",
@@ -371,6 +397,8 @@ fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<At
     if mode.starts_with("container:") {
         return Ok(Vec::new());
     }
+
+    // The network that `mode` names comes first, whether or not it has settings.
     let mut all = vec![Attachment::to(mode)];
     let Some(networking) = networking else { return Ok(all) };
     for (name, endpoint) in networking.named_objects("EndpointsConfig")? {
@@ -379,6 +407,7 @@ fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<At
             InvalidField::Value(reason) => InvalidField::Value(format!("invalid config for network {name}: {reason}")),
             other => other,
         })?;
+
         match all.iter_mut().find(|known| known.network == name) {
             Some(known) => *known = attachment,
             None => all.push(attachment),
@@ -399,18 +428,19 @@ pub fn read_endpoint(endpoint: &Fields<'_>, network: &str) -> Result<Attachment>
     let mut attachment = Attachment::to(network);
     attachment.aliases = endpoint.strings("Aliases")?;
     attachment.gateway_priority = endpoint.int("GwPriority")?;
-    if let Some(mac) = endpoint.opt_string("MacAddress")?.filter(|mac| !mac.is_empty()) {
+    if let Some(mac) = endpoint.non_empty("MacAddress")? {
         attachment.wish.mac = Some(read_mac(&mac)?);
     }
+
     let Some(ipam) = endpoint.object("IPAMConfig")? else { return Ok(attachment) };
     ipam.refuse("LinkLocalIPs", "")?;
     let invalid = |family: &str, text: &str| {
         InvalidField::Value(format!("invalid endpoint settings:\ninvalid {family} address: {text}"))
     };
-    if let Some(text) = ipam.opt_string("IPv4Address")?.filter(|text| !text.is_empty()) {
+    if let Some(text) = ipam.non_empty("IPv4Address")? {
         attachment.wish.ipv4 = Some(text.parse().map_err(|_| invalid("IPv4", &text))?);
     }
-    if let Some(text) = ipam.opt_string("IPv6Address")?.filter(|text| !text.is_empty()) {
+    if let Some(text) = ipam.non_empty("IPv6Address")? {
         attachment.wish.ipv6 = Some(text.parse().map_err(|_| invalid("IPv6", &text))?);
     }
     Ok(attachment)
@@ -425,6 +455,7 @@ fn read_mac(text: &str) -> Result<Mac> {
 fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     let dns = &request.config.dns;
     let conflict = |what: &str| Err(InvalidField::Value(format!("conflicting options: {what} network mode")));
+
     if request.network == "container:" {
         return Err(InvalidField::Value("invalid container format container:<name|id>".into()));
     }
@@ -443,10 +474,10 @@ fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     if !request.ports.publish.is_empty() || request.ports.publish_all {
         return conflict("port publishing and the container type");
     }
-    match request.ports.exposed.is_empty() {
-        true => Ok(()),
-        false => conflict("port exposing and the container type"),
+    if !request.ports.exposed.is_empty() {
+        return conflict("port exposing and the container type");
     }
+    Ok(())
 }
 
 /// Returns `Config` as `docker inspect` shows it: the client's values, with Docker's defaults for the remaining fields.
@@ -457,26 +488,40 @@ pub(super) fn config_with_defaults(given: &Value) -> Value {
 /// Returns `HostConfig` as `docker inspect` shows it. Values that an API client sent take precedence, and the other
 /// values come from the container's actual configuration.
 pub(super) fn host_config(config: &ContainerConfig, record: &Record) -> Value {
-    let list = |values: &[String]| if values.is_empty() { Value::Null } else { json!(values) };
-    let number = |value: Option<i64>| value.unwrap_or_default();
-    let hosts = config.extra_hosts.iter().flat_map(|host| host.names.iter().map(|name| (name, &host.address)));
+    let mut extra_hosts = Vec::new();
+    for host in &config.extra_hosts {
+        extra_hosts.extend(host.names.iter().map(|name| format!("{name}:{}", host.address)));
+    }
+    let ulimits =
+        config.ulimits.iter().map(|limit| json!({"Name": limit.name, "Hard": limit.hard, "Soft": limit.soft}));
     let limits = &config.resources;
-    let has = json!({
-        "NetworkMode": record.network, "AutoRemove": record.auto_remove,
+
+    let actual = json!({
+        "NetworkMode": record.network,
+        "AutoRemove": record.auto_remove,
         "Mounts": record.asked_mounts.iter().map(mount).collect::<Vec<_>>(),
         "LogConfig": {"Type": record.log.name, "Config": record.log.options},
-        "GroupAdd": list(&config.groups), "CapAdd": list(&config.cap_add), "CapDrop": list(&config.cap_drop),
-        "ReadonlyRootfs": config.read_only, "Sysctls": config.sysctls,
-        "Ulimits": config.ulimits.iter().map(|u| json!({"Name": u.name, "Hard": u.hard, "Soft": u.soft})).collect::<Vec<_>>(),
-        "Dns": config.dns.servers, "DnsSearch": config.dns.search, "DnsOptions": config.dns.options,
-        "ExtraHosts": list(&hosts.map(|(name, address)| format!("{name}:{address}")).collect::<Vec<_>>()),
-        "Init": config.init.then_some(true), "OomScoreAdj": config.oom_score_adj.unwrap_or_default(),
-        "NanoCpus": number(limits.nano_cpus), "Memory": number(limits.memory),
-        "MemoryReservation": number(limits.memory_reservation), "PidsLimit": limits.pids,
+        "GroupAdd": list_or_null(&config.groups),
+        "CapAdd": list_or_null(&config.cap_add),
+        "CapDrop": list_or_null(&config.cap_drop),
+        "ReadonlyRootfs": config.read_only,
+        "Sysctls": config.sysctls,
+        "Ulimits": ulimits.collect::<Vec<_>>(),
+        "Dns": config.dns.servers,
+        "DnsSearch": config.dns.search,
+        "DnsOptions": config.dns.options,
+        "ExtraHosts": list_or_null(&extra_hosts),
+        "Init": config.init.then_some(true),
+        "OomScoreAdj": config.oom_score_adj.unwrap_or(0),
+        "NanoCpus": limits.nano_cpus.unwrap_or(0),
+        "Memory": limits.memory.unwrap_or(0),
+        "MemoryReservation": limits.memory_reservation.unwrap_or(0),
+        "PidsLimit": limits.pids,
         "SecurityOpt": config.no_new_privileges.and_then(|on| on.then_some(["no-new-privileges"])),
     });
+
     let mut all = host_template();
-    for (key, value) in [&has, &record.host_json].into_iter().filter_map(Value::as_object).flatten() {
+    for (key, value) in [&actual, &record.host_json].into_iter().filter_map(Value::as_object).flatten() {
         all[key] = value.clone();
     }
     if all["LogConfig"]["Type"] == "" {
@@ -493,14 +538,18 @@ fn merge_defaults(template: Value, given: &Value) -> Value {
         if !value.is_null()
             && let Some((_, slot)) = template.iter_mut().find(|(name, _)| name.eq_ignore_ascii_case(key))
         {
-            let is_zero = value == &json!(0) || value == &json!("");
-            let default_counts = is_zero && !slot.is_null();
-            if !default_counts {
+            let keeps_default = is_zero(value) && !slot.is_null();
+            if !keeps_default {
                 *slot = value.clone();
             }
         }
     }
     Value::Object(template)
+}
+
+/// Returns whether a value is what Go sends for an unset number or string.
+fn is_zero(value: &Value) -> bool {
+    value.as_u64() == Some(0) || value.as_str() == Some("")
 }
 
 fn config_template() -> Value {
@@ -599,6 +648,7 @@ mod tests {
             }},
         }))
         .unwrap();
+
         let [front, back] = &request.attachments[..] else { panic!("{:?}", request.attachments) };
         assert_eq!((front.network.as_str(), front.wish.ipv4), ("front", Some([10, 0, 0, 9].into())));
         assert_eq!(front.wish.mac.unwrap().to_string(), "02:00:00:00:00:01");
@@ -615,6 +665,7 @@ mod tests {
             "invalid config for network n: invalid endpoint settings:\ninvalid IPv4 address: x"
         );
         assert!(refused(endpoint(json!({"MacAddress": "x"}))).contains("invalid MAC address x"));
+
         let shared = |more: Value| {
             let mut host = json!({"NetworkMode": "container:other"});
             host.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

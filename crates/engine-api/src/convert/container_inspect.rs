@@ -8,6 +8,7 @@ use docker_api::time::{UnixTime, ZERO};
 use serde_json::{Value, json};
 
 use super::container::{config_with_defaults, host_config};
+use super::list_or_null;
 
 /// Everything needed to format one container.
 pub struct Shown<'a> {
@@ -79,10 +80,14 @@ impl Shown<'_> {
             "State": self.state(),
             "Status": self.status(now),
             "HostConfig": {"NetworkMode": self.record.network},
-            "Health": {"Status": self.health().map_or("none", HealthStatus::as_str), "FailingStreak": self.inspect.state.health.as_ref().map_or(0, |h| h.failing_streak)},
+            "Health": {
+                "Status": self.health().map_or("none", HealthStatus::as_str),
+                "FailingStreak": self.inspect.state.health.as_ref().map_or(0, |health| health.failing_streak),
+            },
             "NetworkSettings": {"Networks": self.networks()},
             "Mounts": self.record.mounts.iter().map(mount_point).collect::<Vec<_>>(),
         });
+
         if let Some((writable_layer, all_layers)) = self.size {
             all["SizeRw"] = json!(writable_layer);
             all["SizeRootFs"] = json!(all_layers);
@@ -92,7 +97,9 @@ impl Shown<'_> {
 
     /// Returns the response for `GET /containers/{id}/json`.
     pub fn full(&self) -> Value {
-        let (path, args) = self.inspect.args.split_first().map_or(("", &[][..]), |(path, args)| (path.as_str(), args));
+        let path = self.inspect.args.first().map_or("", String::as_str);
+        let args = self.inspect.args.get(1..).unwrap_or_default();
+
         let mut all = json!({
             "Id": self.inspect.id.as_str(),
             "Created": stamp(Some(self.inspect.created_at)),
@@ -113,6 +120,7 @@ impl Shown<'_> {
             "Config": self.config(),
             "NetworkSettings": self.network_settings(),
         });
+
         if let Some((writable_layer, all_layers)) = self.size {
             all["SizeRw"] = json!(writable_layer);
             all["SizeRootFs"] = json!(all_layers);
@@ -136,9 +144,15 @@ impl Shown<'_> {
             "StartedAt": stamp(state.started_at),
             "FinishedAt": stamp(state.finished_at),
         });
+
         if let Some(health) = &state.health {
             let log = health.log.iter().map(|probe| {
-                json!({"Start": stamp(Some(probe.start)), "End": stamp(Some(probe.end)), "ExitCode": probe.exit_code, "Output": probe.output})
+                json!({
+                    "Start": stamp(Some(probe.start)),
+                    "End": stamp(Some(probe.end)),
+                    "ExitCode": probe.exit_code,
+                    "Output": probe.output,
+                })
             });
             shown["Health"] = json!({
                 "Status": health.status.as_str(),
@@ -175,46 +189,42 @@ impl Shown<'_> {
     }
 
     fn network(&self, attachment: &Attachment) -> Value {
-        let endpoint = self.record.endpoints.iter().find(|endpoint| endpoint.network == attachment.network);
-        let endpoint = endpoint.filter(|_| self.is_running());
+        // Only a running container has endpoints, and so addresses.
+        let endpoints = if self.is_running() { self.record.endpoints.as_slice() } else { &[] };
+        let endpoint = endpoints.iter().find(|endpoint| endpoint.network == attachment.network);
+        let info = endpoint.and_then(|endpoint| endpoint.info.as_ref());
+        let ipv4 = info.and_then(|info| info.ipv4());
+        let ipv6 = info.and_then(|info| info.ipv6());
+
         let predefined = PREDEFINED.contains(&attachment.network.as_str());
         let network_id = match (endpoint, attachment.network_id.as_str()) {
             (Some(endpoint), _) => endpoint.network_id.clone(),
             (None, "") if predefined => local_network_id(&attachment.network),
             (None, known) => known.to_owned(),
         };
-        let (v4, v6) = (attachment.wish.ipv4, attachment.wish.ipv6);
-        let ipam = (v4.is_some() || v6.is_some()).then(|| {
-            let mut ipam = serde_json::Map::new();
-            ipam.extend(v4.map(|ip| ("IPv4Address".to_owned(), json!(ip))));
-            ipam.extend(v6.map(|ip| ("IPv6Address".to_owned(), json!(ip))));
-            ipam
-        });
-        let some = |list: &[String]| if list.is_empty() { Value::Null } else { json!(list) };
         let hostname = self.inspect.config.hostname.as_deref();
-        let names = match predefined {
-            true => Vec::new(),
-            false => dns_names(&self.inspect.name, self.inspect.id.short(), hostname, Some(attachment)),
+        let names = if predefined {
+            Vec::new()
+        } else {
+            dns_names(&self.inspect.name, self.inspect.id.short(), hostname, Some(attachment))
         };
-        let info = endpoint.and_then(|endpoint| endpoint.info.as_ref());
-        let (ip, ip6) = (info.and_then(|info| info.ipv4()), info.and_then(|info| info.ipv6()));
-        let text = |text: Option<String>| text.unwrap_or_default();
+
         json!({
-            "IPAMConfig": ipam,
+            "IPAMConfig": requested_addresses(attachment),
             "Links": null,
-            "Aliases": some(&attachment.aliases),
-            "MacAddress": text(info.map(|info| info.mac).or(attachment.wish.mac).map(|mac| mac.to_string())),
+            "Aliases": list_or_null(&attachment.aliases),
+            "MacAddress": text_or_empty(info.map(|info| info.mac).or(attachment.wish.mac)),
             "DriverOpts": null,
             "GwPriority": attachment.gateway_priority,
             "NetworkID": network_id,
-            "EndpointID": text(endpoint.map(|endpoint| endpoint.id.clone())),
-            "Gateway": text(info.and_then(|info| info.gateway4()).map(|ip| ip.to_string())),
-            "IPAddress": text(ip.map(|(ip, _)| ip.to_string())),
-            "IPPrefixLen": ip.map_or(0, |(_, prefix)| prefix),
-            "IPv6Gateway": text(info.and_then(|info| info.gateway6()).map(|ip| ip.to_string())),
-            "GlobalIPv6Address": text(ip6.map(|(ip, _)| ip.to_string())),
-            "GlobalIPv6PrefixLen": ip6.map_or(0, |(_, prefix)| prefix),
-            "DNSNames": some(&names),
+            "EndpointID": text_or_empty(endpoint.map(|endpoint| &endpoint.id)),
+            "Gateway": text_or_empty(info.and_then(|info| info.gateway4())),
+            "IPAddress": text_or_empty(ipv4.map(|(ip, _)| ip)),
+            "IPPrefixLen": ipv4.map_or(0, |(_, prefix)| prefix),
+            "IPv6Gateway": text_or_empty(info.and_then(|info| info.gateway6())),
+            "GlobalIPv6Address": text_or_empty(ipv6.map(|(ip, _)| ip)),
+            "GlobalIPv6PrefixLen": ipv6.map_or(0, |(_, prefix)| prefix),
+            "DNSNames": list_or_null(&names),
         })
     }
 
@@ -224,8 +234,11 @@ impl Shown<'_> {
         // support for multiple networks.
         let bridge_field = |key: &str, empty: Value| networks["bridge"].get(key).cloned().unwrap_or(empty);
         let text = |key: &str| bridge_field(key, json!(""));
-        let pid = self.inspect.state.known_as.filter(|_| self.is_running() && self.record.network != "host");
+
+        let has_namespace = self.is_running() && self.record.network != "host";
+        let pid = if has_namespace { self.inspect.state.known_as } else { None };
         let sandbox = pid.map(|_| sandbox_id(self.inspect.id.as_str())).unwrap_or_default();
+
         json!({
             "Bridge": "", "SandboxID": sandbox,
             "SandboxKey": pid.map(|pid| format!("/proc/{pid}/ns/net")).unwrap_or_default(),
@@ -292,15 +305,29 @@ impl Shown<'_> {
     /// If `published` is true, returns whether the container publishes one of the `wanted` ports on the node.
     /// Otherwise, returns whether the container is running and exposes one of those ports.
     pub fn has_port(&self, wanted: &[Port], published: bool) -> bool {
-        match published {
-            true => self
-                .record
-                .published
-                .iter()
-                .any(|mapping| wanted.contains(&Port { number: mapping.host_port, protocol: mapping.protocol })),
-            false => self.is_running() && self.record.ports.exposed.iter().any(|port| wanted.contains(port)),
+        if published {
+            let mut mappings = self.record.published.iter();
+            mappings.any(|mapping| wanted.contains(&Port { number: mapping.host_port, protocol: mapping.protocol }))
+        } else {
+            self.is_running() && self.record.ports.exposed.iter().any(|port| wanted.contains(port))
         }
     }
+}
+
+/// Returns the addresses that the user chose for an attachment, or `null` if there are none.
+fn requested_addresses(attachment: &Attachment) -> Value {
+    let mut addresses = Value::Null;
+    if let Some(ip) = attachment.wish.ipv4 {
+        addresses["IPv4Address"] = json!(ip);
+    }
+    if let Some(ip) = attachment.wish.ipv6 {
+        addresses["IPv6Address"] = json!(ip);
+    }
+    addresses
+}
+
+fn text_or_empty(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
 }
 
 /// Derives a 64-digit hex ID for a container's network namespace.

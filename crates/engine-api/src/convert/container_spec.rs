@@ -51,6 +51,7 @@ pub fn read_container_spec(fields: &Fields<'_>) -> Result<ContainerSpec> {
             )));
         }
     };
+
     Ok(ContainerSpec {
         image: fields.string("Image")?,
         // Registry credentials arrive in a request header, not in the spec.
@@ -66,22 +67,22 @@ pub fn read_container_spec(fields: &Fields<'_>) -> Result<ContainerSpec> {
         tty: fields.boolean("TTY")?,
         open_stdin: fields.boolean("OpenStdin")?,
         read_only: fields.boolean("ReadOnly")?,
-        mounts: fields.objects("Mounts")?.iter().map(read_mount).collect::<Result<_>>()?,
+        mounts: fields.list("Mounts", read_mount)?,
         stop_signal: fields.string("StopSignal")?,
         stop_grace_period: fields.opt_duration("StopGracePeriod")?,
-        healthcheck: fields.object("Healthcheck")?.map(|health| read_health(&health)).transpose()?,
+        healthcheck: fields.nested("Healthcheck", read_health)?,
         hosts: fields.strings("Hosts")?,
-        dns: fields.object("DNSConfig")?.map(|dns| read_dns(&dns)).transpose()?,
-        secrets: fields.objects("Secrets")?.iter().map(read_secret_reference).collect::<Result<_>>()?,
-        configs: fields.objects("Configs")?.iter().map(read_config_reference).collect::<Result<_>>()?,
+        dns: fields.nested("DNSConfig", read_dns)?,
+        secrets: fields.list("Secrets", read_secret_reference)?,
+        configs: fields.list("Configs", read_config_reference)?,
         isolation,
         init: fields.opt_bool("Init")?,
         sysctls: fields.map("Sysctls")?,
         capability_add: fields.strings("CapabilityAdd")?,
         capability_drop: fields.strings("CapabilityDrop")?,
-        ulimits: fields.objects("Ulimits")?.iter().map(read_ulimit).collect::<Result<_>>()?,
+        ulimits: fields.list("Ulimits", read_ulimit)?,
         oom_score_adj: fields.int("OomScoreAdj")?,
-        privileges_json: fields.object("Privileges")?.map(|privileges| read_privileges(&privileges)).transpose()?,
+        privileges_json: fields.nested("Privileges", read_privileges)?,
     })
 }
 
@@ -189,7 +190,7 @@ fn read_config_reference(fields: &Fields<'_>) -> Result<ConfigReference> {
             .parse()
             .map_err(|_| InvalidField::Value(format!("config not found: {}", id_or_name(&id, &name))))?,
         config_name: name,
-        target: fields.object("File")?.map(|file| read_file_target(&file)).transpose()?,
+        target: fields.nested("File", read_file_target)?,
     })
 }
 

@@ -8,35 +8,42 @@ use super::{Fields, InvalidField, Result};
 /// Parses the options in an `EndpointSettings` object.
 pub fn read(endpoint: &Fields<'_>) -> Result<EndpointOptions> {
     let mut options = EndpointOptions::default();
-    (options.links, options.driver_options) = (endpoint.strings("Links")?, endpoint.map("DriverOpts")?);
+    options.links = endpoint.strings("Links")?;
+    options.driver_options = endpoint.map("DriverOpts")?;
     Ok(options)
 }
 
 /// Parses the options in a request to create a container in the network mode `mode`.
 pub fn read_all(body: &Value, mode: &str) -> Result<NetworkOptions> {
-    let (fields, mut all) = (Fields::new(body, "ContainerCreateConfig")?, NetworkOptions::default());
+    let fields = Fields::new(body, "ContainerCreateConfig")?;
+    let mut all = NetworkOptions::default();
     if let Some(networking) = fields.object("NetworkingConfig")? {
         for (name, endpoint) in networking.named_objects("EndpointsConfig")? {
             all.set(if name == "default" { "bridge" } else { &name }, read(&endpoint)?);
         }
     }
-    let links = fields.object("HostConfig")?.map(|host| host.strings("Links")).transpose()?.unwrap_or_default();
-    let conflict = |what| {
-        let why =
-            format!("conflicting options: {what} can't be used with links. This would result in undefined behavior");
-        Err(InvalidField::Value(why))
-    };
-    match mode {
-        _ if links.is_empty() => {}
-        "host" => return conflict("host type networking"),
-        _ if mode.starts_with("container:") => return conflict("container type network"),
-        _ => {
-            let mut options = all.of(mode, "");
-            options.links = links;
-            all.set(mode, options);
-        }
+
+    // The links in `HostConfig` belong to the container's first network.
+    let links = fields.nested("HostConfig", |host| host.strings("Links"))?.unwrap_or_default();
+    if links.is_empty() {
+        return Ok(all);
     }
+    if mode == "host" {
+        return Err(conflicts_with_links("host type networking"));
+    }
+    if mode.starts_with("container:") {
+        return Err(conflicts_with_links("container type network"));
+    }
+
+    let mut options = all.of(mode, "");
+    options.links = links;
+    all.set(mode, options);
     Ok(all)
+}
+
+fn conflicts_with_links(what: &str) -> InvalidField {
+    let why = format!("conflicting options: {what} can't be used with links. This would result in undefined behavior");
+    InvalidField::Value(why)
 }
 
 /// Adds the options to the output of `docker inspect`.

@@ -69,10 +69,10 @@ impl<'a> Fields<'a> {
 
     /// Rejects an unsupported field if it is set.
     pub fn refuse(&self, key: &str, remedy: &'static str) -> Result<(), InvalidField> {
-        match self.is_set(key) {
-            true => Err(InvalidField::Unsupported { path: self.path(key), remedy }),
-            false => Ok(()),
+        if self.is_set(key) {
+            return Err(InvalidField::Unsupported { path: self.path(key), remedy });
         }
+        Ok(())
     }
 
     /// Returns an error for the first of `keys` that is set. Use this for fields that the engine doesn't support.
@@ -91,6 +91,11 @@ impl<'a> Fields<'a> {
             Some(Value::String(text)) => Ok(Some(text.clone())),
             Some(other) => self.type_error(key, other, "string"),
         }
+    }
+
+    /// Reads an optional string. An empty one counts as absent.
+    pub(crate) fn non_empty(&self, key: &str) -> Result<Option<String>, InvalidField> {
+        Ok(self.opt_string(key)?.filter(|text| !text.is_empty()))
     }
 
     /// Reads a string, which defaults to empty.
@@ -234,6 +239,24 @@ impl<'a> Fields<'a> {
                 .collect(),
             Some(other) => self.type_error(key, other, "[]object"),
         }
+    }
+
+    /// Converts an optional nested object with `read`.
+    pub(crate) fn nested<T>(
+        &self,
+        key: &str,
+        read: impl FnOnce(&Self) -> Result<T, InvalidField>,
+    ) -> Result<Option<T>, InvalidField> {
+        self.object(key)?.as_ref().map(read).transpose()
+    }
+
+    /// Converts each object in a list with `read`.
+    pub(crate) fn list<T>(
+        &self,
+        key: &str,
+        read: impl Fn(&Self) -> Result<T, InvalidField>,
+    ) -> Result<Vec<T>, InvalidField> {
+        self.objects(key)?.iter().map(read).collect()
     }
 
     /// Reads a map of objects, in document order.

@@ -39,6 +39,11 @@ pub fn time(at: Timestamp) -> String {
     if at.is_zero() { docker_api::time::ZERO.into() } else { at.to_string() }
 }
 
+/// Formats a list as Go formats a slice that is nil when it's empty.
+pub(crate) fn list_or_null(values: &[String]) -> Value {
+    if values.is_empty() { Value::Null } else { json!(values) }
+}
+
 /// Starts building the JSON of a swarm object with the common fields: `ID`, `Version`, `CreatedAt` and `UpdatedAt`.
 pub(crate) fn object(id: impl ToString, meta: &Meta) -> Writer {
     Writer::default()

@@ -1,6 +1,6 @@
 //! Converts the mounts of services and of `docker run --mount` to and from JSON.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use swarm_types::{Mount, MountKind};
 
 use super::{Fields, InvalidField, Result, Writer, driver, read_driver};
@@ -15,6 +15,7 @@ pub fn mount(from: &Mount) -> Value {
         MountKind::Cluster => "cluster",
         MountKind::Image => "image",
     };
+
     let bind = Writer::default()
         .text("Propagation", &from.bind_propagation)
         .flag("NonRecursive", from.bind_non_recursive)
@@ -27,16 +28,17 @@ pub fn mount(from: &Mount) -> Value {
         .some("DriverConfig", from.volume_driver.as_ref().map(driver))
         .build();
     let tmpfs = Writer::default().number("SizeBytes", from.tmpfs_size_bytes).number("Mode", from.tmpfs_mode).build();
-    let filled = |value: Value| value.as_object().is_some_and(|o| !o.is_empty()).then_some(value);
+
+    let non_empty = |options: Value| (options != json!({})).then_some(options);
     Writer::default()
         .put("Type", kind)
         .text("Source", &from.source)
         .text("Target", &from.target)
         .flag("ReadOnly", from.read_only)
         .text("Consistency", &from.consistency)
-        .some("BindOptions", filled(bind))
-        .some("VolumeOptions", filled(volume))
-        .some("TmpfsOptions", filled(tmpfs))
+        .some("BindOptions", non_empty(bind))
+        .some("VolumeOptions", non_empty(volume))
+        .some("TmpfsOptions", non_empty(tmpfs))
         .build()
 }
 
@@ -52,6 +54,7 @@ pub fn read_mount(fields: &Fields<'_>) -> Result<Mount> {
         other => return Err(InvalidField::Value(format!("invalid MountType: {other:?}"))),
     };
     fields.refuse_all(&["ImageOptions", "ClusterOptions"])?;
+
     let mut mount = Mount {
         kind,
         source: fields.string("Source")?,
@@ -60,6 +63,7 @@ pub fn read_mount(fields: &Fields<'_>) -> Result<Mount> {
         consistency: fields.string("Consistency")?,
         ..Mount::default()
     };
+
     if let Some(bind) = fields.object("BindOptions")? {
         bind.refuse_all(&["ReadOnlyNonRecursive", "ReadOnlyForceRecursive"])?;
         mount.bind_propagation = bind.string("Propagation")?;
@@ -70,7 +74,7 @@ pub fn read_mount(fields: &Fields<'_>) -> Result<Mount> {
         mount.volume_no_copy = volume.boolean("NoCopy")?;
         mount.volume_labels = volume.map("Labels")?;
         mount.volume_subpath = volume.string("Subpath")?;
-        mount.volume_driver = volume.object("DriverConfig")?.map(|driver| read_driver(&driver)).transpose()?;
+        mount.volume_driver = volume.nested("DriverConfig", read_driver)?;
     }
     if let Some(tmpfs) = fields.object("TmpfsOptions")? {
         tmpfs.refuse("Options", "")?;

@@ -12,22 +12,25 @@ use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, r
 /// Formats a swarm network for `GET /networks`. Unlike other swarm objects, a swarm network is shown in the same JSON
 /// format as a local network.
 pub fn network(from: &Network) -> Value {
+    // What the allocator has decided takes precedence over the spec.
     let ipam = from.ipam.as_ref().or(from.spec.ipam.as_ref());
-    let chosen = from.driver_state.as_ref().or(from.spec.driver.as_ref());
-    let mut options = chosen.map(|d| d.options.clone()).unwrap_or_default();
+    let driver = from.driver_state.as_ref().or(from.spec.driver.as_ref());
+    let subnets: Vec<_> = ipam.iter().flat_map(|ipam| &ipam.configs).map(engine_ipam_config).collect();
+    let mut options = driver.map(|driver| driver.options.clone()).unwrap_or_default();
     let config_from = options.remove(CONFIG_FROM).unwrap_or_default();
+
     json!({
         "Name": from.spec.annotations.name,
         "Id": from.id.to_string(),
         "Created": time(from.meta.created_at),
         "Scope": "swarm",
-        "Driver": chosen.map(|d| d.name.as_str()).filter(|n| !n.is_empty()).unwrap_or("overlay"),
+        "Driver": driver_name(driver).unwrap_or("overlay"),
         "EnableIPv4": true,
         "EnableIPv6": from.spec.ipv6,
         "IPAM": {
-            "Driver": ipam.map(|i| i.driver.name.as_str()).filter(|n| !n.is_empty()).unwrap_or("default"),
+            "Driver": driver_name(ipam.map(|ipam| &ipam.driver)).unwrap_or("default"),
             "Options": ipam_options(from),
-            "Config": ipam.map(|i| i.configs.iter().map(engine_ipam_config).collect::<Vec<_>>()).unwrap_or_default(),
+            "Config": subnets,
         },
         "Internal": from.spec.internal,
         "Attachable": from.spec.attachable,
@@ -41,6 +44,10 @@ pub fn network(from: &Network) -> Value {
     })
 }
 
+fn driver_name(driver: Option<&Driver>) -> Option<&str> {
+    driver.map(|driver| driver.name.as_str()).filter(|name| !name.is_empty())
+}
+
 /// Returns the IPAM driver options that the user set. If there are any, this also adds the `ipam.serial` option, as
 /// Docker does.
 fn ipam_options(from: &Network) -> Option<Labels> {
@@ -49,7 +56,8 @@ fn ipam_options(from: &Network) -> Option<Labels> {
     Some(options)
 }
 
-fn engine_ipam_config(from: &IpamConfig) -> Value {
+/// Formats one subnet of a local or swarm network.
+pub(crate) fn engine_ipam_config(from: &IpamConfig) -> Value {
     Writer::default()
         .text("Subnet", &from.subnet)
         .text("IPRange", &from.range)
@@ -61,24 +69,7 @@ fn engine_ipam_config(from: &IpamConfig) -> Value {
 /// Parses the body of `POST /networks/create` for a swarm network.
 pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
     let fields = Fields::new(body, "NetworkCreate")?;
-    let ipam = match fields.object("IPAM")? {
-        Some(ipam) => Some(IpamOptions {
-            driver: Driver { name: ipam.string("Driver")?, options: ipam.map("Options")? },
-            configs: ipam
-                .objects("Config")?
-                .iter()
-                .map(|config| {
-                    Ok(IpamConfig {
-                        subnet: config.string("Subnet")?,
-                        range: config.string("IPRange")?,
-                        gateway: config.string("Gateway")?,
-                        reserved: config.map("AuxiliaryAddresses")?,
-                    })
-                })
-                .collect::<Result<_>>()?,
-        }),
-        None => None,
-    };
+    let ipam = fields.nested("IPAM", read_ipam)?;
     let spec = NetworkSpec {
         annotations: read_annotations(&fields)?,
         driver: Some(Driver { name: fields.string("Driver")?, options: fields.map("Options")? }),
@@ -90,11 +81,27 @@ pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
         scope: fields.string("Scope")?,
     };
 
-    let config_from = fields.object("ConfigFrom")?.map(|from| from.string("Network")).transpose()?;
+    let config_from = fields.nested("ConfigFrom", |from| from.string("Network"))?;
     match config_from.filter(|name| !name.is_empty()) {
         Some(name) => with_config_from(spec, name),
         None => Ok(spec),
     }
+}
+
+fn read_ipam(fields: &Fields<'_>) -> Result<IpamOptions> {
+    Ok(IpamOptions {
+        driver: Driver { name: fields.string("Driver")?, options: fields.map("Options")? },
+        configs: fields.list("Config", read_ipam_config)?,
+    })
+}
+
+fn read_ipam_config(fields: &Fields<'_>) -> Result<IpamConfig> {
+    Ok(IpamConfig {
+        subnet: fields.string("Subnet")?,
+        range: fields.string("IPRange")?,
+        gateway: fields.string("Gateway")?,
+        reserved: fields.map("AuxiliaryAddresses")?,
+    })
 }
 
 /// Makes a network depend on a configuration-only network. It can't have a configuration of its own then.
@@ -142,25 +149,28 @@ pub fn read_attachment_config(fields: &Fields<'_>) -> Result<NetworkAttachmentCo
 /// Formats a task's network attachment. If this node has no information about the network, the result includes only the
 /// network's ID instead of its details.
 pub fn attachment(from: &NetworkAttachment, network: Option<&Network>) -> Value {
-    let network = network.map_or_else(
-        || json!({"ID": from.network_id.to_string()}),
-        |network| {
-            let spec = annotations(Writer::default(), &network.spec.annotations)
-                .some("DriverConfiguration", network.spec.driver.as_ref().map(driver))
-                .flag("IPv6Enabled", network.spec.ipv6)
-                .flag("Internal", network.spec.internal)
-                .flag("Attachable", network.spec.attachable)
-                .flag("Ingress", network.spec.ingress)
-                .some("IPAMOptions", network.spec.ipam.as_ref().map(swarm_ipam))
-                .text("Scope", if network.spec.scope.is_empty() { "swarm" } else { &network.spec.scope });
-            object(network.id, &network.meta)
-                .put("Spec", spec.build())
-                .some("DriverState", network.driver_state.as_ref().map(driver))
-                .some("IPAMOptions", network.ipam.as_ref().map(swarm_ipam))
-                .build()
-        },
-    );
+    let network = match network {
+        Some(network) => attached_network(network),
+        None => json!({"ID": from.network_id.to_string()}),
+    };
     Writer::default().put("Network", network).list("Addresses", from.addresses.iter().map(Cidr::to_string)).build()
+}
+
+fn attached_network(network: &Network) -> Value {
+    let spec = annotations(Writer::default(), &network.spec.annotations)
+        .some("DriverConfiguration", network.spec.driver.as_ref().map(driver))
+        .flag("IPv6Enabled", network.spec.ipv6)
+        .flag("Internal", network.spec.internal)
+        .flag("Attachable", network.spec.attachable)
+        .flag("Ingress", network.spec.ingress)
+        .some("IPAMOptions", network.spec.ipam.as_ref().map(swarm_ipam))
+        .text("Scope", if network.spec.scope.is_empty() { "swarm" } else { &network.spec.scope });
+
+    object(network.id, &network.meta)
+        .put("Spec", spec.build())
+        .some("DriverState", network.driver_state.as_ref().map(driver))
+        .some("IPAMOptions", network.ipam.as_ref().map(swarm_ipam))
+        .build()
 }
 
 fn swarm_ipam(from: &IpamOptions) -> Value {
@@ -186,7 +196,7 @@ pub fn read_endpoint_spec(fields: &Fields<'_>) -> Result<EndpointSpec> {
         "dnsrr" => EndpointMode::DnsRoundRobin,
         other => return Err(InvalidField::Value(format!("invalid resolution mode: {other}"))),
     };
-    let ports = fields.objects("Ports")?.iter().map(read_port).collect::<Result<_>>()?;
+    let ports = fields.list("Ports", read_port)?;
     Ok(EndpointSpec { mode, ports })
 }
 
@@ -246,6 +256,7 @@ fn read_port(fields: &Fields<'_>) -> Result<PortConfig> {
         "host" => PublishMode::Host,
         other => return Err(InvalidField::Value(format!("invalid publish mode {other:?}: expected ingress or host"))),
     };
+
     Ok(PortConfig {
         name: fields.string("Name")?,
         protocol,
@@ -266,5 +277,5 @@ fn port_number(fields: &Fields<'_>, key: &str) -> Result<u16> {
 
 /// Parses an optional driver object.
 pub fn read_driver_config(fields: &Fields<'_>, key: &str) -> Result<Option<Driver>> {
-    fields.object(key)?.map(|driver| read_driver(&driver)).transpose()
+    fields.nested(key, read_driver)
 }

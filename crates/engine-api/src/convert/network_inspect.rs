@@ -52,6 +52,7 @@ pub fn add_local_view(shown: &mut Value, status: &NetworkStatus, members: Vec<Ne
     for (_, record) in local.filter(|(_, record)| record.kind == EndpointKind::LoadBalancer) {
         containers.insert(balancer_sandbox(network), local_endpoint(network, record));
     }
+
     shown["Containers"] = Value::Object(containers);
     if shown["Labels"].is_null() {
         shown["Labels"] = json!({});
@@ -130,29 +131,32 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
             by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(entry);
         }
     }
-    // Endpoints that belong to no service are grouped under an empty name. If that group exists, it sorts before all
-    // the services.
-    let unnamed = usize::from(by_name.contains_key(""));
-    let numbered = by_name.into_iter().enumerate();
-    numbered
-        .map(|(at, (name, endpoints))| {
-            let known = status.services.iter().find(|service| !name.is_empty() && service.name == name);
-            let vip = known.and_then(|service| service.virtual_ips.first()).map(ToString::to_string);
-            let ports = known.map(|service| service.ports.as_slice()).unwrap_or_default();
-            let port = |port: &swarm_types::PortConfig| {
-                format!("Target: {}, Publish: {}", port.target_port, port.published_port)
-            };
-            let index = if name.is_empty() { 0 } else { FIRST_BALANCER + at - unnamed };
-            let service = json!({
-                // This is how Go prints a nil address.
-                "VIP": vip.unwrap_or_else(|| "<nil>".to_owned()),
-                "Ports": ports.iter().map(port).collect::<Vec<_>>(),
-                "LocalLBIndex": index,
-                "Tasks": endpoints.into_iter().map(|entry| task(&status.network, entry)).collect::<Vec<_>>(),
-            });
-            (name.to_owned(), service)
-        })
-        .collect()
+
+    let mut services = Map::new();
+    let mut next_index = FIRST_BALANCER;
+    for (name, endpoints) in by_name {
+        // The group without a name has neither a virtual IP nor a load balancer.
+        let mut service = None;
+        let mut index = 0;
+        if !name.is_empty() {
+            service = status.services.iter().find(|service| service.name == name);
+            index = next_index;
+            next_index += 1;
+        }
+
+        let vip = service.and_then(|service| service.virtual_ips.first()).map(ToString::to_string);
+        let ports = service.iter().flat_map(|service| &service.ports);
+        let ports = ports.map(|port| format!("Target: {}, Publish: {}", port.target_port, port.published_port));
+        let shown = json!({
+            // This is how Go prints a nil address.
+            "VIP": vip.unwrap_or_else(|| "<nil>".to_owned()),
+            "Ports": ports.collect::<Vec<_>>(),
+            "LocalLBIndex": index,
+            "Tasks": endpoints.into_iter().map(|entry| task(&status.network, entry)).collect::<Vec<_>>(),
+        });
+        services.insert(name.to_owned(), shown);
+    }
+    services
 }
 
 fn task(network: &Network, (peer, record): &(NetworkPeer, EndpointRecord)) -> Value {
@@ -188,7 +192,8 @@ mod tests {
         let ipam = IpamOptions { configs: vec![config], ..IpamOptions::default() };
         let annotations = Annotations { name: "shop".into(), ..Annotations::default() };
         let spec = NetworkSpec { annotations, ingress, ..NetworkSpec::default() };
-        let (id, meta) = (NetworkId::from_bits(7), Meta::default());
+        let id = NetworkId::from_bits(7);
+        let meta = Meta::default();
         Arc::new(Network { id, meta, spec, driver_state: None, ipam: Some(ipam), pending_delete: false })
     }
 
@@ -239,6 +244,7 @@ mod tests {
             ];
             shown(&status(ingress, records.into()), false)
         };
+
         let view = balancers(false);
         let expected = json!({"lb-shop": {
             "Name": "shop-endpoint",
@@ -249,10 +255,12 @@ mod tests {
         }});
         assert_eq!(view["Containers"], expected);
         assert_eq!((&view["Labels"], view.get("Services")), (&json!({}), None));
+
         let addresses: Vec<_> = view["Peers"].as_array().unwrap().iter().map(|peer| peer["IP"].clone()).collect();
         assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
         assert_ne!(view["Peers"][0]["Name"], view["Peers"][1]["Name"]);
         assert_eq!(view["Peers"][0]["Name"].as_str().unwrap().len(), 12);
+
         assert!(
             balancers(true)["Containers"]["ingress-sbox"].is_object(),
             "the ingress load balancer has a special name"
@@ -278,21 +286,16 @@ mod tests {
         published.service.as_mut().unwrap().ports.push(port);
         let mut starting = record(Task, "c", "10.5.0.8", Some(("web", vip)));
         starting.serving = false;
-        let services = shown(
-            &status(
-                false,
-                vec![
-                    (1, record(Task, "a", "10.5.0.6", Some(("web", vip)))),
-                    (1, record(LoadBalancer, "lb-1", "10.5.0.4", None)),
-                    (1, record(Container, "d", "10.5.0.9", None)),
-                    (2, published),
-                    (2, starting),
-                    (2, record(Task, "e", "10.5.0.10", Some(("each", &[])))),
-                ],
-            ),
-            true,
-        )["Services"]
-            .clone();
+        let endpoints = vec![
+            (1, record(Task, "a", "10.5.0.6", Some(("web", vip)))),
+            (1, record(LoadBalancer, "lb-1", "10.5.0.4", None)),
+            (1, record(Container, "d", "10.5.0.9", None)),
+            (2, published),
+            (2, starting),
+            (2, record(Task, "e", "10.5.0.10", Some(("each", &[])))),
+        ];
+
+        let services = &shown(&status(false, endpoints), true)["Services"];
         let summary = |name: &str| {
             let service = &services[name];
             let tasks = service["Tasks"].as_array().unwrap().iter();
@@ -300,6 +303,7 @@ mod tests {
             (service["VIP"].clone(), service["Ports"].clone(), service["LocalLBIndex"].clone(), tasks)
         };
         let tasks = |all: &[(&str, &str)]| all.iter().map(|(name, ip)| (json!(name), json!(ip))).collect::<Vec<_>>();
+
         let web = tasks(&[("named-a", "10.5.0.6"), ("named-b", "10.5.0.7")]);
         assert_eq!(summary("web"), (json!("10.5.0.2"), json!(["Target: 80, Publish: 8080"]), json!(257), web));
         assert_eq!(summary("each"), (json!("<nil>"), json!([]), json!(256), tasks(&[("named-e", "10.5.0.10")])));

@@ -4,7 +4,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use swarm_types::{
-    Node, NodeAvailability, NodeDescription, NodeMembership, NodeRole, NodeSpec, NodeTlsInfo, Reachability,
+    ManagerStatus, Node, NodeAvailability, NodeDescription, NodeMembership, NodeRole, NodeSpec, NodeTlsInfo,
+    Reachability,
 };
 
 use super::{Fields, InvalidField, Result, Writer, annotations, object, read_annotations, service::generic};
@@ -18,29 +19,26 @@ pub fn node(from: &Node) -> Value {
         .put("State", from.status.state.as_str())
         .text("Message", &from.status.message)
         .text("Addr", &from.status.addr);
-    let manager = from.manager_status.as_ref().map(|manager| {
-        let reachability = match manager.reachability {
-            Reachability::Unknown => "unknown",
-            Reachability::Unreachable => "unreachable",
-            Reachability::Reachable => "reachable",
-        };
-        Writer::default()
-            .flag("Leader", manager.leader)
-            .put("Reachability", reachability)
-            .text("Addr", &manager.addr)
-            .build()
-    });
+    let description = match &from.description {
+        Some(known) => description(known),
+        None => json!({"Platform": {}, "Resources": {}, "Engine": {}, "TLSInfo": {}}),
+    };
+
     object(from.id, &from.meta)
         .put("Spec", spec.build())
-        .put(
-            "Description",
-            from.description
-                .as_ref()
-                .map_or_else(|| json!({"Platform": {}, "Resources": {}, "Engine": {}, "TLSInfo": {}}), description),
-        )
+        .put("Description", description)
         .put("Status", status.build())
-        .some("ManagerStatus", manager)
+        .some("ManagerStatus", from.manager_status.as_ref().map(manager_status))
         .build()
+}
+
+fn manager_status(from: &ManagerStatus) -> Value {
+    let reachability = match from.reachability {
+        Reachability::Unknown => "unknown",
+        Reachability::Unreachable => "unreachable",
+        Reachability::Reachable => "reachable",
+    };
+    Writer::default().flag("Leader", from.leader).put("Reachability", reachability).text("Addr", &from.addr).build()
 }
 
 /// Formats a role as `worker` or `manager`.

@@ -11,6 +11,7 @@ pub fn read_ports(config: &Fields<'_>, host: Option<&Fields<'_>>) -> Result<Desi
     for text in config.set("ExposedPorts")? {
         settings.exposed.extend(read_port(&text)?);
     }
+
     let Some(host) = host else { return Ok(settings) };
     settings.publish_all = host.boolean("PublishAllPorts")?;
     if let Some(bindings) = host.get("PortBindings") {
@@ -19,20 +20,21 @@ pub fn read_ports(config: &Fields<'_>, host: Option<&Fields<'_>>) -> Result<Desi
         };
         read_bindings(bindings, &mut settings)?;
     }
-    match settings.publish.len() > MAX_PORTS || settings.exposed.len() > MAX_PORTS {
-        true => Err(InvalidField::Value(format!("a container may publish and expose at most {MAX_PORTS} ports"))),
-        false => Ok(settings),
+
+    if settings.publish.len() > MAX_PORTS || settings.exposed.len() > MAX_PORTS {
+        return Err(InvalidField::Value(format!("a container may publish and expose at most {MAX_PORTS} ports")));
     }
+    Ok(settings)
 }
 
 fn read_bindings(bindings: &Map<String, Value>, settings: &mut DesiredPorts) -> Result<()> {
     for (text, list) in bindings {
         let ports = read_port(text)?;
         settings.exposed.extend(&ports);
-        let none = Vec::new();
+
         let list = match list {
             Value::Array(list) => list,
-            Value::Null => &none,
+            Value::Null => continue,
             _ => return Err(InvalidField::Value(format!("HostConfig.PortBindings[{text:?}] must be a list"))),
         };
         for binding in list {
@@ -85,6 +87,7 @@ mod tests {
             }}),
         )
         .unwrap();
+
         let dns = Port { number: 53, protocol: PortProtocol::Udp };
         assert_eq!(
             settings.all(),

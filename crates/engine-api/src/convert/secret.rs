@@ -45,7 +45,7 @@ pub fn read_config(body: &Value) -> Result<ConfigSpec> {
 }
 
 fn opt_driver(fields: &Fields<'_>, key: &str) -> Result<Option<Driver>> {
-    let driver = fields.object(key)?.map(|driver| read_driver(&driver)).transpose()?;
+    let driver = fields.nested(key, read_driver)?;
     Ok(driver.filter(|driver| !driver.name.is_empty()))
 }
 

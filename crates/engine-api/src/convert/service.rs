@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use swarm_types::{
     DEFAULT_RESTART_DELAY, DnsConfig, FailureAction, GenericResource, Placement, PlacementPreference, Platform,
     ResourceRequirements, Resources, RestartCondition, RestartPolicy, Service, ServiceMode, ServiceSpec, TaskSpec,
-    UpdateConfig, UpdateOrder, UpdateState,
+    UpdateConfig, UpdateOrder, UpdateState, UpdateStatus,
 };
 
 use super::container_spec::{container_spec, read_container_spec};
@@ -33,39 +33,45 @@ pub struct ServiceStatus {
 /// With `defaults`, unset settings in the current spec show their default values. The previous spec is always shown as
 /// it was sent.
 pub fn service(from: &Service, status: Option<ServiceStatus>, defaults: bool) -> Value {
-    let update = from.update_status.as_ref().map(|update| {
-        let state = match update.state {
-            UpdateState::Updating => "updating",
-            UpdateState::Paused => "paused",
-            UpdateState::Completed => "completed",
-            UpdateState::RollbackStarted => "rollback_started",
-            UpdateState::RollbackPaused => "rollback_paused",
-            UpdateState::RollbackCompleted => "rollback_completed",
-        };
-        Writer::default()
-            .put("State", state)
-            .some("StartedAt", update.started_at.map(time))
-            .some("CompletedAt", update.completed_at.map(time))
-            .text("Message", &update.message)
-            .build()
+    let counts = status.map(|tasks| {
+        json!({
+            "RunningTasks": tasks.running,
+            "DesiredTasks": tasks.desired,
+            "CompletedTasks": tasks.completed,
+        })
     });
+    let job = from
+        .job_status
+        .map(|job| json!({"JobIteration": {"Index": job.iteration.0}, "LastExecution": time(job.last_execution)}));
+
     object(from.id, &from.meta)
         .put("Spec", if defaults { service_spec(&with_defaults(&from.spec)) } else { service_spec(&from.spec) })
         .some("PreviousSpec", from.previous_spec.as_ref().map(|previous| service_spec(previous)))
         .put("Endpoint", endpoint(from.endpoint.as_ref()))
-        .some("UpdateStatus", update)
-        .some(
-            "ServiceStatus",
-            status
-                .map(|s| json!({"RunningTasks": s.running, "DesiredTasks": s.desired, "CompletedTasks": s.completed})),
-        )
-        .some(
-            "JobStatus",
-            from.job_status.map(
-                |job| json!({"JobIteration": {"Index": job.iteration.0}, "LastExecution": time(job.last_execution)}),
-            ),
-        )
+        .some("UpdateStatus", from.update_status.as_ref().map(update_status))
+        .some("ServiceStatus", counts)
+        .some("JobStatus", job)
         .build()
+}
+
+fn update_status(from: &UpdateStatus) -> Value {
+    Writer::default()
+        .put("State", update_state(from))
+        .some("StartedAt", from.started_at.map(time))
+        .some("CompletedAt", from.completed_at.map(time))
+        .text("Message", &from.message)
+        .build()
+}
+
+pub(crate) fn update_state(from: &UpdateStatus) -> &'static str {
+    match from.state {
+        UpdateState::Updating => "updating",
+        UpdateState::Paused => "paused",
+        UpdateState::Completed => "completed",
+        UpdateState::RollbackStarted => "rollback_started",
+        UpdateState::RollbackPaused => "rollback_paused",
+        UpdateState::RollbackCompleted => "rollback_completed",
+    }
 }
 
 /// Formats a `ServiceSpec`.
@@ -93,16 +99,17 @@ pub fn read_service_spec(body: &Value) -> Result<ServiceSpec> {
     let template = fields.object("TaskTemplate")?;
     let mut task = read_task_spec(&template.ok_or_else(mismatched_runtime_error)?)?;
     if task.networks.is_empty() {
-        task.networks = fields.objects("Networks")?.iter().map(read_attachment_config).collect::<Result<_>>()?;
+        task.networks = fields.list("Networks", read_attachment_config)?;
     }
-    let config = |key| fields.object(key)?.map(|update| read_update_config(&update, key)).transpose();
+
+    let config = |key| fields.nested(key, |update| read_update_config(update, key));
     Ok(ServiceSpec {
         annotations: read_annotations(&fields)?,
         task: Arc::new(task),
         mode: read_mode(&fields)?,
         update: config("UpdateConfig")?,
         rollback: config("RollbackConfig")?,
-        endpoint: fields.object("EndpointSpec")?.map(|endpoint| read_endpoint_spec(&endpoint)).transpose()?,
+        endpoint: fields.nested("EndpointSpec", read_endpoint_spec)?,
     })
 }
 
@@ -115,7 +122,9 @@ fn read_mode(fields: &Fields<'_>) -> Result<ServiceMode> {
     let Some(mode) = fields.object("Mode")? else { return Ok(ServiceMode::Replicated { replicas: 1 }) };
     let replicated = mode.object("Replicated")?;
     let job = mode.object("ReplicatedJob")?;
-    let (global, global_job) = (mode.object("Global")?.is_some(), mode.object("GlobalJob")?.is_some());
+    let global = mode.object("Global")?.is_some();
+    let global_job = mode.object("GlobalJob")?.is_some();
+
     match (replicated, global, job, global_job) {
         (None, false, None, false) => Ok(ServiceMode::Replicated { replicas: 1 }),
         (Some(replicated), false, None, false) => {
@@ -142,20 +151,15 @@ fn update_config(from: &UpdateConfig) -> Value {
         UpdateOrder::StopFirst => "stop-first",
         UpdateOrder::StartFirst => "start-first",
     };
+    // Use the shortest decimal that round-trips as an `f32`: 0.1, not 0.10000000149.
+    let ratio: f64 = from.max_failure_ratio.to_string().parse().unwrap_or_default();
+
     Writer::default()
         .put("Parallelism", from.parallelism)
         .duration("Delay", from.delay)
         .put("FailureAction", action)
         .duration("Monitor", from.monitor.unwrap_or_default())
-        // Use the shortest decimal that round-trips as an `f32`: 0.1, not 0.10000000149.
-        .put(
-            "MaxFailureRatio",
-            from.max_failure_ratio
-                .to_string()
-                .parse::<f64>()
-                .ok()
-                .map_or(json!(0), |ratio| if ratio == 0.0 { json!(0) } else { json!(ratio) }),
-        )
+        .put("MaxFailureRatio", if ratio == 0.0 { json!(0) } else { json!(ratio) })
         .put("Order", order)
         .build()
 }
@@ -173,6 +177,7 @@ fn read_update_config(fields: &Fields<'_>, key: &str) -> Result<UpdateConfig> {
         other => return Err(InvalidField::Value(format!("unrecognized update order {other}"))),
     };
     let monitor = fields.opt_duration("Monitor")?.filter(|monitor| !monitor.is_zero());
+
     Ok(UpdateConfig {
         parallelism: fields.int("Parallelism")?,
         delay: fields.duration("Delay")?,
@@ -208,15 +213,13 @@ fn read_task_spec(fields: &Fields<'_>) -> Result<TaskSpec> {
             )));
         }
     };
+
     Ok(TaskSpec {
-        container: match fields.object("ContainerSpec")? {
-            Some(container) => read_container_spec(&container)?,
-            None => return Err(mismatched_runtime_error()),
-        },
-        resources: fields.object("Resources")?.map(|resources| read_resources(&resources)).transpose()?,
-        restart: fields.object("RestartPolicy")?.map(|restart| read_restart_policy(&restart)).transpose()?,
-        placement: fields.object("Placement")?.map(|placement| read_placement(&placement)).transpose()?,
-        networks: fields.objects("Networks")?.iter().map(read_attachment_config).collect::<Result<_>>()?,
+        container: fields.nested("ContainerSpec", read_container_spec)?.ok_or_else(mismatched_runtime_error)?,
+        resources: fields.nested("Resources", read_resources)?,
+        restart: fields.nested("RestartPolicy", read_restart_policy)?,
+        placement: fields.nested("Placement", read_placement)?,
+        networks: fields.list("Networks", read_attachment_config)?,
         log_driver: read_driver_config(fields, "LogDriver")?,
         force_update: fields.int("ForceUpdate")?,
         runtime,
@@ -225,25 +228,27 @@ fn read_task_spec(fields: &Fields<'_>) -> Result<TaskSpec> {
 }
 
 fn resources(from: &ResourceRequirements) -> Value {
-    let limits = |r: &Resources| {
-        Writer::default()
-            .number("NanoCPUs", r.nano_cpus)
-            .number("MemoryBytes", r.memory_bytes)
-            .number("Pids", r.pids)
-            .build()
-    };
-    let reservations = |r: &Resources| {
-        Writer::default()
-            .number("NanoCPUs", r.nano_cpus)
-            .number("MemoryBytes", r.memory_bytes)
-            .list("GenericResources", r.generic.iter().map(generic))
-            .build()
-    };
     Writer::default()
         .some("Limits", from.limits.as_ref().map(limits))
         .some("Reservations", from.reservations.as_ref().map(reservations))
         .some("SwapBytes", from.swap_bytes)
         .some("MemorySwappiness", from.memory_swappiness)
+        .build()
+}
+
+fn limits(from: &Resources) -> Value {
+    Writer::default()
+        .number("NanoCPUs", from.nano_cpus)
+        .number("MemoryBytes", from.memory_bytes)
+        .number("Pids", from.pids)
+        .build()
+}
+
+fn reservations(from: &Resources) -> Value {
+    Writer::default()
+        .number("NanoCPUs", from.nano_cpus)
+        .number("MemoryBytes", from.memory_bytes)
+        .list("GenericResources", from.generic.iter().map(generic))
         .build()
 }
 
@@ -256,29 +261,30 @@ pub fn generic(from: &GenericResource) -> Value {
 }
 
 fn read_resources(fields: &Fields<'_>) -> Result<ResourceRequirements> {
-    let read = |key| -> Result<Option<Resources>> {
-        let Some(fields) = fields.object(key)? else { return Ok(None) };
-        let mut generic = Vec::new();
-        for resource in fields.objects("GenericResources")? {
-            if let Some(named) = resource.object("NamedResourceSpec")? {
-                generic.push(GenericResource::Named { kind: named.string("Kind")?, value: named.string("Value")? });
-            }
-            if let Some(counted) = resource.object("DiscreteResourceSpec")? {
-                generic.push(GenericResource::Discrete { kind: counted.string("Kind")?, value: counted.int("Value")? });
-            }
-        }
-        Ok(Some(Resources {
-            nano_cpus: fields.int("NanoCPUs")?,
-            memory_bytes: fields.int("MemoryBytes")?,
-            pids: fields.int("Pids")?,
-            generic,
-        }))
-    };
     Ok(ResourceRequirements {
-        limits: read("Limits")?,
-        reservations: read("Reservations")?,
+        limits: fields.nested("Limits", read_amounts)?,
+        reservations: fields.nested("Reservations", read_amounts)?,
         swap_bytes: fields.opt_int("SwapBytes")?,
         memory_swappiness: fields.opt_int("MemorySwappiness")?,
+    })
+}
+
+fn read_amounts(fields: &Fields<'_>) -> Result<Resources> {
+    let mut generic = Vec::new();
+    for resource in fields.objects("GenericResources")? {
+        if let Some(named) = resource.object("NamedResourceSpec")? {
+            generic.push(GenericResource::Named { kind: named.string("Kind")?, value: named.string("Value")? });
+        }
+        if let Some(counted) = resource.object("DiscreteResourceSpec")? {
+            generic.push(GenericResource::Discrete { kind: counted.string("Kind")?, value: counted.int("Value")? });
+        }
+    }
+
+    Ok(Resources {
+        nano_cpus: fields.int("NanoCPUs")?,
+        memory_bytes: fields.int("MemoryBytes")?,
+        pids: fields.int("Pids")?,
+        generic,
     })
 }
 
@@ -336,7 +342,7 @@ fn read_placement(fields: &Fields<'_>) -> Result<Placement> {
     Ok(Placement {
         constraints: fields.strings("Constraints")?,
         preferences,
-        platforms: fields.objects("Platforms")?.iter().map(platform).collect::<Result<_>>()?,
+        platforms: fields.list("Platforms", platform)?,
         max_replicas: fields.int("MaxReplicas")?,
     })
 }
@@ -353,6 +359,7 @@ pub fn with_defaults(spec: &ServiceSpec) -> ServiceSpec {
     resources.reservations.get_or_insert_default();
     task.restart.get_or_insert_default().delay.get_or_insert(DEFAULT_RESTART_DELAY);
     task.placement.get_or_insert_default();
+
     for update in [&mut spec.update, &mut spec.rollback] {
         update.get_or_insert_default().monitor.get_or_insert(Duration::from_secs(5));
     }

@@ -55,6 +55,7 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
         "ElectionTick": from.raft.election_tick,
         "HeartbeatTick": from.raft.heartbeat_tick,
     });
+
     let external = from.external_cas.iter().map(|authority| {
         Writer::default()
             .put("Protocol", "cfssl")
@@ -69,6 +70,7 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
         .list("ExternalCAs", external)
         .duration("NodeCertExpiry", from.node_cert_expiry)
         .number("ForceRotate", i128::from(from.ca_force_rotate));
+
     annotations(Writer::default(), &from.annotations)
         .put("Orchestration", json!({"TaskHistoryRetentionLimit": from.task_history_retention_limit}))
         .put("Raft", raft)
@@ -83,36 +85,42 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
 /// value.
 pub fn merge_cluster_spec(fields: &Fields<'_>, current: &ClusterSpec) -> Result<ClusterSpec> {
     let mut spec = current.clone();
-    let name = fields.string("Name")?;
-    if !name.is_empty() {
+
+    if let Some(name) = fields.non_empty("Name")? {
         spec.annotations.name = name;
     }
     let labels = fields.map("Labels")?;
     if !labels.is_empty() {
         spec.annotations.labels = labels;
     }
-    if let Some(limit) =
-        fields.object("Orchestration")?.map(|o| o.opt_int("TaskHistoryRetentionLimit")).transpose()?.flatten()
+
+    if let Some(orchestration) = fields.object("Orchestration")?
+        && let Some(limit) = orchestration.opt_int("TaskHistoryRetentionLimit")?
     {
         spec.task_history_retention_limit = limit;
     }
+
     if let Some(raft) = fields.object("Raft")? {
         let to = &mut spec.raft;
-        set(&mut to.snapshot_interval, raft.int("SnapshotInterval")?);
+        set_unless_zero(&mut to.snapshot_interval, raft.int("SnapshotInterval")?);
         to.keep_old_snapshots = raft.opt_int("KeepOldSnapshots")?.unwrap_or(to.keep_old_snapshots);
-        set(&mut to.log_entries_for_slow_followers, raft.int("LogEntriesForSlowFollowers")?);
-        set(&mut to.election_tick, raft.int("ElectionTick")?);
-        set(&mut to.heartbeat_tick, raft.int("HeartbeatTick")?);
+        set_unless_zero(&mut to.log_entries_for_slow_followers, raft.int("LogEntriesForSlowFollowers")?);
+        set_unless_zero(&mut to.election_tick, raft.int("ElectionTick")?);
+        set_unless_zero(&mut to.heartbeat_tick, raft.int("HeartbeatTick")?);
     }
     if let Some(dispatcher) = fields.object("Dispatcher")? {
-        set(&mut spec.heartbeat_period, dispatcher.duration("HeartbeatPeriod")?);
+        set_unless_zero(&mut spec.heartbeat_period, dispatcher.duration("HeartbeatPeriod")?);
     }
+
     if let Some(ca) = fields.object("CAConfig")? {
-        spec.external_cas = ca.objects("ExternalCAs")?.iter().map(read_external_ca).collect::<Result<_>>()?;
-        set(&mut spec.node_cert_expiry, ca.duration("NodeCertExpiry")?);
+        spec.external_cas = ca.list("ExternalCAs", read_external_ca)?;
+        set_unless_zero(&mut spec.node_cert_expiry, ca.duration("NodeCertExpiry")?);
         spec.ca_force_rotate = ca.int("ForceRotate")?;
     }
-    if let Some(log) = fields.object("TaskDefaults")?.map(|d| d.object("LogDriver")).transpose()?.flatten() {
+
+    if let Some(defaults) = fields.object("TaskDefaults")?
+        && let Some(log) = defaults.object("LogDriver")?
+    {
         spec.default_log_driver = Some(read_driver(&log)?);
     }
     if let Some(encryption) = fields.object("EncryptionConfig")? {
@@ -126,18 +134,20 @@ fn read_external_ca(fields: &Fields<'_>) -> Result<ExternalCa> {
     if !protocol.eq_ignore_ascii_case("cfssl") {
         return Err(InvalidField::Value(format!("invalid protocol: {protocol:?}")));
     }
-    let (url, certificate) = (fields.string("URL")?, fields.string("CACert")?);
+    let url = fields.string("URL")?;
+    let certificate = fields.string("CACert")?;
     Ok(ExternalCa { url, options: fields.map("Options")?, certificate })
 }
 
 /// Returns the root CA supplied in the body of `POST /swarm/update`, if any.
 pub fn read_given_root(body: &Value) -> Result<Option<GivenRoot>> {
     let Some(ca) = Fields::new(body, "Spec")?.object("CAConfig")? else { return Ok(None) };
-    let (certificate, key) = (ca.string("SigningCACert")?, SecretString(ca.string("SigningCAKey")?));
+    let certificate = ca.string("SigningCACert")?;
+    let key = SecretString(ca.string("SigningCAKey")?);
     Ok((!certificate.is_empty() || !key.0.is_empty()).then_some(GivenRoot { certificate, key }))
 }
 
-fn set<T: Default + PartialEq>(to: &mut T, value: T) {
+fn set_unless_zero<T: Default + PartialEq>(to: &mut T, value: T) {
     if value != T::default() {
         *to = value;
     }
@@ -153,16 +163,20 @@ pub fn read_update(body: &Value, current: &ClusterSpec) -> Result<ClusterSpec> {
 pub fn read_init(body: &Value, current: &ClusterSpec) -> Result<InitOptions> {
     let fields = Fields::new(body, "InitRequest")?;
     let spec = fields.object("Spec")?;
-    if let Some(ca) = spec.as_ref().map(|spec| spec.object("CAConfig")).transpose()?.flatten() {
+    if let Some(spec) = &spec
+        && let Some(ca) = spec.object("CAConfig")?
+    {
         let remedy = ": after init, install your root CA with `docker swarm ca --rotate`";
         ca.refuse("SigningCACert", remedy)?;
         ca.refuse("SigningCAKey", remedy)?;
     }
+
     let mut spec = match spec {
         Some(spec) => merge_cluster_spec(&spec, current)?,
         None => current.clone(),
     };
     spec.auto_lock_managers |= fields.boolean("AutoLockManagers")?;
+
     Ok(InitOptions {
         advertise_addr: fields.string("AdvertiseAddr")?,
         listen_addr: listen_addr(&fields)?,
@@ -230,11 +244,13 @@ mod tests {
         let mut body = cluster_spec(&spec);
         assert_eq!(body["CAConfig"]["ExternalCAs"][0]["Protocol"], "cfssl");
         assert_eq!(read_given_root(&body).unwrap(), None);
+
         body["CAConfig"]["SigningCACert"] = json!("certificate");
         body["CAConfig"]["SigningCAKey"] = json!("key");
         assert_eq!(read_update(&body, &ClusterSpec::default()).unwrap(), spec);
         let given = GivenRoot { certificate: "certificate".into(), key: SecretString("key".into()) };
         assert_eq!(read_given_root(&body).unwrap(), Some(given));
+
         body["CAConfig"]["ExternalCAs"][0]["Protocol"] = json!("mine");
         assert_eq!(read_update(&body, &spec).unwrap_err().to_string(), "invalid protocol: \"mine\"");
     }

@@ -16,8 +16,10 @@ pub(crate) async fn load(call: Call) -> Result {
     if platform.iter().any(|value| !value.is_empty()) {
         return Err(ApiError::bad_request("choosing a platform on load is not supported by this engine"));
     }
+
     let archive = upload(&call, MAX_IMAGE_ARCHIVE);
     let loaded = call.api.engine.runtime().load_images(archive).await?;
+
     let mut lines = String::new();
     for image in loaded {
         if image.names.is_empty() {

@@ -12,8 +12,8 @@ use futures_util::StreamExt;
 use http::header::{CONNECTION, CONTENT_TYPE, UPGRADE};
 use http::{HeaderValue, Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::oneshot;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::{mpsc, oneshot};
 
 use super::logs;
 use crate::call::Call;
@@ -28,16 +28,15 @@ pub(crate) async fn container(mut call: Call, id: &str) -> Result {
     if !(query.stdin || query.stdout || query.stderr) {
         return Err(ApiError::bad_request("at least one of stdin, stdout, stderr must be attached"));
     }
+
     let tty = inspect.config.tty;
     let stdin = query.stdin && inspect.config.open_stdin;
-    let past = match query.logs {
-        true => logs::stored(&engine, &id, query.stdout, query.stderr, tty).await?,
-        false => Vec::new(),
-    };
+    let past = if query.logs { logs::stored(&engine, &id, query.stdout, query.stderr, tty).await? } else { Vec::new() };
     if !query.stream {
         let body = futures_util::stream::once(std::future::ready(Bytes::from(past)));
         return Ok(reply::stream(call.stream_content_type(tty), body));
     }
+
     let attached = engine.attach(&id, stdin, query.stdout, query.stderr).await?;
     Ok(hijack(&mut call, Source::Pending(attached), past, tty, stdin))
 }
@@ -69,6 +68,7 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
         let past = futures_util::stream::iter((!past.is_empty()).then(|| Bytes::from(past)));
         return reply::stream(call.stream_content_type(tty), past.chain(output));
     }
+
     let unread = call.parts.extensions.get().cloned();
     // The `hyper` HTTP library looks for the pending connection upgrade in the request's extensions.
     let mut request = Request::new(call.body.take());
@@ -82,6 +82,7 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
             Err(error) => tracing::debug!("connection upgrade failed: {error}"),
         }
     });
+
     let mut answer = reply::empty(StatusCode::SWITCHING_PROTOCOLS);
     let headers = answer.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(call.stream_content_type(tty)));
@@ -134,42 +135,43 @@ fn framed(output: Output, tty: bool) -> Option<Bytes> {
     Some(frame.into())
 }
 
+/// Sends the `past` output, and then copies data in both directions until the process's output ends.
 async fn proxy(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<u8>, tty: bool, stdin: bool) {
-    let (mut reader, mut writer) = tokio::io::split(io);
+    let (reader, mut writer) = tokio::io::split(io);
     if writer.write_all(&past).await.is_err() {
         return;
     }
-    let Some(Attached { input, mut output }) = source.get().await else {
+    let Some(Attached { input, output }) = source.get().await else {
         let _ = writer.shutdown().await;
         return;
     };
-    let from_client = async move {
-        let mut buffer = vec![0; 16 * 1024];
-        while let Ok(read) = reader.read(&mut buffer).await {
-            let message = if read == 0 { Input::Eof } else { Input::Data(Bytes::copy_from_slice(&buffer[..read])) };
-            if (stdin && input.send(message).await.is_err()) || read == 0 {
-                break;
-            }
-        }
-        // Return the input channel so that it isn't dropped yet. The client must stay attached after its input ends,
-        // because the process may still produce output.
-        input
-    };
-    let to_client = async move {
-        while let Some(piece) = output.recv().await {
-            let Some(bytes) = framed(piece, tty) else { break };
-            if writer.write_all(&bytes).await.is_err() || writer.flush().await.is_err() {
-                break;
-            }
-        }
-        let _ = writer.shutdown().await;
-    };
-    tokio::pin!(to_client);
+
+    // `input` stays open after the client's input has ended, because the process may still produce output.
+    let mut to_client = std::pin::pin!(copy_output(output, writer, tty));
     tokio::select! {
         () = &mut to_client => {}
-        input = from_client => {
-            let _open = input;
-            to_client.await;
+        () = copy_input(reader, &input, stdin) => to_client.await,
+    }
+}
+
+/// Reads from the client until its input ends. The data is discarded unless `stdin` is attached.
+async fn copy_input(mut client: impl AsyncRead + Unpin, input: &mpsc::Sender<Input>, stdin: bool) {
+    let mut buffer = vec![0; 16 * 1024];
+    while let Ok(read) = client.read(&mut buffer).await {
+        let message = if read == 0 { Input::Eof } else { Input::Data(Bytes::copy_from_slice(&buffer[..read])) };
+        let process_is_gone = stdin && input.send(message).await.is_err();
+        if process_is_gone || read == 0 {
+            break;
         }
     }
+}
+
+async fn copy_output(mut output: mpsc::Receiver<Output>, mut client: impl AsyncWrite + Unpin, tty: bool) {
+    while let Some(piece) = output.recv().await {
+        let Some(bytes) = framed(piece, tty) else { break };
+        if client.write_all(&bytes).await.is_err() || client.flush().await.is_err() {
+            break;
+        }
+    }
+    let _ = client.shutdown().await;
 }

@@ -44,10 +44,10 @@ const UNSUPPORTED: [&str; 13] = [
 ];
 
 fn check_platform(platform: &str) -> Result<()> {
-    match platform.is_empty() || super::containers::platform_fits(platform) {
-        true => Ok(()),
-        false => Err(ApiError::bad_request(format!("the platform {platform:?} is not supported by this engine"))),
+    if !platform.is_empty() && !super::containers::platform_fits(platform) {
+        return Err(ApiError::bad_request(format!("the platform {platform:?} is not supported by this engine")));
     }
+    Ok(())
 }
 
 /// Parses an image name, with `latest` as the default tag. Returns `None` if `repository` is empty.
@@ -75,12 +75,16 @@ fn parse_string_map(text: &str, what: &str) -> Result<BTreeMap<String, Option<St
 fn logins(call: &Call) -> BTreeMap<String, Login> {
     let header = call.parts.headers.get("X-Registry-Config").and_then(|value| value.to_str().ok()).unwrap_or_default();
     let text = [URL_SAFE, STANDARD].iter().find_map(|alphabet| alphabet.decode(header).ok()).unwrap_or_default();
-    let logins: BTreeMap<String, Value> = serde_json::from_slice(&text).unwrap_or_default();
-    let login = |login: &Value| Login::from_header(&STANDARD.encode(login.to_string()));
-    // Docker's clients store Docker Hub's credentials under the URL of its first API.
-    let name =
-        |registry: &str| if registry == "https://index.docker.io/v1/" { DOCKER_HUB } else { registry }.to_owned();
-    logins.iter().filter_map(|(registry, auth)| Some((name(registry), login(auth)?))).collect()
+    let entries: BTreeMap<String, Value> = serde_json::from_slice(&text).unwrap_or_default();
+
+    let mut logins = BTreeMap::new();
+    for (registry, entry) in entries {
+        let Some(login) = Login::from_header(&STANDARD.encode(entry.to_string())) else { continue };
+        // Docker's clients store Docker Hub's credentials under the URL of its first API.
+        let name = if registry == "https://index.docker.io/v1/" { DOCKER_HUB.to_owned() } else { registry };
+        logins.insert(name, login);
+    }
+    logins
 }
 
 /// `POST /commit`
@@ -91,6 +95,7 @@ pub(crate) async fn commit(mut call: Call) -> Result {
         let mut keys = config.as_object().into_iter().flat_map(|config| config.keys());
         keys.try_for_each(|key| fields.refuse(key, ": pass it as a Dockerfile instruction in `changes`"))?;
     }
+
     let changes = changes.iter().flat_map(|lines| lines.lines()).filter(|line| !line.trim().is_empty());
     let naming =
         Naming { name: parse_image_name(&repo, &tag)?, comment, author, changes: changes.map(str::to_owned).collect() };
@@ -113,8 +118,10 @@ pub(crate) async fn import(call: &Call) -> Result {
             "importing from a URL is not supported by this engine: download the archive and import the file",
         ));
     }
+
     let naming = Naming { name: parse_image_name(&repo, &tag)?, comment: message, author: String::new(), changes };
-    let (archive, engine) = (upload(call, MAX_IMAGE_ARCHIVE), call.api.engine.clone());
+    let archive = upload(call, MAX_IMAGE_ARCHIVE);
+    let engine = call.api.engine.clone();
     let image = blocking(move || engine.import(archive, &naming)).await?;
     let line = format!("{}\n", json!({ "status": image }));
     Ok(reply::stream("application/json", futures_util::stream::once(std::future::ready(line.into()))))
@@ -134,30 +141,22 @@ pub(crate) async fn build(call: &Call) -> Result {
     call.refuse_parameters(&UNSUPPORTED)?;
     let parameters = call.parameters()?;
     check_platform(parameters.get("platform").unwrap_or_default())?;
+
     let network = parameters.get("networkmode").filter(|mode| !["", "default"].contains(mode)).unwrap_or("bridge");
     let hosts = parameters.get_all("extrahosts").filter(|host| !host.is_empty()).map(|host| Ok(read_extra_host(host)?));
     let hosts = hosts.collect::<Result<Vec<_>>>()?;
-    let names = query.names.iter().map(|name| parse_image_name(name, "")).collect::<Result<Vec<_>>>()?;
-    let labels =
-        parse_string_map(&query.labels, "labels")?.into_iter().map(|(name, value)| (name, value.unwrap_or_default()));
-    let arguments = parse_string_map(&query.arguments, "build args")?;
-    let request = BuildRequest {
-        dockerfile: if query.dockerfile.is_empty() { "Dockerfile".into() } else { query.dockerfile },
-        names: names.into_iter().flatten().collect(),
-        arguments: arguments.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
-        logins: logins(call),
-        pull: query.pull,
-        quiet: query.quiet,
-        target: query.target,
-        no_cache: query.no_cache,
-        labels: labels.collect(),
-    };
+    let quiet = query.quiet;
+    let request = build_request(call, query)?;
+
+    // An error in the context or the Dockerfile sets the HTTP status.
     let (progress, lines) = mpsc::channel(64);
-    let (context, engine) = (upload(call, MAX_IMAGE_ARCHIVE), call.api.engine.clone());
-    let errors = progress.clone();
+    let outcome = progress.clone();
+    let context = upload(call, MAX_IMAGE_ARCHIVE);
+    let engine = call.api.engine.clone();
     let build = blocking(move || engine.prepare_build(request, context, progress)).await?;
     let build = build.on_network(network.to_owned(), hosts);
-    let quiet = query.quiet;
+
+    // The outcome of the build itself is the last line of the response.
     tokio::spawn(async move {
         let line = match build.run().await {
             Ok(id) if quiet => json!({ "stream": format!("{id}\n") }),
@@ -171,8 +170,30 @@ pub(crate) async fn build(call: &Call) -> Result {
             }
         };
         // Ignore a failed send, because the client may have disconnected.
-        let _ = errors.send(line).await;
+        let _ = outcome.send(line).await;
     });
+    Ok(stream_with_keepalive(lines))
+}
+
+fn build_request(call: &Call, query: BuildImage) -> Result<BuildRequest> {
+    let names = query.names.iter().map(|name| parse_image_name(name, "")).collect::<Result<Vec<_>>>()?;
+    let labels = parse_string_map(&query.labels, "labels")?;
+    let arguments = parse_string_map(&query.arguments, "build args")?;
+
+    Ok(BuildRequest {
+        dockerfile: if query.dockerfile.is_empty() { "Dockerfile".into() } else { query.dockerfile },
+        names: names.into_iter().flatten().collect(),
+        arguments: arguments.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
+        logins: logins(call),
+        pull: query.pull,
+        quiet: query.quiet,
+        target: query.target,
+        no_cache: query.no_cache,
+        labels: labels.into_iter().map(|(name, value)| (name, value.unwrap_or_default())).collect(),
+    })
+}
+
+fn stream_with_keepalive(lines: mpsc::Receiver<Value>) -> reply::Answer {
     let lines = unfold(lines, |mut lines: mpsc::Receiver<Value>| async move {
         let text = match tokio::time::timeout(KEEPALIVE_INTERVAL, lines.recv()).await {
             Ok(line) => format!("{}\n", line?),
@@ -180,5 +201,5 @@ pub(crate) async fn build(call: &Call) -> Result {
         };
         Some((text.into(), lines))
     });
-    Ok(reply::stream("application/json", lines))
+    reply::stream("application/json", lines)
 }

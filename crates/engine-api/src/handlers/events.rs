@@ -11,11 +11,14 @@ use docker_api::time::{UnixTime, parse_param};
 use futures_util::StreamExt;
 use serde_json::json;
 use swarm_manager::store::{Event, SwarmEvent};
-use swarm_types::Object;
+use swarm_types::{Node, Object, Service};
+use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
+use tokio::time::Instant;
 
 use crate::call::Call;
 use crate::convert::node;
+use crate::convert::service::update_state;
 use crate::reply::{self, Result};
 use crate::swarm_side::Swarm;
 
@@ -42,30 +45,22 @@ pub(crate) async fn events(call: &Call) -> Result {
     filters.validate(&KEYS)?;
     let since = parse_param(&since)?.map(nanos);
     let until = parse_param(&until)?.map(nanos);
+
     let (recent, receiver) = call.api.engine.events().subscribe();
     let past: Vec<Arc<DockerEvent>> = match since {
         Some(since) => recent.into_iter().filter(|event| event.at >= since).collect(),
         None => Vec::new(),
     };
+
     let end = until.map(|until| {
         let left = until.saturating_sub(now_nanos());
-        tokio::time::Instant::now() + std::time::Duration::from_nanos(u64::try_from(left).unwrap_or(0))
+        Instant::now() + std::time::Duration::from_nanos(u64::try_from(left).unwrap_or(0))
     });
     let live = futures_util::stream::unfold(receiver, move |mut receiver| async move {
-        loop {
-            let next = receiver.recv();
-            let event = match end {
-                Some(end) => tokio::time::timeout_at(end, next).await.ok()?,
-                None => next.await,
-            };
-            match event {
-                Ok(event) => return Some((event, receiver)),
-                // As in Docker, a client that reads too slowly misses the oldest events.
-                Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return None,
-            }
-        }
+        let event = next_event(&mut receiver, end).await?;
+        Some((event, receiver))
     });
+
     let lines = futures_util::stream::iter(past)
         .chain(live)
         .filter(move |event| {
@@ -74,6 +69,22 @@ pub(crate) async fn events(call: &Call) -> Result {
         })
         .map(|event| line(&event).into());
     Ok(reply::stream("application/json", lines))
+}
+
+/// Waits for an event. Returns `None` at `end`, or if there will be no more.
+async fn next_event(receiver: &mut Receiver<Arc<DockerEvent>>, end: Option<Instant>) -> Option<Arc<DockerEvent>> {
+    loop {
+        let received = match end {
+            Some(end) => tokio::time::timeout_at(end, receiver.recv()).await.ok()?,
+            None => receiver.recv().await,
+        };
+        match received {
+            Ok(event) => return Some(event),
+            // As in Docker, a client that reads too slowly misses the oldest events.
+            Err(RecvError::Lagged(_)) => {}
+            Err(RecvError::Closed) => return None,
+        }
+    }
 }
 
 fn nanos(time: UnixTime) -> i64 {
@@ -86,10 +97,13 @@ fn line(event: &DockerEvent) -> String {
         // These fields are left over from API versions before 1.22, but clients still read them.
         shown["status"] = json!(event.action);
         shown["id"] = json!(event.id);
-        if let (true, Some(image)) = (event.kind == "container", event.attributes.get("image")) {
+        if event.kind == "container"
+            && let Some(image) = event.attributes.get("image")
+        {
             shown["from"] = json!(image);
         }
     }
+
     shown["Type"] = json!(event.kind);
     shown["Action"] = json!(event.action);
     shown["Actor"] = json!({"ID": event.id, "Attributes": event.attributes});
@@ -105,23 +119,29 @@ fn matches(filters: &Filters, event: &DockerEvent) -> bool {
     // `exec_create: ls`.
     let verb = event.action.split(':').next().unwrap_or("");
     let action = filters.matches_exactly("event", &event.action) || filters.matches_exactly("event", verb);
-    let of_kind =
-        ["config", "container", "image", "network", "node", "secret", "service", "volume"].iter().all(|kind| {
-            let wanted: Vec<&str> = filters.get(kind).collect();
-            wanted.is_empty()
-                || (event.kind == *kind
-                    && wanted.iter().any(|wanted| event.id.starts_with(wanted) || matches_name(event, wanted)))
-                || (*kind == "image"
-                    && event.kind == "container"
-                    && wanted.iter().any(|wanted| label("image") == Some(wanted)))
-        });
+    let kinds = ["config", "container", "image", "network", "node", "secret", "service", "volume"];
+
     action
-        && of_kind
+        && kinds.iter().all(|kind| matches_object(filters, kind, event))
         && filters.matches_exactly("type", event.kind)
         && filters.matches_exactly("scope", event.scope)
         && filters.matches_prefix("id", &event.id)
         && !filters.contains("daemon")
         && filters.matches_labels("label", label)
+}
+
+/// Applies a filter that selects objects of one kind, such as `container=web`.
+fn matches_object(filters: &Filters, kind: &str, event: &DockerEvent) -> bool {
+    let wanted: Vec<&str> = filters.get(kind).collect();
+    if wanted.is_empty() {
+        return true;
+    }
+
+    // The `image` filter also selects the image's containers.
+    if kind == "image" && event.kind == "container" {
+        return event.attributes.get("image").is_some_and(|image| wanted.contains(&image.as_str()));
+    }
+    event.kind == kind && wanted.iter().any(|wanted| event.id.starts_with(wanted) || matches_name(event, wanted))
 }
 
 fn matches_name(event: &DockerEvent, wanted: &str) -> bool {
@@ -154,42 +174,23 @@ fn translate(event: &SwarmEvent) -> Option<DockerEvent> {
         Event::Updated { old, new } => ("update", Some(old), new),
         Event::Removed(object) => ("remove", None, object),
     };
-    let mut attributes = BTreeMap::new();
-    let mut changed = |key: &str, was: String, is: String| {
-        if was != is {
-            attributes.insert(format!("{key}.old"), was);
-            attributes.insert(format!("{key}.new"), is);
-        }
-    };
+
     let (kind, id, name) = match object {
-        Object::Node(new) => {
-            if let Some(Object::Node(old)) = old {
-                changed("state", state(old), state(new));
-                changed(
-                    "availability",
-                    node::availability(old.spec.availability).into(),
-                    node::availability(new.spec.availability).into(),
-                );
-                changed("role", node::role(old.spec.desired_role).into(), node::role(new.spec.desired_role).into());
-                let (was, is) = (reachability(old), reachability(new));
-                changed("reachability", was, is);
-            }
-            ("node", new.id.to_string(), new.display_name())
-        }
-        Object::Service(new) => {
-            if let Some(Object::Service(old)) = old {
-                changed("replicas", replicas(old), replicas(new));
-                changed("image", old.spec.task.container.image.clone(), new.spec.task.container.image.clone());
-                changed("updatestate", update_state(old), update_state(new));
-            }
-            ("service", new.id.to_string(), new.spec.annotations.name.clone())
-        }
+        Object::Node(new) => ("node", new.id.to_string(), new.display_name()),
+        Object::Service(new) => ("service", new.id.to_string(), new.spec.annotations.name.clone()),
         Object::Network(new) => ("network", new.id.to_string(), new.spec.annotations.name.clone()),
         Object::Secret(new) => ("secret", new.id.to_string(), new.spec.annotations.name.clone()),
         Object::Config(new) => ("config", new.id.to_string(), new.spec.annotations.name.clone()),
         Object::Task(_) | Object::Cluster(_) => return None,
     };
+
+    let mut attributes = match (old, object) {
+        (Some(Object::Node(old)), Object::Node(new)) => changes(node_fields(old), node_fields(new)),
+        (Some(Object::Service(old)), Object::Service(new)) => changes(service_fields(old), service_fields(new)),
+        _ => BTreeMap::new(),
+    };
     attributes.insert("name".into(), name);
+
     Some(DockerEvent {
         at: event.time.as_nanos(),
         kind,
@@ -201,22 +202,39 @@ fn translate(event: &SwarmEvent) -> Option<DockerEvent> {
     })
 }
 
-fn state(node: &swarm_types::Node) -> String {
-    format!("{:?}", node.status.state).to_lowercase()
+/// The names and values of the fields whose changes an event reports.
+type ReportedFields = Vec<(&'static str, String)>;
+
+/// Returns the attributes `NAME.old` and `NAME.new` for each field that differs.
+fn changes(old: ReportedFields, new: ReportedFields) -> BTreeMap<String, String> {
+    let mut attributes = BTreeMap::new();
+    for ((name, old), (_, new)) in old.into_iter().zip(new) {
+        if old != new {
+            attributes.insert(format!("{name}.old"), old);
+            attributes.insert(format!("{name}.new"), new);
+        }
+    }
+    attributes
 }
 
-fn reachability(node: &swarm_types::Node) -> String {
-    node.manager_status.as_ref().map(|status| format!("{:?}", status.reachability).to_lowercase()).unwrap_or_default()
+fn node_fields(node: &Node) -> ReportedFields {
+    let reachability = node.manager_status.as_ref().map(|status| format!("{:?}", status.reachability).to_lowercase());
+    vec![
+        ("state", format!("{:?}", node.status.state).to_lowercase()),
+        ("availability", node::availability(node.spec.availability).into()),
+        ("role", node::role(node.spec.desired_role).into()),
+        ("reachability", reachability.unwrap_or_default()),
+    ]
 }
 
-fn replicas(service: &swarm_types::Service) -> String {
-    match service.spec.mode {
+fn service_fields(service: &Service) -> ReportedFields {
+    let replicas = match service.spec.mode {
         swarm_types::ServiceMode::Replicated { replicas } => replicas.to_string(),
         _ => String::new(),
-    }
-}
-
-fn update_state(service: &swarm_types::Service) -> String {
-    let shown = crate::convert::service::service(service, None, false);
-    shown["UpdateStatus"]["State"].as_str().unwrap_or_default().to_owned()
+    };
+    vec![
+        ("replicas", replicas),
+        ("image", service.spec.task.container.image.clone()),
+        ("updatestate", service.update_status.as_ref().map_or("", update_state).into()),
+    ]
 }

@@ -21,12 +21,12 @@ pub(crate) async fn create(mut call: Call, name: &str) -> Result {
     if engine.runtime().inspect(&id)?.state.paused {
         return Err(ApiError::conflict(format!("Container {name} is paused, unpause the container before exec")));
     }
-    let text = |key| Ok::<_, ApiError>(Some(fields.string(key)?).filter(|text| !text.is_empty()));
+
     let config = ExecConfig {
         args: fields.command("Cmd")?.unwrap_or_default(),
         env: fields.strings("Env")?,
-        working_dir: text("WorkingDir")?,
-        user: text("User")?,
+        working_dir: fields.non_empty("WorkingDir")?,
+        user: fields.non_empty("User")?,
         tty: fields.boolean("Tty")?,
         stdin: fields.boolean("AttachStdin")?,
         privileged: fields.boolean("Privileged")?,
@@ -34,6 +34,7 @@ pub(crate) async fn create(mut call: Call, name: &str) -> Result {
     if config.args.iter().all(String::is_empty) {
         return Err(ApiError::bad_request("No exec command specified"));
     }
+
     let exec = engine.runtime().exec_create(&id, config)?;
     if let Some((height, width)) = console_size(&fields) {
         engine.runtime().exec_resize(&exec, height, width)?;
@@ -45,7 +46,9 @@ pub(crate) async fn create(mut call: Call, name: &str) -> Result {
 pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     let body = call.opt_json().await?.unwrap_or_else(|| json!({}));
     let fields = Fields::new(&body, "ExecStartRequest")?;
-    let (detach, tty) = (fields.boolean("Detach")?, fields.boolean("Tty")?);
+    let detach = fields.boolean("Detach")?;
+    let tty = fields.boolean("Tty")?;
+
     let runtime = call.api.engine.runtime().clone();
     let state = runtime.exec_inspect(id)?;
     if state.config.tty != tty && !detach {
@@ -56,6 +59,7 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     if let Some((height, width)) = console_size(&fields) {
         runtime.exec_resize(id, height, width)?;
     }
+
     let attached = match runtime.exec_start(id).await {
         Ok(attached) => attached,
         // If the command can't be started, clients expect the error message as output on the upgraded connection. They
@@ -68,9 +72,9 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     if detach {
         return Ok(reply::empty(StatusCode::OK));
     }
-    let (tty, stdin) = (state.config.tty, state.config.stdin);
+
     call.api.remember_exec(id, &attached.input);
-    Ok(hijack(&mut call, Source::Open(attached), Vec::new(), tty, stdin))
+    Ok(hijack(&mut call, Source::Open(attached), Vec::new(), state.config.tty, state.config.stdin))
 }
 
 /// Returns streams that print Docker's error for a command that couldn't be started.
@@ -86,7 +90,8 @@ fn error_streams(error: &Error) -> Attached {
 /// `POST /exec/{id}/resize`
 pub(crate) async fn resize(call: &Call, id: &str) -> Result {
     let Resize { height, width } = call.query()?;
-    let (height, width) = (height.unwrap_or(0), width.unwrap_or(0));
+    let height = height.unwrap_or(0);
+    let width = width.unwrap_or(0);
     call.api.engine.runtime().exec_resize(id, height, width)?;
     call.api.resize_exec(id, height, width).await;
     Ok(reply::empty(StatusCode::OK))
@@ -95,8 +100,9 @@ pub(crate) async fn resize(call: &Call, id: &str) -> Result {
 /// `GET /exec/{id}/json`
 pub(crate) fn inspect(call: &Call, id: &str) -> Result {
     let state = call.api.engine.runtime().exec_inspect(id)?;
-    let (entrypoint, arguments) =
-        state.config.args.split_first().map_or(("", &[][..]), |(first, rest)| (first.as_str(), rest));
+    let entrypoint = state.config.args.first().map_or("", String::as_str);
+    let arguments = state.config.args.get(1..).unwrap_or_default();
+
     Ok(reply::json(json!({
         "ID": state.id,
         "Running": state.running,

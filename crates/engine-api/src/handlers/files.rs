@@ -17,10 +17,10 @@ const STAT: HeaderName = HeaderName::from_static("x-docker-container-path-stat")
 
 fn query(call: &Call) -> Result<ContainerPath> {
     let query: ContainerPath = call.query()?;
-    match query.path.is_empty() {
-        true => Err(ApiError::bad_request("bad parameter: path cannot be empty")),
-        false => Ok(query),
+    if query.path.is_empty() {
+        return Err(ApiError::bad_request("bad parameter: path cannot be empty"));
     }
+    Ok(query)
 }
 
 /// Returns a function that rewrites a "file not found" error to mention the container. `name` is the container's name

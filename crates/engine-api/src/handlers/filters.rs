@@ -51,6 +51,11 @@ impl PruneFilter {
     }
 }
 
+/// Parses a filter that is true, false or absent.
+pub(crate) fn optional_bool(filters: &Filters, key: &str) -> Result<Option<bool>> {
+    if filters.contains(key) { Ok(Some(filters.boolean(key, false)?)) } else { Ok(None) }
+}
+
 /// Parses the `until` filter, which is a duration or a time, such as `240h` or `2026-01-31`.
 pub(crate) fn until(filters: &Filters) -> Result<Option<UnixTime>> {
     match filters.get("until").collect::<Vec<_>>()[..] {

@@ -16,31 +16,34 @@ pub(crate) fn list(call: &Call) -> Result {
     let query: ListImages = call.query()?;
     let filters = &query.filters;
     filters.validate(&["dangling", "label", "reference", "before", "since", "until"])?;
-    let store = call.api.engine.runtime().images();
-    let created = |key: &str| -> Result<Option<i64>> {
-        filters.get(key).last().map(|name| Ok(created(&store.inspect(name)?))).transpose()
-    };
-    let (before, since) = (created("before")?, created("since")?);
+    let before = time_of_image(call, filters.get("before").last())?;
+    let since = time_of_image(call, filters.get("since").last())?;
     let until = super::filters::until(filters)?.map(|until| until.seconds);
-    let dangling = filters.contains("dangling").then(|| filters.boolean("dangling", false)).transpose()?;
-    let mut images = store.list();
+    let dangling = super::filters::optional_bool(filters, "dangling")?;
+
+    let mut images = call.api.engine.runtime().images().list();
     images.retain(|info| {
-        let referenced =
-            || filters.get("reference").any(|pattern| info.tags.iter().any(|tag| reference_matches(pattern, tag)));
         dangling.is_none_or(|wanted| wanted == info.tags.is_empty())
             && filters.matches_labels("label", |key| info.image.config.labels.get(key).map(String::as_str))
-            && (!filters.contains("reference") || referenced())
-            && before.is_none_or(|at| self::created(info) < at)
-            && until.is_none_or(|at| self::created(info) < at)
-            && since.is_none_or(|at| self::created(info) > at)
+            && before.is_none_or(|at| created(info) < at)
+            && until.is_none_or(|at| created(info) < at)
+            && since.is_none_or(|at| created(info) > at)
     });
-    for info in &mut images {
-        // Only show the tags that match the filter.
-        info.tags.retain(|tag| {
-            !filters.contains("reference") || filters.get("reference").any(|pattern| reference_matches(pattern, tag))
-        });
+
+    // Only show the tags that match the `reference` filter, and the images that have such a tag.
+    if filters.contains("reference") {
+        for info in &mut images {
+            info.tags.retain(|tag| filters.get("reference").any(|pattern| reference_matches(pattern, tag)));
+        }
+        images.retain(|info| !info.tags.is_empty());
     }
     Ok(reply::json(summaries(call, &images)))
+}
+
+/// Returns the creation time of the image that a filter names, if it names one.
+fn time_of_image(call: &Call, name: Option<&str>) -> Result<Option<i64>> {
+    let Some(name) = name else { return Ok(None) };
+    Ok(Some(created(&call.api.engine.runtime().images().inspect(name)?)))
 }
 
 fn reference_matches(pattern: &str, tag: &str) -> bool {
@@ -69,36 +72,38 @@ pub(crate) fn created(info: &ImageInfo) -> i64 {
 /// Returns the entries for `GET /images/json`, newest first.
 pub(crate) fn summaries(call: &Call, images: &[ImageInfo]) -> Vec<Value> {
     let containers = call.api.engine.list();
-    let mut lines: Vec<(i64, Value)> = images
-        .iter()
-        .map(|info| {
-            let used = containers.iter().filter(|(inspect, ..)| inspect.image_id == info.image.id).count();
-            let line = json!({
-                "Id": info.image.id,
-                "ParentId": "",
-                "RepoTags": info.tags,
-                "RepoDigests": info.digests,
-                "Created": created(info),
-                "Size": info.image.shown_size(),
-                "SharedSize": -1,
-                "Labels": info.image.config.labels,
-                "Containers": used,
-            });
-            (created(info), line)
-        })
-        .collect();
-    lines.sort_by_key(|(created, _)| std::cmp::Reverse(*created));
-    lines.into_iter().map(|(_, line)| line).collect()
+    let mut images: Vec<&ImageInfo> = images.iter().collect();
+    images.sort_by_cached_key(|info| std::cmp::Reverse(created(info)));
+
+    let mut lines = Vec::new();
+    for info in images {
+        let users = containers.iter().filter(|(inspect, ..)| inspect.image_id == info.image.id).count();
+        lines.push(json!({
+            "Id": info.image.id,
+            "ParentId": "",
+            "RepoTags": info.tags,
+            "RepoDigests": info.digests,
+            "Created": created(info),
+            "Size": info.image.shown_size(),
+            "SharedSize": -1,
+            "Labels": info.image.config.labels,
+            "Containers": users,
+        }));
+    }
+    lines
 }
 
 /// `GET /images/{name}/json`
 pub(crate) fn inspect(call: &Call, name: &str) -> Result {
     call.refuse_parameters(&["platform"])?;
     let info = find(call, name)?;
-    let (image, config) = (&info.image, &info.image.config);
+    let image = &info.image;
+    let config = &image.config;
+
     // Use the original JSON, which has fields that the runtime doesn't parse.
     let original: Value = serde_json::from_str(&image.config_json).unwrap_or_default();
     let original_config = original.get("config").cloned().unwrap_or_else(|| json!({}));
+
     Ok(reply::json(json!({
         "Id": image.id,
         "RepoTags": info.tags,
@@ -161,11 +166,15 @@ pub(crate) fn remove(call: &Call, name: &str) -> Result {
     let RemoveImage { force, noprune: _ } = call.query()?;
     find(call, name)?;
     let removed = call.api.engine.runtime().remove_image(name, force)?;
-    let lines = removed.into_iter().map(|entry| match entry {
+    Ok(reply::json(removed.into_iter().map(removal).collect::<Vec<Value>>()))
+}
+
+/// Formats one effect of removing an image.
+pub(super) fn removal(removed: Removed) -> Value {
+    match removed {
         Removed::Untagged(name) => json!({"Untagged": name}),
         Removed::Deleted(id) => json!({"Deleted": id}),
-    });
-    Ok(reply::json(lines.collect::<Vec<Value>>()))
+    }
 }
 
 #[cfg(test)]

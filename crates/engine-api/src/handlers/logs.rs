@@ -11,6 +11,7 @@ use container_runtime::{ContainerId, LogLine, LogOptions};
 use docker_api::frame::{Stream, encode};
 use docker_api::query::{Logs, encode as escape};
 use docker_api::time::{UnixTime, format_fixed, parse_param};
+use futures_util::StreamExt;
 use swarm_manager::control_api::{ControlRequest, ControlResponse};
 use swarm_manager::task_template::TaskContext;
 use swarm_types::{LogMessage, LogRequest, LogSource, NodeId, Object, Task, TaskId, Timestamp};
@@ -33,15 +34,18 @@ fn log_query(call: &Call) -> Result<LogQuery> {
     if !(query.stdout || query.stderr) {
         return Err(ApiError::bad_request("Bad parameters: you must choose at least one stream"));
     }
-    let time = |text: &str| -> Result<Option<i64>> {
-        let at = parse_param(text)?.map(|at| i64::try_from(at.as_nanos()).unwrap_or(i64::MAX));
-        // Clients send a time of 0 when `since` or `until` isn't set.
-        Ok(at.filter(|at| *at != 0))
-    };
-    let (since, until) = (time(&query.since)?, time(&query.until)?);
+
+    let since = parse_time(&query.since)?;
+    let until = parse_time(&query.until)?;
     // As in Docker, a `tail` value that isn't a number selects all log lines.
     let tail = query.tail.parse().ok();
     Ok(LogQuery { query, since, until, tail })
+}
+
+/// Parses `since` or `until` as nanoseconds since the Unix epoch. Clients send 0 if it isn't set.
+fn parse_time(text: &str) -> Result<Option<i64>> {
+    let at = parse_param(text)?.map(|at| i64::try_from(at.as_nanos()).unwrap_or(i64::MAX));
+    Ok(at.filter(|at| *at != 0))
 }
 
 /// `GET /containers/{id}/logs`
@@ -53,7 +57,7 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
     if record.log.name == "none" {
         return Err(ApiError::unsupported("configured logging driver does not support reading"));
     }
-    let tty = inspect.config.tty;
+
     let options = LogOptions {
         follow: log_query.query.follow,
         tail: log_query.tail.map(|tail| usize::try_from(tail).unwrap_or(usize::MAX)),
@@ -63,18 +67,21 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
         stderr: log_query.query.stderr,
     };
     let lines = engine.runtime().logs(&id, options).await?;
+
+    let tty = inspect.config.tty;
     let timestamps = log_query.query.timestamps;
-    let details = match log_query.query.details {
-        true => format!("{} ", encode_attributes(&attributes(&record.log_options(), (&inspect).into()))),
-        false => String::new(),
-    };
-    let body =
-        futures_util::stream::unfold((lines, false, details), move |(mut lines, continued, details)| async move {
-            let line = lines.recv().await?;
-            let partial = matches!(&line, Ok(line) if line.partial);
-            let bytes = framed(line, timestamps && !continued, &details, tty);
-            Some((bytes, (lines, partial, details)))
-        });
+    let mut details = String::new();
+    if log_query.query.details {
+        details = format!("{} ", encode_attributes(&attributes(&record.log_options(), (&inspect).into())));
+    }
+
+    // A long line arrives in parts, and only the first gets a timestamp.
+    let mut starts_line = true;
+    let body = reply::received(lines).map(move |line| {
+        let with_timestamp = timestamps && starts_line;
+        starts_line = !line.as_ref().is_ok_and(|line| line.partial);
+        framed(line, with_timestamp, &details, tty)
+    });
     Ok(reply::stream(call.stream_content_type(tty), body))
 }
 
@@ -162,6 +169,7 @@ async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest)
     if log_query.until.is_some() {
         return Err(ApiError::bad_request("until is not supported for service logs"));
     }
+
     let options = swarm_types::LogOptions {
         follow: log_query.query.follow,
         since: log_query.since.map(Timestamp::from_nanos),
@@ -170,6 +178,7 @@ async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest)
         stderr: log_query.query.stderr,
     };
     let lines = call.api.swarm.logs(LogRequest { options, ..request }).await?;
+
     let log = SwarmLog {
         lines,
         api: call.api.clone(),
@@ -258,16 +267,17 @@ async fn task_attributes(api: &Api, task: &Task) -> BTreeMap<String, String> {
     let Some(driver) = task.spec.log_driver.as_ref().filter(|driver| !driver.options.is_empty()) else {
         return BTreeMap::new();
     };
-    let node = match api
-        .swarm
-        .control(ControlRequest::GetNode(task.node_id.map(|id| id.to_string()).unwrap_or_default()))
-        .await
-    {
+
+    // Variables may be templates that refer to the task's node.
+    let node_id = task.node_id.map(|id| id.to_string()).unwrap_or_default();
+    let node = match api.swarm.control(ControlRequest::GetNode(node_id)).await {
         Ok(ControlResponse::Object(Object::Node(node))) => node.description.clone().unwrap_or_default(),
         _ => Default::default(),
     };
-    let (context, spec) = (TaskContext::of(task, &node.hostname, &node.architecture), &task.spec.container);
+    let context = TaskContext::of(task, &node.hostname, &node.architecture);
+    let spec = &task.spec.container;
     let env: Vec<String> = spec.env.iter().filter_map(|entry| context.expand_variable(entry).ok()).collect();
+
     let id = task.status.container.as_ref().map_or("", |container| &container.container_id);
     let origin =
         Origin { id, name: &task.name(), image: &spec.image, image_id: "", env: &env, labels: Some(&spec.labels) };

@@ -3,6 +3,7 @@
 pub(crate) mod archives;
 pub(crate) mod attach;
 pub(crate) mod build;
+mod container_filter;
 pub(crate) mod containers;
 pub(crate) mod events;
 pub(crate) mod exec;
@@ -16,6 +17,7 @@ pub(crate) mod prune;
 pub(crate) mod registry;
 pub(crate) mod secrets;
 pub(crate) mod services;
+pub(crate) mod stats;
 pub(crate) mod swarm;
 pub(crate) mod system;
 pub(crate) mod tasks;

@@ -9,14 +9,14 @@ use docker_api::time::UnixTime;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters};
-use swarm_types::{IpamConfig, Labels, Network, Object};
+use swarm_types::{Labels, Network, NetworkSpec, Object};
 
 use super::filters::{Patterns, PruneFilter};
 use crate::call::Call;
 use crate::convert::container::read_endpoint;
-use crate::convert::network::{network, read_network_create};
+use crate::convert::network::{engine_ipam_config, network, read_network_create};
 use crate::convert::network_inspect::{add_local_view, containers};
-use crate::convert::{Fields, Writer};
+use crate::convert::{Fields, list_or_null};
 use crate::reply::{self, ApiError, Result};
 
 /// `GET /networks`
@@ -28,6 +28,7 @@ pub(crate) async fn list(call: &Call) -> Result {
         return Err(ApiError::bad_request(format!("invalid filter: 'type'='{bad}'")));
     }
     let dangling = read_dangling(&filters)?;
+
     let mut all = with_local(call, swarm(call).await);
     for (key, field) in [("name", "Name"), ("id", "Id")] {
         let patterns = Patterns::of(&filters, key);
@@ -97,30 +98,22 @@ async fn stored_networks(call: &Call) -> Option<Vec<Arc<Network>>> {
     if !call.api.swarm.info().await.control_available {
         return None;
     }
-    match call.api.swarm.control(ControlRequest::ListNetworks(ObjectFilters::default())).await {
-        Ok(ControlResponse::Objects(objects)) => {
-            let network = |object| match object {
-                Object::Network(inner) => Some(inner),
-                _ => None,
-            };
-            Some(objects.into_iter().filter_map(network).collect())
-        }
-        Ok(_) | Err(_) => None,
-    }
+
+    let listed = call.api.swarm.control(ControlRequest::ListNetworks(ObjectFilters::default())).await;
+    let Ok(ControlResponse::Objects(objects)) = listed else { return None };
+    let networks = objects.into_iter().filter_map(|object| match object {
+        Object::Network(network) => Some(network),
+        _ => None,
+    });
+    Some(networks.collect())
 }
 
 fn local(network: &LocalNetwork, containers: Map<String, Value>) -> Value {
-    let config = |config: &IpamConfig| {
-        Writer::default()
-            .text("Subnet", &config.subnet)
-            .text("IPRange", &config.range)
-            .text("Gateway", &config.gateway)
-            .map("AuxiliaryAddresses", &config.reserved)
-            .build()
-    };
+    let subnets: Vec<Value> = network.ipam.iter().map(engine_ipam_config).collect();
     let ipam_options = if network.ipam_options.is_empty() { Value::Null } else { json!(network.ipam_options) };
     let mut options = network.options.clone();
     let config_from = options.remove(CONFIG_FROM).unwrap_or_default();
+
     json!({
         "Name": network.name,
         "Id": network.id,
@@ -129,7 +122,7 @@ fn local(network: &LocalNetwork, containers: Map<String, Value>) -> Value {
         "Driver": network.driver,
         "EnableIPv4": true,
         "EnableIPv6": network.ipv6,
-        "IPAM": {"Driver": "default", "Options": ipam_options, "Config": network.ipam.iter().map(config).collect::<Vec<_>>()},
+        "IPAM": {"Driver": "default", "Options": ipam_options, "Config": subnets},
         "Internal": network.is_internal(),
         "Attachable": network.attachable,
         "Ingress": false,
@@ -158,6 +151,7 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
     Ok(reply::json(found))
 }
 
+/// Finds a network by its full ID, its name or a prefix of its ID, in that order.
 async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
     let all = match scope {
         "local" => with_local(call, Vec::new()),
@@ -165,22 +159,23 @@ async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
         "swarm" | "global" => known_swarm_networks(call).await.iter().map(|entry| network(entry)).collect(),
         _ => with_local(call, swarm(call).await),
     };
-    let matching = |test: &dyn Fn(&Value) -> bool| all.iter().filter(|network| test(network)).collect::<Vec<_>>();
-    if let [network, ..] = matching(&|network| network["Id"] == *id)[..] {
+    if let Some(network) = all.iter().find(|network| network["Id"] == *id) {
         return Ok(network.clone());
     }
-    let ambiguous = |found: &[&Value], by: &str| {
-        Err(ApiError::bad_request(format!("network {id} is ambiguous ({} matches found based on {by})", found.len())))
-    };
-    match matching(&|network| network["Name"] == *id)[..] {
-        [] => {}
-        [network] => return Ok(network.clone()),
-        ref several => return ambiguous(several, "name"),
+
+    let mut based_on = "name";
+    let mut found: Vec<&Value> = all.iter().filter(|network| network["Name"] == *id).collect();
+    if found.is_empty() && !id.is_empty() {
+        based_on = "ID prefix";
+        found = all.iter().filter(|network| network["Id"].as_str().is_some_and(|full| full.starts_with(id))).collect();
     }
-    match matching(&|network| !id.is_empty() && network["Id"].as_str().is_some_and(|full| full.starts_with(id)))[..] {
-        [network] => Ok(network.clone()),
-        [] => Err(ApiError::not_found(format!("network {id} not found"))),
-        ref several => ambiguous(several, "ID prefix"),
+
+    match found.len() {
+        0 => Err(ApiError::not_found(format!("network {id} not found"))),
+        1 => Ok(found[0].clone()),
+        count => {
+            Err(ApiError::bad_request(format!("network {id} is ambiguous ({count} matches found based on {based_on})")))
+        }
     }
 }
 
@@ -191,38 +186,48 @@ pub(crate) async fn create(mut call: Call) -> Result {
     if spec.scope == "swarm" && !spec.ingress && spec.driver.as_ref().is_none_or(|driver| driver.name.is_empty()) {
         spec.driver.get_or_insert_default().name = "bridge".into();
     }
-    if Fields::new(&body, "NetworkCreate")?.opt_bool("EnableIPv4")? == Some(false) {
+
+    let fields = Fields::new(&body, "NetworkCreate")?;
+    if fields.opt_bool("EnableIPv4")? == Some(false) {
         return Err(ApiError::unsupported("networks without IPv4 are not supported by this engine"));
     }
-    let name = spec.annotations.name.clone();
-    let taken = |name: &str| ApiError::conflict(format!("network with name {name} already exists"));
-    let driver = spec.driver.as_ref().map(|driver| driver.name.as_str()).unwrap_or_default();
-    if has_name(&call, &name).await {
-        return Err(taken(&name));
+    if has_name(&call, &spec.annotations.name).await {
+        return Err(name_taken(&spec.annotations.name));
     }
-    if Fields::new(&body, "NetworkCreate")?.boolean("ConfigOnly")? {
-        let id = call.api.engine.create_config_network(spec).await?;
-        return Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": ""})));
-    }
-    if driver == "overlay" || spec.ingress || spec.scope == "swarm" {
-        if PREDEFINED.contains(&name.as_str()) {
-            return Err(ApiError::new(
-                StatusCode::FORBIDDEN,
-                format!("operation is not permitted on predefined {name} network"),
-            ));
-        }
-        if call.api.engine.networks().iter().any(|network| network.name == name) {
-            return Err(taken(&name));
-        }
-        if spec.driver.iter().any(|driver| driver.options.contains_key("encrypted")) {
-            let able = call.api.swarm.can_encrypt();
-            able.map_err(|error| ApiError::unsupported(format!("network {name}: {error}")))?;
-        }
-        let (id, warnings) = call.create(ControlRequest::CreateNetwork(Box::new(spec))).await?;
-        return Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": warnings.join("\n")})));
-    }
-    let id = call.api.engine.create_network(spec).await?;
+
+    let is_overlay = spec.driver.as_ref().is_some_and(|driver| driver.name == "overlay");
+    let id = if fields.boolean("ConfigOnly")? {
+        call.api.engine.create_config_network(spec).await?
+    } else if is_overlay || spec.ingress || spec.scope == "swarm" {
+        return create_in_swarm(&call, spec).await;
+    } else {
+        call.api.engine.create_network(spec).await?
+    };
     Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": ""})))
+}
+
+async fn create_in_swarm(call: &Call, spec: NetworkSpec) -> Result {
+    let name = &spec.annotations.name;
+    if PREDEFINED.contains(&name.as_str()) {
+        return Err(ApiError::new(
+            StatusCode::FORBIDDEN,
+            format!("operation is not permitted on predefined {name} network"),
+        ));
+    }
+    if call.api.engine.networks().iter().any(|network| network.name == *name) {
+        return Err(name_taken(name));
+    }
+    if spec.driver.iter().any(|driver| driver.options.contains_key("encrypted")) {
+        let able = call.api.swarm.can_encrypt();
+        able.map_err(|error| ApiError::unsupported(format!("network {name}: {error}")))?;
+    }
+
+    let (id, warnings) = call.create(ControlRequest::CreateNetwork(Box::new(spec))).await?;
+    Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": warnings.join("\n")})))
+}
+
+fn name_taken(name: &str) -> ApiError {
+    ApiError::conflict(format!("network with name {name} already exists"))
 }
 
 /// `DELETE /networks/{id}`
@@ -253,7 +258,8 @@ pub(crate) async fn connect(mut call: Call, id: &str) -> Result {
 pub(crate) async fn disconnect(mut call: Call, id: &str) -> Result {
     let body = call.json().await?;
     let fields = Fields::new(&body, "DisconnectOptions")?;
-    let (container, force) = (fields.string("Container")?, fields.boolean("Force")?);
+    let container = fields.string("Container")?;
+    let force = fields.boolean("Force")?;
     call.api.engine.disconnect_network(&container, id, force).await?;
     Ok(reply::empty(StatusCode::OK))
 }
@@ -266,6 +272,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
         prune_filter.matches(UnixTime::from_nanos(created.into()), |key| labels.get(key).map(String::as_str))
     };
     let engine = &call.api.engine;
+
     let mut deleted = Vec::new();
     for network in stored_networks(call).await.unwrap_or_default() {
         let annotations = &network.spec.annotations;
@@ -276,13 +283,14 @@ pub(crate) async fn prune(call: &Call) -> Result {
             deleted.push(annotations.name.clone());
         }
     }
+
     for network in engine.networks() {
         let skipped = network.is_predefined() || network.is_config_only() || !chosen(network.created, &network.labels);
         if !skipped && engine.remove_network(&network).await.is_ok() {
             deleted.push(network.name);
         }
     }
+
     engine.emit_event("network", "prune", "", &[("reclaimed", "0")]);
-    let deleted = if deleted.is_empty() { Value::Null } else { json!(deleted) };
-    Ok(reply::json(json!({"NetworksDeleted": deleted})))
+    Ok(reply::json(json!({"NetworksDeleted": list_or_null(&deleted)})))
 }

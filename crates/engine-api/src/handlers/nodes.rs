@@ -5,7 +5,7 @@ use docker_api::query::{Forced, ListFiltered, UpdateVersioned};
 use http::StatusCode;
 use serde_json::Value;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, NodeFilters};
-use swarm_types::{NodeMembership, Object};
+use swarm_types::{NodeMembership, NodeRole, Object};
 
 use crate::call::{Call, required_version, unexpected};
 use crate::convert;
@@ -28,22 +28,26 @@ fn node(object: &Object) -> Result<Value> {
 fn node_filters(filters: &Filters) -> Result<NodeFilters> {
     filters.validate(&["name", "id", "label", "node.label", "role", "membership"])?;
     let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
-    let role = |text| {
-        convert::node::read_role(text).map_err(|_| ApiError::bad_request(format!("Invalid role filter: '{text}'")))
-    };
-    let membership = |text| match text {
-        "accepted" => Ok(NodeMembership::Accepted),
-        "pending" => Ok(NodeMembership::Pending),
-        other => Err(ApiError::bad_request(format!("Invalid membership filter: '{other}'"))),
-    };
     Ok(NodeFilters {
         ids: all("id"),
         names: all("name"),
         engine_labels: all("label"),
         node_labels: all("node.label"),
-        roles: filters.get("role").map(role).collect::<Result<_>>()?,
-        memberships: filters.get("membership").map(membership).collect::<Result<_>>()?,
+        roles: filters.get("role").map(role_filter).collect::<Result<_>>()?,
+        memberships: filters.get("membership").map(membership_filter).collect::<Result<_>>()?,
     })
+}
+
+fn role_filter(text: &str) -> Result<NodeRole> {
+    convert::node::read_role(text).map_err(|_| ApiError::bad_request(format!("Invalid role filter: '{text}'")))
+}
+
+fn membership_filter(text: &str) -> Result<NodeMembership> {
+    match text {
+        "accepted" => Ok(NodeMembership::Accepted),
+        "pending" => Ok(NodeMembership::Pending),
+        other => Err(ApiError::bad_request(format!("Invalid membership filter: '{other}'"))),
+    }
 }
 
 /// `GET /nodes/{id}`

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use container_runtime::image::{Image, ImageInfo, Removed};
+use container_runtime::image::{Image, ImageInfo};
 use docker_api::time::UnixTime;
 use serde_json::{Value, json};
 
@@ -54,27 +54,25 @@ pub(crate) fn images(call: &Call) -> Result {
     let runtime = call.api.engine.runtime();
     let before = runtime.images().list();
     let used: Vec<String> = runtime.list().into_iter().map(|container| container.image_id).collect();
-    let chosen = before.iter().filter(|info| {
-        (info.tags.is_empty() || !only_dangling)
-            && !is_built_in(&info.image)
-            && !used.contains(&info.image.id)
-            && !call.api.engine.is_used_by_build(&info.image.id)
-            && wanted.matches(UnixTime::new(super::images::created(info), 0), |key| {
-                info.image.config.labels.get(key).map(String::as_str)
-            })
-    });
+
     let mut removed = Vec::new();
-    for info in chosen {
+    for info in &before {
+        let image = &info.image;
+        let created = UnixTime::new(super::images::created(info), 0);
+        let is_selected = (info.tags.is_empty() || !only_dangling)
+            && wanted.matches(created, |key| image.config.labels.get(key).map(String::as_str));
+        let is_needed = is_built_in(image) || used.contains(&image.id) || call.api.engine.is_used_by_build(&image.id);
+        if !is_selected || is_needed {
+            continue;
+        }
+
         let names = if info.tags.is_empty() { std::slice::from_ref(&info.image.id) } else { &info.tags };
         // If a container has started using the image in the meantime, the removal fails and the image is kept.
         removed.extend(names.iter().filter_map(|name| runtime.remove_image(name, false).ok()).flatten());
     }
+
     let freed = layers_size(&before).saturating_sub(layers_size(&runtime.images().list()));
-    let lines = removed.into_iter().map(|entry| match entry {
-        Removed::Untagged(name) => json!({ "Untagged": name }),
-        Removed::Deleted(id) => json!({ "Deleted": id }),
-    });
-    let lines: Vec<Value> = lines.collect();
+    let lines: Vec<Value> = removed.into_iter().map(super::images::removal).collect();
     Ok(reply::json(
         json!({"ImagesDeleted": if lines.is_empty() { Value::Null } else { json!(lines) }, "SpaceReclaimed": freed}),
     ))

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use container_engine::registry::{DOCKER_HUB, Progress};
 use container_runtime::{Error, Kind};
 use docker_api::query::{CreateImage, PushImage};
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use http::StatusCode;
 use image_reference::ImageReference;
 use registry_client::Login;
@@ -33,11 +33,17 @@ pub(crate) async fn pull(call: &Call) -> Result {
         tag => format!("{from_image}:{tag}"),
     };
     let reference: ImageReference = name.parse()?;
-    let all = reference.tag.is_none() && reference.digest.is_none();
-    let (engine, login, image) = (call.api.engine.clone(), login(call), reference.with_default_tag());
-    stream_progress(async move |progress| match all {
-        true => engine.pull_all(&image, login, &progress).await,
-        false => engine.pull(&image, login, &platform, &progress).await,
+    let all_tags = reference.tag.is_none() && reference.digest.is_none();
+
+    let engine = call.api.engine.clone();
+    let login = login(call);
+    let image = reference.with_default_tag();
+    stream_progress(async move |progress| {
+        if all_tags {
+            engine.pull_all(&image, login, &progress).await
+        } else {
+            engine.pull(&image, login, &platform, &progress).await
+        }
     })
     .await
 }
@@ -54,21 +60,25 @@ pub(crate) async fn push(call: &Call, name: &str) -> Result {
             "push to Docker Hub is not supported from a lab; run swarmlab/registry:1.0 as a service and push to that",
         ));
     }
-    let all = tag.is_empty() && !name.rsplit('/').next().unwrap_or_default().contains(':');
-    let (engine, login) = (call.api.engine.clone(), login(call));
-    stream_progress(async move |progress| engine.push(&image, all, login, &progress).await).await
+
+    let all_tags = tag.is_empty() && !name.rsplit('/').next().unwrap_or_default().contains(':');
+    let engine = call.api.engine.clone();
+    let login = login(call);
+    stream_progress(async move |progress| engine.push(&image, all_tags, login, &progress).await).await
 }
 
 /// `POST /auth`
 pub(crate) async fn log_in(mut call: Call) -> Result {
     let body = call.json().await?;
     let text = |key: &str| body.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+
     let address = text("serveraddress");
     let server = address.split_once("://").map_or(address.as_str(), |(_, rest)| rest);
     let server = server.split('/').next().unwrap_or_default();
     let server = if matches!(server, "" | "registry-1.docker.io") { DOCKER_HUB } else { server };
     // Normalize the server name by the same rules as in image references.
     let server = ImageReference::tagged(&format!("{server}/x"))?.domain;
+
     let login = Login { user: text("username"), password: text("password") };
     match call.api.engine.try_login(&server, login).await {
         Ok(()) => Ok(reply::json(json!({"IdentityToken": "", "Status": "Login Succeeded"}))),
@@ -116,17 +126,12 @@ where
         running.outcome().await?;
         return Ok(reply::stream("application/json", stream::empty()));
     };
-    let rest = stream::unfold((Some(first), Some((lines, running))), |(first, rest)| async {
-        if let Some(first) = first {
-            return Some((first, (None, rest)));
-        }
-        let (mut lines, mut running) = rest?;
-        if let Some(line) = lines.recv().await {
-            return Some((line, (None, Some((lines, running)))));
-        }
+
+    // The response owns `running`, so the transfer is aborted if the client disconnects.
+    let error_line = stream::iter([running]).filter_map(|mut running| async move {
         let message = running.outcome().await.err()?.message;
-        Some((json!({"errorDetail": {"message": message}, "error": message}), (None, None)))
+        Some(json!({"errorDetail": {"message": message}, "error": message}))
     });
-    let lines = futures_util::StreamExt::map(rest, |line| Bytes::from(format!("{line}\r\n")));
-    Ok(reply::stream("application/json", lines))
+    let all = stream::iter([first]).chain(reply::received(lines)).chain(error_line);
+    Ok(reply::stream("application/json", all.map(|line| Bytes::from(format!("{line}\r\n")))))
 }

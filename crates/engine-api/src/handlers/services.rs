@@ -20,12 +20,13 @@ use crate::reply::{self, ApiError, Result};
 pub(crate) async fn list(call: &Call) -> Result {
     let ListServices { filters, status } = call.query()?;
     filters.validate(&["name", "id", "label", "mode", "runtime"])?;
-    let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     for mode in filters.get("mode") {
         if !["replicated", "global", "replicated-job", "global-job"].contains(&mode) {
             return Err(ApiError::bad_request(format!("invalid filter 'mode=[{mode}]'")));
         }
     }
+
+    let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     let request = ServiceFilters {
         ids: all("id"),
         names: all("name"),
@@ -34,14 +35,10 @@ pub(crate) async fn list(call: &Call) -> Result {
         runtimes: all("runtime"),
     };
     let services = services(call.objects(ControlRequest::ListServices(request)).await?)?;
+
     let statuses = if status { statuses(call, &services).await? } else { BTreeMap::new() };
-    let shown = services.iter().map(|service| {
-        convert::service::service(
-            service,
-            status.then(|| statuses.get(&service.id).copied().unwrap_or_default()),
-            false,
-        )
-    });
+    let shown =
+        services.iter().map(|service| convert::service::service(service, statuses.get(&service.id).copied(), false));
     Ok(reply::json(shown.collect::<Vec<Value>>()))
 }
 
@@ -57,17 +54,19 @@ fn services(objects: Vec<Object>) -> Result<Vec<Arc<Service>>> {
 /// their last reported state. Their replacements count too, so the running count can exceed the desired count.
 async fn statuses(call: &Call, services: &[Arc<Service>]) -> Result<BTreeMap<ServiceId, ServiceStatus>> {
     let tasks = call.objects(ControlRequest::ListTasks(TaskFilters::default())).await?;
+
     let mut statuses: BTreeMap<ServiceId, ServiceStatus> = BTreeMap::new();
     for service in services {
         let status = statuses.entry(service.id).or_default();
-        let run = service.job_status.map(|job| job.iteration);
+        let current_run = service.job_status.map(|job| job.iteration);
         for object in &tasks {
             let Object::Task(task) = object else { continue };
-            if task.service_id != Some(service.id) || (service.spec.mode.is_job() && task.job_iteration != run) {
-                continue;
+            let is_of_earlier_run = service.spec.mode.is_job() && task.job_iteration != current_run;
+            if task.service_id == Some(service.id) && !is_of_earlier_run {
+                count(status, service, task);
             }
-            count(status, service, task);
         }
+
         match service.spec.mode {
             ServiceMode::Replicated { replicas } => status.desired = replicas,
             // As in SwarmKit, the desired count stays at `max_concurrent` even after the job has finished.
@@ -115,7 +114,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
     let discarded = node_warnings(&call, &spec).await;
     let (id, mut warnings) = call.create(ControlRequest::CreateService(Box::new(spec))).await?;
     warnings.extend(discarded);
-    Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": warnings_json(warnings)})))
+    Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": convert::list_or_null(&warnings)})))
 }
 
 /// Returns warnings for resource limits that this node can't enforce, and for an image that it can't get. Each warning
@@ -142,10 +141,6 @@ async fn capacity_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
     })
 }
 
-fn warnings_json(warnings: Vec<String>) -> Value {
-    if warnings.is_empty() { Value::Null } else { json!(warnings) }
-}
-
 /// Generates a name for a service whose spec has none, as Docker does. This also applies to updates, so an update
 /// without a name gets a new name and is treated as an attempt to rename the service.
 async fn with_generated_name(call: &Call, mut spec: ServiceSpec) -> Result<ServiceSpec> {
@@ -167,6 +162,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
         "previous" => true,
         _ => return Err(ApiError::bad_request("unrecognized rollback option")),
     };
+
     let mut spec = Box::new(with_generated_name(&call, convert::service::read_service_spec(&body)?).await?);
     let login = match request_login(&call) {
         Some(login) => login,
@@ -175,10 +171,11 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     if login.is_some() {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
+
     // A rollback ignores the spec in the request.
     let discarded = if rollback { Vec::new() } else { node_warnings(&call, &spec).await };
     call.control(ControlRequest::UpdateService { service: id.to_owned(), version, spec, rollback }).await?;
-    Ok(reply::json(json!({"Warnings": warnings_json(discarded)})))
+    Ok(reply::json(json!({"Warnings": convert::list_or_null(&discarded)})))
 }
 
 /// Returns the request's registry credentials, which nodes use to pull the image. Returns `None` if the

@@ -14,6 +14,16 @@ use crate::reply::{self, Result};
 /// The engine version that the API reports. It is swarmlab's version rather than a Docker version.
 pub const ENGINE_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "-swarmlab");
 
+/// The warnings of a node that can't enforce resource limits.
+const NO_LIMITS: &[&str] = &[
+    "WARNING: No memory limit support",
+    "WARNING: No cpu cfs quota support",
+    "WARNING: No cpu shares support",
+    "WARNING: No cpuset support",
+    "WARNING: No pids limit support",
+    "WARNING: limits are accepted but not enforced: this node has no cgroup delegation",
+];
+
 /// `GET /_ping` and `HEAD /_ping`
 pub(crate) async fn ping(call: &Call) -> Result {
     let swarm = call.api.swarm.info().await;
@@ -33,12 +43,12 @@ pub(crate) async fn ping(call: &Call) -> Result {
 
 /// `GET /version`
 pub(crate) fn version() -> reply::Answer {
-    let kernel =
-        nix::sys::utsname::uname().map(|name| name.release().to_string_lossy().into_owned()).unwrap_or_default();
+    let kernel = kernel_version();
     let details = json!({
         "ApiVersion": ApiVersion::MAX.to_string(), "Arch": go_arch(), "BuildTime": "", "Experimental": "false",
         "GitCommit": "", "GoVersion": "", "KernelVersion": kernel, "MinAPIVersion": ApiVersion::MIN.to_string(), "Os": "linux",
     });
+
     reply::json(json!({
         "Platform": {"Name": "swarmlab"},
         "Components": [{"Name": "Engine", "Version": ENGINE_VERSION, "Details": details}],
@@ -53,6 +63,10 @@ pub(crate) fn version() -> reply::Answer {
     }))
 }
 
+pub(crate) fn kernel_version() -> String {
+    nix::sys::utsname::uname().map(|name| name.release().to_string_lossy().into_owned()).unwrap_or_default()
+}
+
 fn go_arch() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -63,32 +77,24 @@ fn go_arch() -> &'static str {
 
 /// `GET /info`
 pub(crate) async fn info(call: &Call) -> Result {
-    let engine = &call.api.engine;
     let swarm = call.api.swarm.info().await;
+    let mut shown = runtime_info(call);
+    if let Value::Object(shown) = &mut shown
+        && let Value::Object(more) = node_info(call, &swarm)
+    {
+        shown.extend(more);
+    }
+    Ok(reply::json(shown))
+}
+
+/// Returns the first part of `docker info`: the containers, the drivers and the limits that can be enforced.
+fn runtime_info(call: &Call) -> Value {
+    let engine = &call.api.engine;
     let counts = engine.count();
-    let limits = engine.runtime().enforces_limits();
-    let uname = nix::sys::utsname::uname().ok();
-    let kernel = uname.as_ref().map(|name| name.release().to_string_lossy().into_owned()).unwrap_or_default();
-    let mut warnings: Vec<&str> = Vec::new();
-    if !limits {
-        warnings.extend([
-            "WARNING: No memory limit support",
-            "WARNING: No cpu cfs quota support",
-            "WARNING: No cpu shares support",
-            "WARNING: No cpuset support",
-            "WARNING: No pids limit support",
-            "WARNING: limits are accepted but not enforced: this node has no cgroup delegation",
-        ]);
-    }
-    let rootless = engine.rootless();
-    let mut security = vec!["name=seccomp,profile=builtin", "name=cgroupns"];
-    if rootless {
-        security.push("name=rootless");
-    }
-    let offer = engine.offer();
-    let generic: Vec<Value> = offer.generic.iter().map(crate::convert::service::generic).collect();
     let count = |state| counts.iter().filter(|other| **other == state).count();
-    let mut shown = json!({
+    let limits = engine.runtime().enforces_limits();
+
+    json!({
         "ID": node_identity(&call.api.hostname, &call.api.data_root.to_string_lossy()),
         "Containers": counts.len(),
         "ContainersRunning": count(LocalState::Running),
@@ -101,19 +107,36 @@ pub(crate) async fn info(call: &Call) -> Result {
             "Volume": ["local"], "Network": ["bridge", "host", "null", "overlay"], "Authorization": null,
             "Log": ["gelf", "json-file", "local", "syslog"],
         },
-        "MemoryLimit": engine.runtime().enforces_memory_limits(), "SwapLimit": false, "CpuCfsPeriod": limits, "CpuCfsQuota": limits,
-        "CPUShares": limits, "CPUSet": engine.runtime().enforces_cpusets(), "PidsLimit": limits,
+        "MemoryLimit": engine.runtime().enforces_memory_limits(),
+        "SwapLimit": false,
+        "CpuCfsPeriod": limits,
+        "CpuCfsQuota": limits,
+        "CPUShares": limits,
+        "CPUSet": engine.runtime().enforces_cpusets(),
+        "PidsLimit": limits,
         "IPv4Forwarding": true, "Debug": false,
         "NFd": 0, "OomKillDisable": false, "NGoroutines": 0,
         "SystemTime": docker_api::time::UnixTime::from_nanos(i128::from(container_runtime::now_nanos())).to_string(),
         "LoggingDriver": "json-file",
         "CgroupDriver": if limits { "cgroupfs" } else { "none" },
         "CgroupVersion": if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() { "2" } else { "1" },
-    });
-    // The object is built in two parts, because one `json!` call would exceed the recursion limit.
-    let more = json!({
+    })
+}
+
+/// Returns the rest of `docker info`: the machine, the daemon's configuration and the swarm.
+fn node_info(call: &Call, swarm: &SwarmInfo) -> Value {
+    let engine = &call.api.engine;
+    let offer = engine.offer();
+    let generic: Vec<Value> = offer.generic.iter().map(crate::convert::service::generic).collect();
+    let warnings = if engine.runtime().enforces_limits() { &[] } else { NO_LIMITS };
+    let mut security = vec!["name=seccomp,profile=builtin", "name=cgroupns"];
+    if engine.rootless() {
+        security.push("name=rootless");
+    }
+
+    json!({
         "NEventsListener": 0,
-        "KernelVersion": kernel,
+        "KernelVersion": kernel_version(),
         "OperatingSystem": operating_system(),
         "OSVersion": "",
         "OSType": "linux",
@@ -131,7 +154,7 @@ pub(crate) async fn info(call: &Call) -> Result {
         "ServerVersion": ENGINE_VERSION,
         "Runtimes": {"runc": {"path": "swarmlab"}},
         "DefaultRuntime": "runc",
-        "Swarm": swarm_section(&swarm),
+        "Swarm": swarm_section(swarm),
         "LiveRestoreEnabled": true,
         "Isolation": "",
         "InitBinary": "swarmlab-init",
@@ -139,11 +162,7 @@ pub(crate) async fn info(call: &Call) -> Result {
         "SecurityOptions": security,
         "CDISpecDirs": [],
         "Warnings": warnings,
-    });
-    if let (Some(shown), Value::Object(more)) = (shown.as_object_mut(), more) {
-        shown.extend(more);
-    }
-    Ok(reply::json(shown))
+    })
 }
 
 fn swarm_section(swarm: &SwarmInfo) -> Value {
@@ -160,6 +179,7 @@ fn swarm_section(swarm: &SwarmInfo) -> Value {
         "Error": swarm.error,
         "RemoteManagers": if remotes.is_empty() { Value::Null } else { json!(remotes) },
     });
+
     if swarm.control_available {
         shown["Nodes"] = json!(swarm.nodes);
         shown["Managers"] = json!(swarm.managers);
@@ -191,11 +211,13 @@ pub(crate) fn disk_usage(call: &Call) -> Result {
     {
         return Err(reply::ApiError::bad_request(format!("unknown object type: {bad}")));
     }
+
     let wants = |kind: &str| kinds.is_empty() || kinds.iter().any(|wanted| wanted == kind);
     let images = call.api.engine.runtime().images().list();
     let size = super::prune::layers_size(&images);
     let mut shown =
         json!({"LayersSize": size, "Images": null, "Containers": null, "Volumes": null, "BuildCache": null});
+
     if wants("image") {
         let mut lines = super::images::summaries(call, &images);
         super::prune::add_shared(&images, &mut lines);
@@ -205,7 +227,7 @@ pub(crate) fn disk_usage(call: &Call) -> Result {
         shown["Containers"] = json!(super::containers::summaries(call, true));
     }
     if wants("volume") {
-        shown["Volumes"] = json!(super::volumes::summaries(call, true));
+        shown["Volumes"] = json!(super::volumes::disk_usage(call));
     }
     Ok(reply::json(shown))
 }

@@ -26,13 +26,14 @@ pub(crate) async fn list(call: &Call) -> Result {
         "_up-to-date",
         "runtime",
     ])?;
-    let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     for state in filters.get("desired-state") {
         if !["running", "shutdown", "accepted", "ready", "complete", "remove"].contains(&state.to_lowercase().as_str())
         {
             return Err(ApiError::bad_request(format!("invalid filter 'desired-state=[{state}]'")));
         }
     }
+
+    let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     let mut request = TaskFilters {
         ids: all("id"),
         names: all("name"),
@@ -47,6 +48,7 @@ pub(crate) async fn list(call: &Call) -> Result {
             *node = id.to_string();
         }
     }
+
     let objects = call.objects(ControlRequest::ListTasks(request)).await?;
     let networks = networks(call).await?;
     Ok(reply::json(objects.iter().map(|object| task(object, &networks)).collect::<Result<Vec<Value>>>()?))

@@ -6,7 +6,7 @@ use docker_api::time::UnixTime;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::filters::{Patterns, PruneFilter};
+use super::filters::{Patterns, PruneFilter, optional_bool};
 use crate::call::{Call, blocking};
 use crate::convert::Fields;
 use crate::reply::{self, ApiError, Result};
@@ -23,26 +23,28 @@ fn volume(call: &Call, from: &Volume) -> Value {
     })
 }
 
-/// Lists the volumes. `with_usage` adds usage data, for `docker system df`.
-pub(crate) fn summaries(call: &Call, with_usage: bool) -> Vec<Value> {
-    let to_json = |from: &Volume| {
-        let mut shown = volume(call, from);
-        if with_usage {
-            shown["UsageData"] = json!({"RefCount": call.api.engine.volume_users(&from.name).len(), "Size": call.api.engine.volumes().size(&from.name)});
-        }
-        shown
-    };
+/// Lists the volumes with their usage, for `docker system df`.
+pub(crate) fn disk_usage(call: &Call) -> Vec<Value> {
+    let engine = &call.api.engine;
+    let mut lines = Vec::new();
     // Volumes with driver options are mounted from elsewhere and use no local space.
-    let all = call.api.engine.volumes().list().into_iter();
-    all.filter(|from| !with_usage || from.options.is_empty()).map(|from| to_json(&from)).collect()
+    for local in engine.volumes().list().iter().filter(|volume| volume.options.is_empty()) {
+        let users = engine.volume_users(&local.name).len();
+        let mut shown = volume(call, local);
+        shown["UsageData"] = json!({"RefCount": users, "Size": engine.volumes().size(&local.name)});
+        lines.push(shown);
+    }
+    lines
 }
 
 /// `GET /volumes`
 pub(crate) fn list(call: &Call) -> Result {
     let ListFiltered { filters } = call.query()?;
     filters.validate(&["dangling", "name", "driver", "label"])?;
-    let dangling = filters.contains("dangling").then(|| filters.boolean("dangling", false)).transpose()?;
-    let (names, mut all) = (Patterns::of(&filters, "name"), summaries(call, false));
+    let dangling = optional_bool(&filters, "dangling")?;
+    let names = Patterns::of(&filters, "name");
+
+    let mut all: Vec<Value> = call.api.engine.volumes().list().iter().map(|from| volume(call, from)).collect();
     all.retain(|volume| {
         let name = volume["Name"].as_str().unwrap_or("");
         names.matches(name)
@@ -69,6 +71,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
             "error looking up volume plugin {driver}: plugin \"{driver}\" not found"
         )));
     }
+
     let name = match fields.string("Name")?.as_str() {
         "" => container_runtime::random_id()?,
         name => name.to_owned(),
@@ -88,6 +91,7 @@ pub(crate) fn remove(call: &Call, name: &str) -> Result {
         Err(_) if force => return Ok(reply::no_content()),
         other => other?,
     };
+
     let users = engine.volume_users(name);
     if !users.is_empty() {
         return Err(ApiError::conflict(format!("remove {name}: volume is in use - [{}]", users.join(", "))));
@@ -102,7 +106,9 @@ pub(crate) async fn prune(call: &Call) -> Result {
     let wanted = PruneFilter::read(call, &["label", "label!", "all"])?;
     let all = wanted.filters.boolean("all", false)?;
     let engine = &call.api.engine;
-    let (mut deleted, mut freed) = (Vec::new(), 0);
+
+    let mut deleted = Vec::new();
+    let mut freed = 0;
     for volume in engine.volumes().list() {
         let anonymous = volume.labels.contains_key("com.docker.volume.anonymous");
         let created = UnixTime::from_nanos(volume.created_at.into());
@@ -112,8 +118,11 @@ pub(crate) async fn prune(call: &Call) -> Result {
         if !chosen || !engine.volume_users(&volume.name).is_empty() {
             continue;
         }
-        let (task_engine, name) = (engine.clone(), volume.name.clone());
+
+        let task_engine = engine.clone();
+        let name = volume.name.clone();
         let bytes = blocking(move || Ok::<_, ApiError>(task_engine.volumes().size(&name))).await?;
+
         // Check again that no container uses the volume, because a container may have started using it in the meantime.
         if engine.volume_users(&volume.name).is_empty() && engine.volumes().remove(&volume.name).is_ok() {
             deleted.push(volume.name);

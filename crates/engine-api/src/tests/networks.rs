@@ -40,6 +40,7 @@ async fn a_network_is_created_inspected_and_removed() {
         }))
         .await;
     assert_eq!(id.len(), 64);
+
     for term in ["own", &id, &id[..10]] {
         let shown = node.get(&format!("/networks/{term}")).await.json();
         assert_eq!((&shown["Id"], &shown["Driver"], &shown["Scope"]), (&json!(id), &json!("bridge"), &json!("local")));
@@ -50,11 +51,14 @@ async fn a_network_is_created_inspected_and_removed() {
         assert_eq!(shown["Containers"], json!({}));
         serde_json::from_value::<bollard_stubs::models::NetworkInspect>(shown).unwrap();
     }
+
     let next = node.create_network(json!({"Name": "next"})).await;
     let next = node.get(&format!("/networks/{next}")).await.json();
     assert_eq!(next["IPAM"]["Config"][0]["Subnet"], "172.19.0.0/16");
+
     assert_eq!(node.delete("/networks/own").await.status, 204);
     assert_eq!(node.delete("/networks/own").await.message(), "network own not found");
+
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
     let path = format!("/events?since=1&until={until}&filters={{%22network%22:[%22own%22]}}");
     let events = node.get(&path).await.body;
@@ -78,6 +82,7 @@ async fn invalid_networks_fail_with_dockers_messages() {
     node.create_network(network("own", "10.5.0.0/16")).await;
     let already = "network with name own already exists".to_owned();
     assert_eq!(node.create_error(json!({"Name": "own"})).await, (409, already));
+
     for (body, status, message) in [
         (json!({"Name": "host"}), 403, "operation is not permitted on predefined host network"),
         (json!({"Name": ""}), 400, "invalid name: name is empty"),
@@ -98,10 +103,12 @@ async fn invalid_networks_fail_with_dockers_messages() {
     ] {
         assert_eq!(node.create_error(body.clone()).await, (status, message.to_owned()), "{body}");
     }
+
     let (status, message) = node.create_error(json!({"Name": "x", "Scope": "swarm"})).await;
     assert_eq!((status, message.as_str()), (503, "not in a swarm"), "the request goes to the managers");
     let existing_interface = json!({"Name": "x", "Options": {"com.docker.network.bridge.name": "lo"}});
     assert_eq!(node.create_error(existing_interface).await.0, 403, "an unrelated interface is not taken over");
+
     for name in ["bridge", "host", "none"] {
         let answer = node.delete(&format!("/networks/{name}")).await;
         let message = format!("{name} is a pre-defined network and cannot be removed");
@@ -115,6 +122,7 @@ async fn networks_are_found_by_filters_and_pruned() {
     let Some(node) = node().await else { return };
     node.create_network(json!({"Name": "one", "Labels": {"a": "1"}})).await;
     node.create_network(json!({"Name": "two", "Labels": {"a": "2"}})).await;
+
     assert_eq!(node.names("{\"dangling\":[\"true\"]}").await, ["one", "two"]);
     assert_eq!(node.names("{\"dangling\":[\"false\"]}").await, ["bridge", "host", "none"]);
     assert_eq!(node.names("{\"label\":[\"a=2\"]}").await, ["two"]);
@@ -122,6 +130,7 @@ async fn networks_are_found_by_filters_and_pruned() {
     assert_eq!(node.names("{\"name\":[\"ridg\"]}").await, ["bridge"]);
     let invalid = node.get("/networks?filters={%22dangling%22:[%22maybe%22]}").await;
     assert_eq!(invalid.status, 400);
+
     let pruned = node.post("/networks/prune?filters={%22label%22:[%22a=1%22]}", json!({})).await;
     assert_eq!(pruned.json(), json!({"NetworksDeleted": ["one"]}));
     let pruned = node.post("/networks/prune?filters={%22label!%22:[%22a=2%22]}", json!({})).await;
@@ -141,6 +150,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
         shown["NetworkSettings"]["Networks"].clone()
     };
     assert_eq!(networks().await.as_object().unwrap().keys().collect::<Vec<_>>(), ["bridge"]);
+
     let wanted =
         json!({"Container": "c1", "EndpointConfig": {"Aliases": ["db"], "IPAMConfig": {"IPv4Address": "10.5.7.7"}}});
     assert_eq!(node.post("/networks/own/connect", wanted).await.status, 200);
@@ -185,6 +195,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
         let answer = node.post(&format!("/networks/{path}/connect"), body).await;
         assert_eq!((answer.status.as_u16(), answer.message()), (status, message), "{path}");
     }
+
     assert_eq!(node.post("/networks/bridge/disconnect", json!({"Container": "c1"})).await.status, 200);
     assert_eq!(networks().await.as_object().unwrap().keys().collect::<Vec<_>>(), ["own"]);
     let again = node.post("/networks/bridge/disconnect", json!({"Container": "c1"})).await;
@@ -192,6 +203,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
         (again.status.as_u16(), again.message()),
         (500, format!("container {id} is not connected to the network bridge"))
     );
+
     assert_eq!(node.post("/networks/own/disconnect", json!({"Container": "c1"})).await.status, 200);
     assert_eq!(networks().await, json!({}));
     assert_eq!(node.delete("/networks/own").await.status, 204, "a stopped container does not block removal");
@@ -212,6 +224,7 @@ async fn a_new_containers_network_settings_are_validated() {
             "invalid config for network own: invalid endpoint settings:\nuser specified IP address is supported only when connecting to networks with user configured subnets"
         )
     );
+
     let mut body = tools();
     body["HostConfig"] = json!({"NetworkMode": "container:nobody"});
     node.create("alone", body).await;
@@ -221,6 +234,7 @@ async fn a_new_containers_network_settings_are_validated() {
         (500, "joining network namespace of container: No such container: nobody")
     );
     assert_eq!(node.delete("/containers/alone").await.status, 204);
+
     let mut body = tools();
     body["ExposedPorts"] = json!({"9000/udp": {}});
     body["HostConfig"] = json!({"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}});
