@@ -66,8 +66,9 @@ impl Request {
     pub fn describe(&self) -> String {
         let method = self.method.as_str();
         let method = format!("{}{}", &method[..1], method[1..].to_lowercase());
-        let (scheme, path) = (self.uri.scheme_str().unwrap_or("http"), self.uri.path());
-        format!("{method} \"{scheme}://{}{path}\"", self.uri.authority().map_or("", |authority| authority.as_str()))
+        let scheme = self.uri.scheme_str().unwrap_or("http");
+        let authority = self.uri.authority().map_or("", |authority| authority.as_str());
+        format!("{method} \"{scheme}://{authority}{}\"", self.uri.path())
     }
 
     pub fn failed(&self, reason: impl ToString) -> Error {
@@ -112,10 +113,12 @@ impl Client {
         let response = timeout(limit, self.send(request, proxy.as_ref())).await;
         let response = response.map_err(|_| request.failed("timeout awaiting response headers"))??;
 
-        match proxy.filter(|_| response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED) {
-            Some(proxy) => Err(request.failed(ConnectError::refused_by(&proxy, response.status()))),
-            None => Ok(response),
+        if response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED
+            && let Some(proxy) = proxy
+        {
+            return Err(request.failed(ConnectError::refused_by(&proxy, response.status())));
         }
+        Ok(response)
     }
 
     async fn send(&self, request: &Request, proxy: Option<&Intercept>) -> Result<Response<Incoming>> {
@@ -210,8 +213,11 @@ fn file_chunks(
 pub(crate) async fn read_body(request: &Request, response: Incoming, limit: usize) -> Result<Bytes> {
     let all = timeout(READ_TIMEOUT, Limited::new(response, limit).collect()).await;
     let all = all.map_err(|_| request.failed("timeout awaiting the response body"))?;
-    all.map(|all| all.to_bytes()).map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
-        true => request.failed(format_args!("the response is longer than {limit} bytes")),
-        false => request.failed("unexpected EOF"),
-    })
+    match all {
+        Ok(all) => Ok(all.to_bytes()),
+        Err(error) if error.is::<http_body_util::LengthLimitError>() => {
+            Err(request.failed(format_args!("the response is longer than {limit} bytes")))
+        }
+        Err(_) => Err(request.failed("unexpected EOF")),
+    }
 }

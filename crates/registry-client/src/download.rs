@@ -55,10 +55,11 @@ impl Repository {
             tokio::time::sleep(delay).await;
         }
 
-        match format!("sha256:{}", hex::encode(part.hash.finalize())) == blob.digest {
-            true => Ok(()),
-            false => Err(Error::Damaged(format!("filesystem layer verification failed for digest {}", blob.digest))),
+        let digest = format!("sha256:{}", hex::encode(part.hash.finalize()));
+        if digest != blob.digest {
+            return Err(Error::Damaged(format!("filesystem layer verification failed for digest {}", blob.digest)));
         }
+        Ok(())
     }
 }
 
@@ -78,7 +79,8 @@ struct Part<'a> {
 impl Part<'_> {
     fn restart(&mut self) -> Result<()> {
         self.file.rewind().and_then(|()| self.file.set_len(0)).map_err(|error| local_error(self.blob, &error))?;
-        (self.hash, self.received) = (Sha256::new(), 0);
+        self.hash = Sha256::new();
+        self.received = 0;
         Ok(())
     }
 
@@ -94,9 +96,11 @@ impl Part<'_> {
         self.got_response = sent.is_ok();
         let (request, response) = sent?;
 
+        // A server that ignores the range sends the whole blob.
         if self.received > 0 && response.status() != StatusCode::PARTIAL_CONTENT {
             self.restart()?;
         }
+
         let mut body = response.into_body();
         while self.received < self.blob.size {
             let frame = timeout(READ_TIMEOUT, body.frame()).await;
@@ -106,6 +110,7 @@ impl Part<'_> {
             if self.received + piece.len() as u64 > self.blob.size {
                 return Err(Error::Damaged(format!("{} is longer than {} bytes", self.blob.digest, self.blob.size)));
             }
+
             self.file.write_all(&piece).map_err(|error| local_error(self.blob, &error))?;
             self.hash.update(&piece);
             self.received += piece.len() as u64;

@@ -6,6 +6,7 @@
 //!
 //! Image formats, image storage and progress display are outside the scope of this crate.
 
+mod compat;
 mod connection;
 mod connector;
 mod dial;
@@ -19,6 +20,8 @@ mod retry;
 mod server;
 mod tls;
 
+#[allow(deprecated)]
+pub use compat::Told;
 pub use connection::ProgressFn;
 pub use error::{Error, Result};
 pub use login::Login;
@@ -26,7 +29,3 @@ pub use manifest::{Descriptor, Document, Manifest, Platform, choose, digest_of};
 pub use proxy::Proxies;
 pub use repository::Repository;
 pub use server::{Server, Trust};
-
-/// Deprecated alias for [`ProgressFn`].
-#[deprecated(since = "0.2.0", note = "renamed to `ProgressFn`")]
-pub type Told = ProgressFn;

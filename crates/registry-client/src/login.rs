@@ -44,15 +44,18 @@ impl Login {
         if value.len() > 64 << 10 {
             return None;
         }
+
         let plain: String = value.trim_end_matches('=').replace('-', "+").replace('_', "/");
         let decode = |text: &str| base64::engine::general_purpose::STANDARD_NO_PAD.decode(text).ok();
         let header: Header = serde_json::from_slice(&decode(&plain)?).ok()?;
+
         if !header.identitytoken.is_empty() {
             return Some(Self { user: IDENTITY_TOKEN_USER.to_owned(), password: header.identitytoken });
         }
         if !header.username.is_empty() {
             return Some(Self { user: header.username, password: header.password });
         }
+
         let pair = String::from_utf8(decode(header.auth.trim_end_matches('='))?).ok()?;
         let (user, password) = pair.split_once(':')?;
         Some(Self { user: user.to_owned(), password: password.to_owned() })
@@ -137,7 +140,8 @@ mod tests {
     fn challenges_are_read_whatever_their_order() {
         let bearer = r#"Bearer realm="https://auth.example/token",service="reg",scope="repository:a/b:pull,push""#;
         let read = Challenge::read(["Basic realm=\"x\"", bearer].into_iter()).unwrap();
-        let (realm, scope) = ("https://auth.example/token".to_owned(), "repository:a/b:pull,push".to_owned());
+        let realm = "https://auth.example/token".to_owned();
+        let scope = "repository:a/b:pull,push".to_owned();
         assert_eq!(read, Challenge::Bearer { realm, service: "reg".into(), scope });
         assert_eq!(Challenge::read(["basic realm=x"].into_iter()), Some(Challenge::Basic));
         for invalid in ["", "Bearer", "Bearer realm", "Bearer realm=\"x", "Digest realm=\"x\""] {

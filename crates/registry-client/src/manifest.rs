@@ -134,7 +134,8 @@ impl Platform {
             _ if self.variant == wanted.variant => Some(0),
             (Some(own), Some(limit)) if own <= limit => Some(limit - own),
             // A newer level is greater than the distance to any older one.
-            (own, _) => (wanted.variant.is_empty() || self.variant.is_empty()).then_some(own.unwrap_or(u32::MAX)),
+            (own, _) if wanted.variant.is_empty() || self.variant.is_empty() => Some(own.unwrap_or(u32::MAX)),
+            _ => None,
         }
     }
 

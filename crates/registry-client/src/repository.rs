@@ -78,9 +78,11 @@ impl Repository {
         let mut request = self.get_request("manifests", reference)?;
         request.headers.insert(ACCEPT, HeaderValue::from_static(ACCEPTED));
         let (request, response) = self.send_checked(request).await?;
+
         let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
         let media_type = kind.split(';').next().unwrap_or_default().trim().to_owned();
         let bytes = read_body(&request, response.into_body(), MAX_MANIFEST_SIZE).await?.to_vec();
+
         let digest = digest_of(&bytes);
         if reference.contains(':') && reference != digest {
             return Err(Error::Damaged(format!("manifest verification failed for digest {reference}")));
@@ -105,12 +107,13 @@ impl Repository {
                 blob.digest, blob.size
             )));
         }
+
         let (request, response) = self.send_checked(self.get_request("blobs", &blob.digest)?).await?;
         let bytes = read_body(&request, response.into_body(), blob.size as usize).await?.to_vec();
-        match digest_of(&bytes) == blob.digest {
-            true => Ok(bytes),
-            false => Err(Error::Damaged(format!("image config verification failed for digest {}", blob.digest))),
+        if digest_of(&bytes) != blob.digest {
+            return Err(Error::Damaged(format!("image config verification failed for digest {}", blob.digest)));
         }
+        Ok(bytes)
     }
 
     /// Returns the size of a blob, or `None` if the repository doesn't have it.
@@ -157,6 +160,7 @@ impl Repository {
         let begin = self.request(Method::POST, &format!("/v2/{}/blobs/uploads/", self.name))?;
         let (begin, response) = self.send_checked(begin).await?;
         let upload = location(&begin, &response)?;
+
         let mark = if upload.query().is_some() { '&' } else { '?' };
         let mut request = Request::new(Method::PUT, parse(&begin, &format!("{upload}{mark}digest={blob}"))?);
         request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
@@ -179,17 +183,19 @@ impl Repository {
         struct List {
             tags: Option<Vec<String>>,
         }
+
         let mut tags = Vec::new();
         let mut next = Some(self.get_request("tags", "list")?);
         for _ in 0..MAX_TAG_PAGES {
             let Some(request) = next.take() else { break };
             let (request, response) = self.send_checked(request).await?;
             let link = response.headers().get(LINK).and_then(|link| link.to_str().ok()).map(str::to_owned);
+
             let page = read_body(&request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await?;
             let page: List = serde_json::from_slice(&page).map_err(|error| request.failed(error))?;
             tags.extend(page.tags.unwrap_or_default());
-            if let Some((address, _)) = link.as_deref().and_then(|link| link.trim().strip_prefix('<')?.split_once('>'))
-            {
+
+            if let Some(address) = link.as_deref().and_then(link_target) {
                 next = Some(Request::new(Method::GET, resolve(&request, address)?));
             }
         }
@@ -224,11 +230,12 @@ impl Repository {
                 && request.uri.authority().is_some_and(|authority| self.server.is_at(authority));
             request.headers.remove(AUTHORIZATION);
             // Only send credentials to the registry itself, never to a redirect target.
-            let cached =
-                self.authorization.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| is_registry);
-            if let Some(cached) = cached {
+            if is_registry
+                && let Some(cached) = self.authorization.lock().unwrap_or_else(PoisonError::into_inner).clone()
+            {
                 request.headers.insert(AUTHORIZATION, cached);
             }
+
             let response = self.client.exchange(request).await?;
             let status = response.status();
             if status == StatusCode::UNAUTHORIZED && is_registry && !logged_in {
@@ -248,62 +255,89 @@ impl Repository {
     async fn authorize(&self, request: &Request, response: Response<Incoming>) -> Result<HeaderValue> {
         let values = response.headers().get_all(WWW_AUTHENTICATE);
         let challenge = Challenge::read(values.iter().filter_map(|value| value.to_str().ok()));
-        let secret = |text: String| {
-            let mut value = HeaderValue::try_from(text)
-                .map_err(|_| request.failed("the credentials contain characters that an HTTP header can't hold"))?;
-            value.set_sensitive(true);
-            Ok(value)
-        };
-        let (realm, service, scope) = match challenge {
-            None => return Err(response_error(request, response).await),
+
+        match challenge {
+            None => Err(response_error(request, response).await),
             Some(Challenge::Basic) => {
                 let login = self.login.as_ref().ok_or_else(|| Error::NoLogin { request: request.describe() })?;
-                return secret(login.basic());
+                sensitive_header(request, login.basic())
             }
-            Some(Challenge::Bearer { realm, service, scope }) => (realm, service, scope),
-        };
-        let mut token_request = match self.login.as_ref().and_then(Login::identity_token) {
-            Some(token) => {
-                let grant = [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "swarmlab")];
-                let form = query(grant.into_iter().chain([("service", &*service), ("scope", &*scope)]));
-                let mut post = Request::new(Method::POST, parse(request, &realm)?);
-                post.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
-                Request { body: Body::Bytes(form.into()), ..post }
+            Some(Challenge::Bearer { realm, service, scope }) => {
+                let token_request = self.token_request(request, &realm, &service, &scope)?;
+                let token = self.fetch_token(&token_request).await?;
+                sensitive_header(request, format!("Bearer {token}"))
             }
-            None => {
-                let user = self.login.as_ref().map_or("", |login| &login.user);
-                // A challenge separates several scopes with spaces, but this form of request needs a parameter for each.
-                let scopes = scope.split(' ').map(|scope| ("scope", scope));
-                let query = query([("account", user), ("service", &service)].into_iter().chain(scopes));
-                let mark = if realm.contains('?') { '&' } else { '?' };
-                Request::new(Method::GET, parse(request, &format!("{realm}{mark}{query}"))?)
-            }
-        };
+        }
+    }
+
+    /// Builds the request to the token server at `realm`, for a token that authorizes `request`.
+    fn token_request(&self, request: &Request, realm: &str, service: &str, scope: &str) -> Result<Request> {
+        // An identity token is exchanged with an OAuth 2 form.
+        if let Some(token) = self.login.as_ref().and_then(Login::identity_token) {
+            let mut post = Request::new(Method::POST, parse(request, realm)?);
+            self.check_token_server(&post)?;
+
+            let grant = [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "swarmlab")];
+            let form = query(grant.into_iter().chain([("service", service), ("scope", scope)]));
+            post.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
+            post.body = Body::Bytes(form.into());
+            return Ok(post);
+        }
+
+        let user = self.login.as_ref().map_or("", |login| &login.user);
+        // A challenge separates several scopes with spaces, but this form of request needs a parameter for each.
+        let scopes = scope.split(' ').map(|scope| ("scope", scope));
+        let query = query([("account", user), ("service", service)].into_iter().chain(scopes));
+        let separator = if realm.contains('?') { '&' } else { '?' };
+
+        let mut get = Request::new(Method::GET, parse(request, &format!("{realm}{separator}{query}"))?);
+        self.check_token_server(&get)?;
+        if let Some(login) = &self.login {
+            get.headers.insert(AUTHORIZATION, sensitive_header(request, login.basic())?);
+        }
+        Ok(get)
+    }
+
+    /// Requires HTTPS, unless the registry uses plain HTTP and the token server is the registry itself or on loopback.
+    fn check_token_server(&self, token_request: &Request) -> Result<()> {
         let is_near = |issuer: &Authority| is_loopback(issuer.as_str()) || self.server.is_at(issuer);
         let allow_http = self.server.scheme() == "http" && token_request.uri.authority().is_some_and(is_near);
         if !is_https(&token_request.uri) && !allow_http {
             return Err(token_request.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
         }
-        if let Some(login) = self.login.as_ref().filter(|login| login.identity_token().is_none()) {
-            token_request.headers.insert(AUTHORIZATION, secret(login.basic())?);
-        }
-        let response = self.client.exchange(&token_request).await?;
-        if !response.status().is_success() {
-            return Err(response_error(&token_request, response).await);
-        }
+        Ok(())
+    }
+
+    async fn fetch_token(&self, request: &Request) -> Result<String> {
         #[derive(Deserialize)]
         struct Issued {
             token: Option<String>,
             access_token: Option<String>,
         }
-        let issued = read_body(&token_request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await?;
-        let issued: Option<Issued> = serde_json::from_slice(&issued).ok();
+
+        let response = self.client.exchange(request).await?;
+        if !response.status().is_success() {
+            return Err(response_error(request, response).await);
+        }
+
+        let body = read_body(request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await?;
+        let issued: Option<Issued> = serde_json::from_slice(&body).ok();
         let token = issued.and_then(|issued| issued.token.or(issued.access_token));
-        secret(format!(
-            "Bearer {}",
-            token.ok_or_else(|| token_request.failed("authorization server did not include a token in the response"))?
-        ))
+        token.ok_or_else(|| request.failed("authorization server did not include a token in the response"))
     }
+}
+
+fn sensitive_header(request: &Request, text: String) -> Result<HeaderValue> {
+    let mut value = HeaderValue::try_from(text)
+        .map_err(|_| request.failed("the credentials contain characters that an HTTP header can't hold"))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// Returns the URL in a `Link` header, such as `<URL>; rel="next"`.
+fn link_target(link: &str) -> Option<&str> {
+    let (target, _) = link.trim().strip_prefix('<')?.split_once('>')?;
+    Some(target)
 }
 
 /// Returns whether to repeat a request at the response's `Location`. Only 307 and 308 preserve an upload. After any other
@@ -322,49 +356,55 @@ fn query<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> String {
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
 }
 
+/// The body of a registry's error response.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ErrorResponse {
+    errors: Vec<ErrorEntry>,
+    /// The reason from Docker Hub's token server.
+    details: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ErrorEntry {
+    code: String,
+    message: String,
+}
+
 /// Converts an error response into an `Error` with the registry's code and message.
 async fn response_error(request: &Request, response: Response<Incoming>) -> Error {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct ErrorResponse {
-        errors: Vec<ErrorEntry>,
-        /// The reason from Docker Hub's token server.
-        details: Option<String>,
-    }
-    #[derive(Deserialize)]
-    struct ErrorEntry {
-        #[serde(default)]
-        code: String,
-        #[serde(default)]
-        message: String,
-    }
     let status = response.status().as_u16();
     let wait = retry_after(response.headers(), SystemTime::now());
     // Docker Hub responds like this both for a private repository and for one that doesn't exist.
     let is_denied =
         response.headers().get_all(WWW_AUTHENTICATE).iter().any(|value| value.to_str().is_ok_and(lacks_scope));
+
     let body = read_body(request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await.unwrap_or_default();
     let ErrorResponse { errors, details } = serde_json::from_slice(&body).unwrap_or_default();
-    let ErrorEntry { mut code, mut message } =
-        errors.into_iter().next().unwrap_or(ErrorEntry { code: String::new(), message: String::new() });
-    if is_denied {
-        (code, message) = ("DENIED".into(), "requested access to the resource is denied".into());
-    } else if code.is_empty() && message.is_empty() {
-        // A response to `HEAD` has no body, and a gateway's isn't JSON.
-        match status {
-            401 => {
-                (code, message) = ("UNAUTHORIZED".into(), details.unwrap_or_else(|| "authentication required".into()))
-            }
-            429 => (code, message) = ("TOOMANYREQUESTS".into(), "too many requests".into()),
-            _ => {}
-        }
-    }
-    let short = |text: String| text.chars().filter(|c| !c.is_control()).take(1000).collect::<String>();
-    let mut message = short(message);
-    if let Some(wait) = wait.filter(|_| status == 429) {
+    let first = errors.into_iter().next().unwrap_or_default();
+
+    // A response to `HEAD` has no body, and a gateway's isn't JSON.
+    let is_unexplained = first.code.is_empty() && first.message.is_empty();
+    let (code, message) = match status {
+        _ if is_denied => ("DENIED", "requested access to the resource is denied"),
+        401 if is_unexplained => ("UNAUTHORIZED", details.as_deref().unwrap_or("authentication required")),
+        429 if is_unexplained => ("TOOMANYREQUESTS", "too many requests"),
+        _ => (first.code.as_str(), first.message.as_str()),
+    };
+
+    let mut message = printable(message);
+    if status == 429
+        && let Some(wait) = wait
+    {
         message += &format!(" (try again in {} min)", wait.as_secs().div_ceil(60).max(1));
     }
-    Error::Refused { status, code: short(code), message }
+    Error::Refused { status, code: printable(code), message }
+}
+
+/// Shortens a registry's text and removes its control characters.
+fn printable(text: &str) -> String {
+    text.chars().filter(|c| !c.is_control()).take(1000).collect()
 }
 
 fn parse(request: &Request, text: &str) -> Result<Uri> {

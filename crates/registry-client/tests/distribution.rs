@@ -34,7 +34,9 @@ impl Process {
         std::fs::write(&file, config(port)).unwrap();
         let child = Command::new(program).args(args).arg(file).current_dir(dir).stdout(Stdio::null()).spawn();
         let child = child.unwrap_or_else(|error| panic!("cannot run {program}: {error}"));
-        let (process, began) = (Self { child, address: format!("127.0.0.1:{port}") }, Instant::now());
+
+        let process = Self { child, address: format!("127.0.0.1:{port}") };
+        let began = Instant::now();
         while TcpStream::connect(&process.address).is_err() {
             assert!(began.elapsed() < Duration::from_secs(60), "{program} doesn't listen");
             std::thread::sleep(Duration::from_millis(20));
@@ -56,10 +58,16 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
     let mut reader = BufReader::new(&stream);
     let head: Vec<String> = (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
     let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
+
+    // The parameters are in the body of a POST, or in the query of a GET.
     let mut form = vec![0; header("content-length: ").map_or(0, |length| length.parse().unwrap())];
     reader.read_exact(&mut form).unwrap();
-    form.extend(head[0].split([' ', '?']).nth(2).filter(|_| head[0].starts_with("GET")).unwrap_or_default().bytes());
+    if head[0].starts_with("GET") {
+        let query = head[0].split([' ', '?']).nth(2).unwrap_or_default();
+        form.extend(query.bytes());
+    }
     let values = |name| form_urlencoded::parse(&form).filter(move |(key, _)| key == name).map(|(_, value)| value);
+
     let secret = header("authorization: Basic ").map(|login| STANDARD.decode(login).unwrap());
     let secret = secret.or_else(|| values("refresh_token").next().map(|token| token.as_bytes().to_vec()));
     if secret.as_deref().is_some_and(|secret| secret != b"ann:secret" && secret != b"r3fresh") {
@@ -67,28 +75,36 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
             .write_all(b"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
             .unwrap();
     }
-    let grant = |scope: &str| {
-        let name = scope.split(':').nth(1).unwrap();
-        let actions: &[&str] = if secret.is_some() {
-            &["pull", "push"]
-        } else if name.starts_with("library/") {
-            &["pull"]
-        } else {
-            &[]
-        };
-        json!({ "type": "repository", "name": name, "actions": actions })
+
+    let access: Vec<_> = values("scope").map(|scope| grant(&scope, secret.is_some())).collect();
+    let body = json!({ "access_token": signed_token(&access, identity) }).to_string();
+    write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+}
+
+/// Returns the access that a user gets to the repository in `scope`.
+fn grant(scope: &str, is_ann: bool) -> serde_json::Value {
+    let name = scope.split(':').nth(1).unwrap();
+    let actions: &[&str] = if is_ann {
+        &["pull", "push"]
+    } else if name.starts_with("library/") {
+        &["pull"]
+    } else {
+        &[]
     };
-    let access: Vec<_> = values("scope").map(|scope| grant(&scope)).collect();
+    json!({ "type": "repository", "name": name, "actions": actions })
+}
+
+fn signed_token(access: &[serde_json::Value], identity: &Identity) -> String {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let claims = json!({ "iss": "issuer", "aud": "registry", "nbf": now - 60, "exp": now + 300, "access": access });
     let head = json!({ "typ": "JWT", "alg": "ES256", "x5c": [STANDARD.encode(identity.cert.der())] });
     let signed = [head, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+
     let random = ring::rand::SystemRandom::new();
     let key =
         EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &identity.signing_key.serialize_der(), &random);
     let signature = URL_SAFE_NO_PAD.encode(key.unwrap().sign(&random, signed.as_bytes()).unwrap());
-    let body = json!({ "access_token": format!("{signed}.{signature}") }).to_string();
-    write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+    format!("{signed}.{signature}")
 }
 
 struct Registry {
@@ -105,9 +121,11 @@ impl Registry {
         let trust = Trust { roots: vec![identity.cert.pem().into_bytes()], plain: !is_tls };
         std::fs::write(dir.path().join("cert.pem"), identity.cert.pem()).unwrap();
         std::fs::write(dir.path().join("key.pem"), identity.signing_key.serialize_pem()).unwrap();
+
         let issuer = TcpListener::bind("127.0.0.1:0").unwrap();
         let realm = format!("http://{}/token", issuer.local_addr().unwrap());
         std::thread::spawn(move || issuer.incoming().for_each(|stream| issue_token(stream.unwrap(), &identity)));
+
         let process = Process::start("docker-registry", &["serve"], dir.path(), |port| {
             let mut config = json!({
                 "version": 0.1,
@@ -158,7 +176,8 @@ async fn pull(repository: &Repository) -> Result<(), Error> {
     let registry_client::Document::Image { layers, .. } = repository.manifest("1").await?.read()? else {
         panic!("an index")
     };
-    let (dir, progress) = (tempfile::tempdir().unwrap(), Arc::new(|_| {}) as ProgressFn);
+    let dir = tempfile::tempdir().unwrap();
+    let progress: ProgressFn = Arc::new(|_| {});
     repository.blob(&layers[0], &dir.path().join("layer"), &progress).await?;
     assert!(std::fs::read(dir.path().join("layer")).unwrap() == layer());
     Ok(())
@@ -169,7 +188,9 @@ async fn pull(repository: &Repository) -> Result<(), Error> {
 async fn tokens_decide_who_may_pull_and_push() {
     let registry = Registry::start(false);
     let open = |name, login| registry.repository(name, login, &Proxies::default());
-    let (ann, denied) = (Some(("ann", "secret")), "denied: requested access to the resource is denied");
+    let ann = Some(("ann", "secret"));
+    let denied = "denied: requested access to the resource is denied";
+
     push(&open("library/app", ann)).await.unwrap();
     pull(&open("library/app", None)).await.unwrap();
     assert_eq!(push(&open("library/app", None)).await.unwrap_err().to_string(), denied);
@@ -199,8 +220,10 @@ async fn transfers_pass_through_a_proxy_that_needs_a_password() {
             let url = format!("http://{login}{address}");
             registry.repository("library/app", Some(("ann", "secret")), &Proxies::new(&url, &url, except))
         };
+
         push(&open("bob:hunter2@", "")).await.unwrap();
         pull(&open("bob:hunter2@", "")).await.unwrap();
+
         let error = pull(&open("", "")).await.unwrap_err().to_string();
         assert!(
             error.contains(&format!("the proxy {address} responded with 407 Proxy Authentication Required; check")),

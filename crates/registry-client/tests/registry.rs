@@ -17,7 +17,8 @@ type Seen = Arc<Mutex<Vec<String>>>;
 /// truncated response.
 fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + Sync + 'static) -> (String, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (name, seen) = (listener.local_addr().unwrap().to_string(), Seen::default());
+    let name = listener.local_addr().unwrap().to_string();
+    let seen = Seen::default();
     let log = seen.clone();
     std::thread::spawn(move || {
         // The client's pool may hold a connection on which it sends nothing.
@@ -32,7 +33,8 @@ fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + Sync + 'static) -> (
 
 fn serve(mut stream: TcpStream, answer: &dyn Fn(&str, &str) -> Vec<u8>, seen: &Seen) -> Option<()> {
     let mut reader = BufReader::new(stream.try_clone().ok()?);
-    let (mut head, mut length) = (String::new(), 0);
+    let mut head = String::new();
+    let mut length = 0;
     loop {
         let mut line = String::new();
         reader.read_line(&mut line).ok()?;
@@ -44,9 +46,11 @@ fn serve(mut stream: TcpStream, answer: &dyn Fn(&str, &str) -> Vec<u8>, seen: &S
         }
         head.push_str(&line);
     }
+
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
     seen.lock().unwrap().push(format!("{head}{}", String::from_utf8_lossy(&body)));
+
     let line = head.lines().next()?.trim_end_matches(" HTTP/1.1").to_owned();
     stream.write_all(&answer(&line, &head)).ok()
 }
@@ -99,6 +103,7 @@ async fn blob_download_resumes_after_a_broken_connection() {
         answer.truncate(answer.len() - (all.len() - from).saturating_sub(9000));
         answer
     });
+
     assert!(fetch(&name, &blob(&content)).await.unwrap() == content);
     assert_eq!(seen.lock().unwrap().len(), 3);
 }
@@ -132,6 +137,7 @@ async fn serve_once(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) ->
             config.with_no_client_auth().with_single_cert(vec![certified.cert.der().clone()], key.into()).unwrap();
         tokio_rustls::TlsAcceptor::from(Arc::new(config))
     });
+
     tokio::spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
         match acceptor {
@@ -149,12 +155,14 @@ async fn serve_once(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) ->
 #[tokio::test]
 async fn https_requires_a_trusted_certificate() {
     let self_signed = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (good, other) = (self_signed(), self_signed());
+    let good = self_signed();
+    let other = self_signed();
     let pem = good.cert.pem().into_bytes();
     let reach = async |name: &str| {
         let server = Server::new(name, &Trust { roots: vec![pem.clone()], plain: false }).unwrap();
         Repository::new(server, "a", None).reach().await.map_err(|error| error.to_string())
     };
+
     assert_eq!(reach(&serve_once(Some(good)).await).await, Ok(()));
     let message = reach(&serve_once(Some(other)).await).await.unwrap_err();
     assert!(message.contains("tls: invalid peer certificate"), "{message}");
@@ -199,6 +207,7 @@ async fn credentials_are_not_sent_to_redirect_targets() {
         true => http("307 Temporary Redirect", &format!("Location: http://{target}/bucket?key=x\r\n"), b""),
         false => http("401 Unauthorized", "WWW-Authenticate: Basic realm=\"x\"\r\n", b""),
     });
+
     let dir = tempfile::tempdir().unwrap();
     let repository = repository(&name, ann());
     repository.blob(&blob(content), &dir.path().join("blob"), &no_progress()).await.unwrap();
@@ -218,7 +227,9 @@ async fn token_is_fetched_for_the_challenged_scope() {
             http("401 Unauthorized", &format!("WWW-Authenticate: {challenge}\r\n"), b"")
         }
     });
+
     assert_eq!(repository(&name, ann()).tags().await, Ok(vec!["1".to_owned()]));
+
     let token_requests = token_requests.lock().unwrap().join("");
     assert!(
         token_requests.starts_with("GET /token?account=ann&service=reg&scope=repository%3Aa%2Ftiny%3Apull "),
@@ -241,12 +252,15 @@ async fn errors_match_dockers_messages() {
         "GET /v2/a/tiny/manifests/mad" => http("302 Found", "Location: /v2/a/tiny/manifests/mad\r\n", b""),
         _ => http("500 Internal Server Error", "", b"<html>"),
     });
+
     let message = async |reference: &str| repository(&name, None).manifest(reference).await.unwrap_err().to_string();
     assert_eq!(message("no").await, "manifest unknown: manifest unknown");
     assert_eq!(message("1").await, "received unexpected HTTP status: 500 Internal Server Error");
     assert!(message("mad").await.ends_with("stopped after 8 redirects"));
+
     let error = repository(&name, None).try_login().await.unwrap_err().to_string();
     assert_eq!(error, format!("login attempt to http://{name}/v2/ failed with status: 401 Unauthorized"));
+
     let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let error = repository(&free, None).reach().await.unwrap_err().to_string();
     assert_eq!(error, format!("Get \"http://{free}/v2/\": dial tcp {free}: connect: connection refused"));
@@ -259,8 +273,10 @@ async fn upload_is_a_single_put_to_the_returned_location() {
         _ => http("201 Created", "", b""),
     });
     let dir = tempfile::tempdir().unwrap();
-    let (file, sent) = (dir.path().join("blob"), blob(b"content"));
+    let file = dir.path().join("blob");
+    let sent = blob(b"content");
     std::fs::write(&file, "content").unwrap();
+
     repository(&name, None).upload(&sent, &file, no_progress()).await.unwrap();
     let seen = seen.lock().unwrap();
     assert!(

@@ -81,11 +81,14 @@ impl FileFormat {
             #[serde(default = "first_version")]
             format_version: u32,
         }
+
         let mut bytes = Vec::new();
         let read = source.take(self.max_bytes + 1).read_to_end(&mut bytes);
-        if read.map_err(|error| self.error(path, Problem::Unreadable(error)))? as u64 > self.max_bytes {
+        read.map_err(|error| self.error(path, Problem::Unreadable(error)))?;
+        if bytes.len() as u64 > self.max_bytes {
             return Err(self.damaged(path, format!("it is larger than {} bytes", self.max_bytes)));
         }
+
         // Read only the version first, because a newer format may have a completely different structure.
         let header: Header = serde_json::from_slice(&bytes).map_err(|error| self.damaged(path, error))?;
         match header.format_version {
