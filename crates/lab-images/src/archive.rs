@@ -37,7 +37,10 @@ impl Cache {
     /// # Errors
     /// Fails if an image isn't cached or `out` can't be written.
     pub fn save(&self, images: &[ImageReference], out: Stdio) -> Result<()> {
-        let (index, scratch, lease) = (self.index()?, self.scratch()?, Locks::new(&self.dir)?);
+        let index = self.index()?;
+        let scratch = self.scratch()?;
+        let lease = Locks::new(&self.dir)?;
+
         let mut archived: Vec<ArchivedImage> = Vec::new();
         let mut attachment = Attachment { format_version: ATTACHMENT.version, images: Vec::new() };
         for image in images {
@@ -47,9 +50,12 @@ impl Cache {
                 lease.share(diff_id)?;
                 self.restore_owners(diff_id)?;
             }
+
             let tagged = image.tag.is_some().then(|| ImageReference { digest: None, ..image.clone() }.to_string());
             let name = tagged.clone().unwrap_or_else(|| index::key(image, &description.manifest.digest));
             attachment.images.push((name, description.documents().to_vec()));
+
+            // An image with several names is archived once.
             match archived.iter_mut().find(|known| known.config_json == description.config_json()) {
                 Some(known) => known.names.extend(tagged),
                 None => archived.push(ArchivedImage {
@@ -58,11 +64,15 @@ impl Cache {
                 }),
             }
         }
+
+        // The helper writes the archive, and reads the list of its contents from stdin.
         let contents: Contents = (archived, serde_json::to_string(&attachment).map_err(failed)?);
+        let json = serde_json::to_vec(&contents).map_err(failed)?;
         let path = scratch.path.join("contents");
-        let input =
-            std::fs::write(&path, serde_json::to_vec(&contents).map_err(failed)?).and_then(|()| File::open(&path));
-        Job::Save { layers: self.layers_dir() }.run(input.map_err(io_error("write", &path))?.into(), out).map(drop)
+        std::fs::write(&path, json).map_err(io_error("write", &path))?;
+        let input = File::open(&path).map_err(io_error("write", &path))?;
+        Job::Save { layers: self.layers_dir() }.run(input.into(), out)?;
+        Ok(())
     }
 
     /// Adds the images in an archive from `swarmlab image save`, `docker save` or `podman save`, and returns their names.
@@ -79,18 +89,26 @@ impl Cache {
 
     fn load_or_leave_layers(&self, archive: Stdio) -> Result<Vec<ImageReference>> {
         let max_bytes = Settings::read()?.max_size();
+        // Report a damaged index before extracting anything.
         self.index()?;
-        let (loading, lease, scratch) = (Locks::new(&self.dir)?, Locks::new(&self.dir)?, self.scratch()?);
+        let loading = Locks::new(&self.dir)?;
+        let lease = Locks::new(&self.dir)?;
+        let scratch = self.scratch()?;
+
+        // Which layers the archive has is unknown until it's extracted, so hold off every sweep.
         loading.share(LOADING)?;
         let job = Job::Load { layers: self.layers_dir(), scratch: scratch.path.clone(), max_bytes };
-        let (images, attachment): Contents =
-            serde_json::from_slice(&job.run(archive, Stdio::piped())?).map_err(failed)?;
+        let output = job.run(archive, Stdio::piped())?;
+        let (images, attachment): Contents = serde_json::from_slice(&output).map_err(failed)?;
         let named = name_images(&images, &attachment)?;
+
+        // From here on, it's enough to protect those layers.
         for (_, diff_id) in named.iter().flat_map(|(_, description)| &description.layers) {
             lease.share(diff_id)?;
         }
         drop(loading);
         self.make_room(max_bytes, named.iter().map(|(_, description)| description))?;
+
         for (name, description) in &named {
             self.store_description(description)?;
             self.add(name, description, true)?;
@@ -108,15 +126,21 @@ fn name_images(images: &[ArchivedImage], attachment: &str) -> Result<Vec<(ImageR
             ATTACHMENT.parse("swarmlab.json".as_ref(), text.as_bytes()).map_err(|error| invalid(error.to_string()))?
         }
     };
+
+    // Our own archives carry the registry's documents.
     let mut named = Vec::new();
     for (name, documents) in attachment.images {
-        let (name, description) = (ImageReference::tagged(&name)?, Description::new(documents)?);
-        let is_there = images.iter().any(|image| image.config_json == description.config_json());
-        if !is_there || name.digest.as_ref().is_some_and(|digest| *digest != description.manifest.digest) {
+        let name = ImageReference::tagged(&name)?;
+        let description = Description::new(documents)?;
+        let is_in_archive = images.iter().any(|image| image.config_json == description.config_json());
+        let digest_matches = name.digest.as_ref().is_none_or(|digest| *digest == description.manifest.digest);
+        if !is_in_archive || !digest_matches {
             return Err(invalid(format!("the archive's manifest for {} doesn't match its images", name.familiar())));
         }
         named.push((name, description));
     }
+
+    // The other images get generated documents.
     for image in images {
         if named.iter().any(|(_, known)| known.config_json() == image.config_json) {
             continue;
@@ -130,12 +154,11 @@ fn name_images(images: &[ArchivedImage], attachment: &str) -> Result<Vec<(ImageR
             named.push((name, describe(image)?));
         }
     }
-    match named.iter().find(|(name, _)| is_builtin(name)) {
-        Some((name, _)) => {
-            Err(invalid(format!("{}: names under swarmlab/ are reserved; tag it differently", name.familiar())))
-        }
-        None => Ok(named),
+
+    if let Some((name, _)) = named.iter().find(|(name, _)| is_builtin(name)) {
+        return Err(invalid(format!("{}: names under swarmlab/ are reserved; tag it differently", name.familiar())));
     }
+    Ok(named)
 }
 
 /// Parses the names. Podman calls a locally built image `localhost/NAME`, so such an image also gets the name that its user

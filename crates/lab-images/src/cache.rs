@@ -68,15 +68,18 @@ impl Cache {
     pub fn open() -> Result<Self> {
         let why = "there is no writable directory for the image cache: set XDG_CACHE_HOME to one";
         let parent = lab_sandbox::cache_dir().ok_or_else(|| Error::new(Kind::Unsupported, why))?;
+
         // `sudo` may keep the user's HOME, and root must not put its files in that user's cache.
         let uid = nix::unistd::geteuid().as_raw();
         let is_mine = |path: &Path| fs::symlink_metadata(path).is_ok_and(|found| found.uid() == uid);
         let dir = parent.join(if is_mine(&parent) { "images".to_owned() } else { format!("images-{uid}") });
+
         // Images contain set-user-ID programs, so nobody else may enter.
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(io_error("create", &dir))?;
         if !is_mine(&dir) {
             return Err(Error::new(Kind::Forbidden, format!("{} belongs to another user: remove it", dir.display())));
         }
+
         for part in ["manifests", "layers", "labs", "tmp"].map(|name| dir.join(name)) {
             fs::create_dir_all(&part).map_err(io_error("create", &part))?;
         }
@@ -90,7 +93,10 @@ impl Cache {
 
     /// Returns the layers that suit this user's labs.
     pub(crate) fn layers(&self) -> Result<SharedLayers> {
-        let keeps_owners = self.keeps_owners.get().copied().map_or_else(helper::keeps_owners, Ok)?;
+        let keeps_owners = match self.keeps_owners.get() {
+            Some(known) => *known,
+            None => helper::keeps_owners()?,
+        };
         Ok(SharedLayers::new(&self.layers_dir(), *self.keeps_owners.get_or_init(|| keeps_owners)))
     }
 
@@ -107,8 +113,10 @@ impl Cache {
 
     /// Changes the index while holding its lock.
     pub(crate) fn edit<T>(&self, change: impl FnOnce(&mut Index) -> Result<T>) -> Result<T> {
-        let (lock, path) = (Locks::new(&self.dir)?, self.dir.join("index.json"));
+        let path = self.dir.join("index.json");
+        let lock = Locks::new(&self.dir)?;
         lock.take("index")?;
+
         let before = self.index()?;
         let mut index = before.clone();
         let result = change(&mut index)?;
@@ -149,34 +157,39 @@ impl Cache {
     /// # Errors
     /// Fails if the index is damaged.
     pub fn list(&self) -> Result<Vec<CachedImage>> {
-        let (index, all) = (self.index()?, self.all_layers());
+        let index = self.index()?;
+        let all = self.all_layers();
         let size = |diff_id: &String| all.iter().find_map(|layers| layers.get(diff_id)).map_or(0, |layer| layer.size);
-        let image = |(key, entry): (&String, &Entry)| {
+
+        let mut images = Vec::new();
+        for (key, entry) in &index.images {
             let name = familiar(key);
             let (repository, digest) = name.split_once('@').unwrap_or_default();
-            CachedImage {
+            images.push(CachedImage {
                 repository: repository.to_owned(),
                 tags: index.tags_of(key).filter_map(|tag| tag.rsplit(':').next()).map(str::to_owned).collect(),
                 digest: digest.to_owned(),
                 id: entry.id.clone(),
                 size: entry.layers.iter().map(size).sum(),
                 last_used: entry.last_used,
-            }
-        };
-        Ok(index.images.iter().map(image).collect())
+            });
+        }
+        Ok(images)
     }
 
     /// Records that the nodes with disks in `disks` may link to layers, which protects those layers from removal.
     pub(crate) fn register_lab(&self, disks: &Path) -> Result<()> {
         let digest = registry_client::digest_of(disks.as_os_str().as_encoded_bytes());
         let link = self.dir.join("labs").join(&digest[digest.len() - 16..]);
-        symlink(disks, &link)
-            .or_else(|error| if link.is_symlink() { Ok(()) } else { Err(error) })
-            .map_err(io_error("create", &link))
+        match symlink(disks, &link) {
+            Err(error) if !link.is_symlink() => Err(io_error("create", &link)(error)),
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn scratch(&self) -> Result<Scratch> {
-        let (lock, name) = (Locks::new(&self.dir)?, container_runtime::random_id()?);
+        let lock = Locks::new(&self.dir)?;
+        let name = container_runtime::random_id()?;
         lock.take(&name)?;
         let path = self.dir.join("tmp").join(name);
         fs::create_dir(&path).map_err(io_error("create", &path))?;

@@ -41,7 +41,9 @@ impl Cache {
             if let Some(missing) = images.iter().find(|image| index.find(image).is_none()) {
                 return Err(not_cached(missing));
             }
-            images.iter().for_each(|image| _ = index.remove_name(image));
+            for image in images {
+                index.remove_name(image);
+            }
             Ok(())
         })?;
         self.sweep()
@@ -57,12 +59,15 @@ impl Cache {
             let path = self.dir.join("index.json");
             fs::remove_file(&path).map_err(io_error("remove", &path))?;
         }
+
         let linked = self.linked_layers();
         self.edit(|index| {
             let is_wanted = |key: &String| !all && index.tags_of(key).next().is_some();
             let unused = index.images.iter().filter(|(key, entry)| !is_wanted(key) && !is_linked(entry, &linked));
             let keys: Vec<String> = unused.map(|(key, _)| key.clone()).collect();
-            keys.iter().for_each(|key| index.remove_image(key));
+            for key in keys {
+                index.remove_image(&key);
+            }
             Ok(())
         })?;
         self.sweep()
@@ -95,70 +100,86 @@ impl Cache {
     pub(crate) fn make_room<'a>(&self, limit: u64, new: impl IntoIterator<Item = &'a Description>) -> Result<()> {
         let needed: BTreeSet<&String> =
             new.into_iter().flat_map(|image| &image.layers).map(|(_, diff_id)| diff_id).collect();
+
         self.sweep()?;
         while self.size() > limit {
             let linked = self.linked_layers();
-            let evicted = self.edit(|index| {
-                let (unused, kept): (Vec<_>, Vec<_>) =
-                    index.images.iter().partition(|(_, entry)| !entry.loaded && !is_linked(entry, &linked));
-                // Evict nothing if evicting everything wouldn't be enough.
-                let is_in = |images: &[(&String, &Entry)], diff_id: &String| {
-                    images.iter().any(|(_, entry)| entry.layers.contains(diff_id))
-                };
-                let stays = |diff_id: &String| {
-                    needed.contains(diff_id)
-                        || is_layer_linked(diff_id, &linked)
-                        || is_in(&kept, diff_id)
-                        || !is_in(&unused, diff_id)
-                };
-                if self.size_of(stays) > limit {
-                    return Ok(false);
-                }
-                let oldest = unused
-                    .iter()
-                    .filter(|(_, entry)| !entry.layers.iter().all(stays))
-                    .min_by_key(|(_, entry)| entry.last_used)
-                    .map(|(key, _)| (*key).clone());
-                Ok(oldest.map(|key| index.remove_image(&key)).is_some())
+            self.edit(|index| {
+                let key = self.next_to_evict(index, limit, &needed, &linked).ok_or_else(|| too_large(limit))?;
+                index.remove_image(&key);
+                Ok(())
             })?;
-            if !evicted {
-                return Err(too_large(limit));
-            }
             self.sweep()?;
         }
         Ok(())
+    }
+
+    /// Returns the key of the least recently used image whose removal frees a layer. Returns `None` if evicting all such
+    /// images wouldn't be enough. The `needed` and `linked` layers can't be freed.
+    fn next_to_evict(
+        &self,
+        index: &Index,
+        limit: u64,
+        needed: &BTreeSet<&String>,
+        linked: &BTreeSet<String>,
+    ) -> Option<String> {
+        let (evictable, kept): (Vec<_>, Vec<_>) =
+            index.images.iter().partition(|(_, entry)| !entry.loaded && !is_linked(entry, linked));
+
+        let mut freeable: BTreeSet<&String> = evictable.iter().flat_map(|(_, entry)| &entry.layers).collect();
+        for diff_id in kept.iter().flat_map(|(_, entry)| &entry.layers) {
+            freeable.remove(diff_id);
+        }
+        freeable.retain(|diff_id| !needed.contains(diff_id) && !is_layer_linked(diff_id, linked));
+        if self.size_of(|diff_id| !freeable.contains(diff_id)) > limit {
+            return None;
+        }
+
+        evictable
+            .into_iter()
+            .filter(|(_, entry)| entry.layers.iter().any(|diff_id| freeable.contains(diff_id)))
+            .min_by_key(|(_, entry)| entry.last_used)
+            .map(|(key, _)| key.clone())
     }
 
     /// Deletes the files that nothing refers to.
     pub(crate) fn sweep(&self) -> Result<Freed> {
         let locks = Locks::new(&self.dir)?;
         let mut freed = Freed::default();
+
+        // An unlocked temporary directory belongs to a process that has exited.
         for dir in entries(&self.dir.join("tmp")).filter(|dir| locks.try_take(&file_name(dir))) {
             lab_sandbox::state::remove(&dir).map_err(io_error("remove", &dir))?;
         }
+
         if !locks.try_take(LOADING) {
             return Ok(freed);
         }
+
         // The locks come first: whoever holds one adds its layer to the index or to a node before releasing it.
-        let unreferenced =
-            |index: &Index, diff_id: &String| !index.images.values().any(|entry| entry.layers.contains(diff_id));
-        let (index, mut candidates) = (self.index()?, Vec::new());
+        let index = self.index()?;
+        let mut candidates = Vec::new();
         for layers in self.all_layers() {
             for layer in layers.list() {
-                if unreferenced(&index, &layer.diff_id) && locks.try_take(&layer.diff_id) {
+                if !index.has_layer(&layer.diff_id) && locks.try_take(&layer.diff_id) {
                     candidates.push((layers.path(&layer.diff_id)?, layer));
                 }
             }
         }
-        let (index, linked, trash) = (self.index()?, self.linked_layers(), self.scratch()?);
+
+        // With the locks held, check again. The layers are deleted when `trash` is dropped.
+        let index = self.index()?;
+        let linked = self.linked_layers();
+        let trash = self.scratch()?;
         for (number, (path, layer)) in candidates.iter().enumerate() {
             if linked.contains(&layer.dir) {
                 freed.in_use += layer.size;
-            } else if unreferenced(&index, &layer.diff_id) {
+            } else if !index.has_layer(&layer.diff_id) {
                 fs::rename(path, trash.path.join(number.to_string())).map_err(io_error("remove", path))?;
                 freed.deleted += layer.size;
             }
         }
+
         drop(locks);
         self.forget_unpulled(&index)?;
         Ok(freed)
@@ -171,6 +192,7 @@ impl Cache {
                 let _ = fs::remove_file(path);
             }
         }
+
         self.edit(|index| {
             index.answers.retain(|_, (_, time)| now().abs_diff(*time) < UNPULLED_LIFETIME.as_secs());
             Ok(())

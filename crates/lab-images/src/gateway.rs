@@ -41,8 +41,8 @@ const LEASE: Duration = Duration::from_secs(600);
 /// Returns the setting that makes a node's daemon use its lab's gateway. `lab_network` is in CIDR notation.
 pub fn node_setting(lab_network: &str) -> Outside {
     let socket = Path::new(lab_sandbox::DAEMON_STATE).join(SOCKET);
-    let gateway = |lab_network| Gateway { socket, layers: lab_sandbox::IMAGE_LAYERS.into(), lab_network };
-    lab_network.parse().map(gateway).map(Outside::Gateway).unwrap_or_default()
+    let Ok(lab_network) = lab_network.parse() else { return Outside::default() };
+    Outside::Gateway(Gateway { socket, layers: lab_sandbox::IMAGE_LAYERS.into(), lab_network })
 }
 
 /// Creates the gateway's socket and makes it visible to the nodes' daemons.
@@ -78,21 +78,24 @@ fn run(dir: &Path, disks: &Path, access: Access) -> Result<std::convert::Infalli
         sandbox.wait_for_exit();
         std::process::exit(0);
     });
+
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned().map_err(failed)?);
     let puller = &Puller::for_lab(Cache::open()?, access);
+
+    // The channel is a semaphore, with one message for each free slot.
     let (release, slots) = mpsc::channel();
-    (0..MAX_CONNECTIONS).for_each(|_| _ = release.send(()));
+    for _ in 0..MAX_CONNECTIONS {
+        let _ = release.send(());
+    }
+
     std::thread::scope(|scope| {
         loop {
             slots.recv().map_err(failed)?;
-            let ((node, _), release) = (listener.accept().map_err(failed)?, release.clone());
+            let (node, _) = listener.accept().map_err(failed)?;
+            let release = release.clone();
             scope.spawn(move || {
-                if let Err(failure) =
-                    puller.cache.register_lab(disks).map_err(Failure::from).and_then(|()| serve(puller, &node))
-                {
-                    let _ = node
-                        .set_nonblocking(false)
-                        .and_then(|()| (&node).write_all(&encode(&Response::Failed(failure))));
+                if let Err(failure) = serve(puller, disks, &node) {
+                    let _ = send_failure(&node, failure);
                 }
                 let _ = release.send(());
             });
@@ -100,33 +103,53 @@ fn run(dir: &Path, disks: &Path, access: Access) -> Result<std::convert::Infalli
     })
 }
 
-fn serve(puller: &Puller, mut node: &UnixStream) -> std::result::Result<(), Failure> {
-    node.set_read_timeout(Some(TIMEOUT)).and_then(|()| node.set_write_timeout(Some(TIMEOUT))).map_err(failed)?;
+fn send_failure(mut node: &UnixStream, failure: Failure) -> io::Result<()> {
+    node.set_nonblocking(false)?;
+    node.write_all(&encode(&Response::Failed(failure)))
+}
+
+/// Answers one request from a node of the lab whose disks are in `disks`.
+fn serve(puller: &Puller, disks: &Path, mut node: &UnixStream) -> std::result::Result<(), Failure> {
+    puller.cache.register_lab(disks)?;
+    node.set_read_timeout(Some(TIMEOUT)).map_err(failed)?;
+    node.set_write_timeout(Some(TIMEOUT)).map_err(failed)?;
+
     let mut line = String::new();
     BufReader::new(node.take(MAX_REQUEST)).read_line(&mut line).map_err(failed)?;
     let request = serde_json::from_str(&line).map_err(|_| Error::new(Kind::InvalidArgument, "invalid request"))?;
+
     let name = |text: &str| ImageReference::tagged(text).map_err(Error::from);
     let documents = match request {
         Request::Describe { image, login } => {
-            block_on(puller.describe(&name(&image)?, login.as_ref()))??.documents().to_vec()
+            let description = block_on(puller.describe(&name(&image)?, login.as_ref()))??;
+            description.documents().to_vec()
         }
         Request::Pull { image, login } => return block_on(pull(puller, &name(&image)?, login, node))?,
         Request::Login { registry, login } => {
             block_on(puller.remote(&registry)?.try_login(&registry, login))??;
             Vec::new()
         }
-        Request::Layer { image, diff_id } => {
-            let image = name(&image)?;
-            let has_layer =
-                puller.cached(&image)?.is_some_and(|found| found.layers.iter().any(|(_, id)| *id == diff_id));
-            has_layer.then_some(()).ok_or_else(|| not_cached(&image))?;
-            node.write_all(&encode(&Response::Done(Vec::new()))).map_err(failed)?;
-            let out = OwnedFd::from(node.try_clone().map_err(failed)?);
-            Job::Archive { layers: puller.cache.layers_dir(), diff_id }.run(Stdio::null(), out.into())?;
-            return Ok(());
-        }
+        Request::Layer { image, diff_id } => return send_layer(puller, &name(&image)?, diff_id, node),
     };
     Ok(node.write_all(&encode(&Response::Done(documents))).map_err(failed)?)
+}
+
+/// Sends the archive of one of a cached image's layers.
+fn send_layer(
+    puller: &Puller,
+    image: &ImageReference,
+    diff_id: String,
+    mut node: &UnixStream,
+) -> std::result::Result<(), Failure> {
+    let has_layer = puller.cached(image)?.is_some_and(|found| found.layers.iter().any(|(_, id)| *id == diff_id));
+    if !has_layer {
+        return Err(not_cached(image).into());
+    }
+
+    node.write_all(&encode(&Response::Done(Vec::new()))).map_err(failed)?;
+    let out = OwnedFd::from(node.try_clone().map_err(failed)?);
+    Job::Archive { layers: puller.cache.layers_dir(), diff_id }.run(Stdio::null(), out.into())?;
+    Ok(())
 }
 
 /// Pulls an image and relays the progress, unless the node hangs up first.
@@ -136,9 +159,10 @@ async fn pull(
     login: Option<registry_client::Login>,
     node: &UnixStream,
 ) -> std::result::Result<(), Failure> {
-    let node = node.set_nonblocking(true).and_then(|()| tokio::net::UnixStream::from_std(node.try_clone()?));
-    let mut node = node.map_err(failed)?;
+    node.set_nonblocking(true).map_err(failed)?;
+    let mut node = node.try_clone().and_then(tokio::net::UnixStream::from_std).map_err(failed)?;
     let (mut from_node, mut to_node) = node.split();
+
     let (send, mut lines) = tokio::sync::mpsc::channel(64);
     let work = async move { puller.pull(image, login.as_ref(), &Progress::to(send)).await };
     let relay = async {
@@ -150,7 +174,9 @@ async fn pull(
         (pulled, ()) = async { tokio::join!(work, relay) } => pulled?,
         _ = from_node.read_u8() => return Ok(()),
     };
+
     to_node.write_all(&encode(&Response::Done(pulled.description.documents().to_vec()))).await.map_err(failed)?;
+    // `pulled` keeps the layers in the cache until the node has linked to them and hangs up.
     let _ = tokio::time::timeout(LEASE, from_node.read_u8()).await;
     Ok(())
 }

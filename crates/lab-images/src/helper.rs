@@ -61,7 +61,9 @@ impl Job {
 
     fn perform(self) -> Result<()> {
         let limits = |max: u64| Limits { layer_bytes: max.min(Limits::default().layer_bytes), ..Limits::default() };
-        let (mut input, mut output) = (io::stdin().lock(), BufWriter::with_capacity(1 << 16, io::stdout().lock()));
+        let mut input = io::stdin().lock();
+        let mut output = BufWriter::with_capacity(1 << 16, io::stdout().lock());
+
         match self {
             Self::KeepsOwners => write!(output, "{}", SharedLayers::keeps_owners()).map_err(failed)?,
             Self::Extract { layers, scratch, diff_id, max_bytes } => {
@@ -88,6 +90,7 @@ impl Job {
                 SharedLayers::for_this_process(&layers).save(&images, attachment.as_bytes(), &mut output)?;
             }
         }
+
         output.flush().map_err(failed)
     }
 }

@@ -62,6 +62,11 @@ impl Index {
         Some((digest, self.images.get(&key(image, digest))?))
     }
 
+    /// Returns whether any image has this layer.
+    pub fn has_layer(&self, diff_id: &str) -> bool {
+        self.images.values().flat_map(|entry| &entry.layers).any(|layer| layer == diff_id)
+    }
+
     /// Returns the digest that the registry has just given for the image's tag.
     pub fn recent_answer(&self, image: &ImageReference, now: u64) -> Option<&str> {
         let (digest, time) = self.answers.get(&tag_of(image)?)?;
@@ -70,7 +75,9 @@ impl Index {
 
     /// Records the digest that the registry gave for the image's tag.
     pub fn answered(&mut self, image: &ImageReference, digest: &str, now: u64) {
-        self.answers.extend(tag_of(image).map(|tag| (tag, (digest.to_owned(), now))));
+        if let Some(tag) = tag_of(image) {
+            self.answers.insert(tag, (digest.to_owned(), now));
+        }
     }
 
     /// Adds an image whose layers are all cached, or marks it as used.
@@ -100,7 +107,9 @@ impl Index {
     /// Removes a name. The image goes with its last tag, or if it is named by digest. Returns `false` if it isn't cached.
     pub fn remove_name(&mut self, image: &ImageReference) -> bool {
         let Some(key) = self.find(image).map(|(digest, _)| key(image, digest)) else { return false };
-        if let Some(tag) = tag_of(image).filter(|_| image.digest.is_none()) {
+        if image.digest.is_none()
+            && let Some(tag) = tag_of(image)
+        {
             self.tags.remove(&tag);
             self.answers.remove(&tag);
         }
@@ -136,10 +145,14 @@ mod tests {
     #[test]
     fn only_the_registry_can_move_a_tag_to_a_digest() {
         let [old, new] = ["a", "b"].map(|digit| format!("sha256:{}", digit.repeat(64)));
-        let (mut index, tagged, pinned) = (Index::default(), name("web:1"), name(&format!("web:1@{new}")));
+        let mut index = Index::default();
+        let tagged = name("web:1");
+        let pinned = name(&format!("web:1@{new}"));
+
         index.add(&tagged, &old, entry());
         index.add(&pinned, &new, entry());
         assert_eq!(index.find(&tagged).unwrap().0, old);
+
         index.answered(&tagged, &new, 100);
         assert_eq!((index.recent_answer(&tagged, 109), index.recent_answer(&tagged, 110)), (Some(&*new), None));
         assert_eq!(index.find(&tagged).unwrap().0, old, "an answer alone caches nothing");

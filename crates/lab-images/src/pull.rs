@@ -13,12 +13,13 @@ use container_engine::registry::{
 use container_runtime::{Error, Kind};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use image_reference::ImageReference;
-use registry_client::{Descriptor, Login, Repository};
+use registry_client::{Descriptor, Login, Platform, Repository};
 use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
 use crate::cleanup::too_large;
 use crate::helper::{Job, failed};
+use crate::index::Index;
 use crate::lock::Locks;
 use crate::settings::Settings;
 use crate::{io_error, now};
@@ -111,20 +112,22 @@ impl Puller {
     /// Returns how to reach a registry, or the reason not to.
     pub(crate) fn remote(&self, registry: &str) -> Result<Remote> {
         let settings = Settings::read()?;
-        let remote = match &self.access {
-            None => Ok(settings.remote()),
-            Some(Access { source: Source::Registries, .. }) => settings.remote_for_node(registry).ok_or_else(|| {
-                format!(
-                    "labs may pull from {registry} only if it is in the list `allow` in {}",
-                    Settings::path().display()
-                )
-            }),
-            Some(_) => Err("this lab is offline and never downloads images".into()),
+        let remote = match self.access.as_ref().map(|access| access.source) {
+            None => settings.remote(),
+            Some(Source::Registries) => settings.remote_for_node(registry).ok_or_else(|| not_allowed(registry))?,
+            Some(_) => return Err(unavailable("this lab is offline and never downloads images".into())),
         };
+        if let Some(setting) = settings.offline() {
+            return Err(unavailable(format!("swarmlab is offline because {setting}")));
+        }
+
         let outages = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
-        let outage = outages.get(registry).filter(|(since, _)| since.elapsed() < OUTAGE).map(|(_, why)| why.clone());
-        let offline = settings.offline().map(|setting| format!("swarmlab is offline because {setting}"));
-        remote.and_then(|remote| offline.or(outage).map_or(Ok(remote), Err)).map_err(unavailable)
+        if let Some((since, why)) = outages.get(registry)
+            && since.elapsed() < OUTAGE
+        {
+            return Err(unavailable(why.clone()));
+        }
+        Ok(remote)
     }
 
     fn pin(&self, image: &ImageReference) -> Result<ImageReference> {
@@ -132,12 +135,14 @@ impl Puller {
             let why = format!("{}: names under swarmlab/ are reserved for the built-in images", image.familiar());
             return Err(Error::new(Kind::NotFound, why).into());
         }
-        match self.access.as_ref().map(|access| (access.pin(image), access.source)) {
-            Some((Some(pinned), _)) => Ok(pinned),
-            Some((None, Source::Pinned)) => {
+
+        let Some(access) = &self.access else { return Ok(image.clone()) };
+        match access.pin(image) {
+            Some(pinned) => Ok(pinned),
+            None if access.source == Source::Pinned => {
                 Err(unavailable(format!("{} isn't one of the images that the assignment lists", image.familiar())))
             }
-            _ => Ok(image.clone()),
+            None => Ok(image.clone()),
         }
     }
 
@@ -155,36 +160,51 @@ impl Puller {
         Ok(self.cache.index()?.find(&self.pin(image)?).and_then(|(digest, _)| self.cache.description(digest)))
     }
 
+    /// Finds the documents that a name refers to, in the cache or in the registry.
     async fn resolve(&self, image: &ImageReference, login: Option<&Login>) -> Result<Description> {
         // Nodes ask at the same moment, and all but the first can use its answer.
         let _turn = self.lock(image.to_string()).await?;
-        let (index, for_node) = (self.cache.index()?, self.access.is_some());
+        let index = self.cache.index()?;
+        let for_node = self.access.is_some();
         let found = index.find(image);
         let cached = found.and_then(|(digest, _)| self.cache.description(digest));
-        let settled = match (&image.digest, found) {
-            (Some(_), _) => cached.clone(),
-            (None, Some((_, entry))) if entry.loaded && for_node => cached.clone(),
-            _ => None,
-        };
-        if let Some(description) = settled {
-            return Ok(description);
+
+        // The registry can't change what a digest means, and a node never replaces an image from an archive.
+        let is_loaded = found.is_some_and(|(_, entry)| entry.loaded);
+        let is_final = image.digest.is_some() || (for_node && is_loaded);
+        if is_final && let Some(cached) = cached {
+            return Ok(cached);
         }
-        let ask = async {
-            let remote = self.remote(&image.domain)?;
-            let known = image.digest.as_deref().or(index.recent_answer(image, now()).filter(|_| for_node));
-            match known.and_then(|digest| self.cache.description(digest)) {
-                Some(description) => Ok(description),
-                None => {
-                    let ask = self.ask_registry(&remote, image, login, cached.is_some() && for_node);
-                    unless_just_refused(&self.failed_lookups, image, login, ask).await
-                }
-            }
-        };
-        match (ask.await, cached.clone()) {
+
+        let fallback = if for_node { cached } else { None };
+        let answer = self.look_up(&index, image, login, fallback.is_some()).await;
+        match (answer, fallback) {
             // A node without credentials may use a private image that the user has put in the cache.
-            (Err(error), Some(cached)) if for_node && (error.failure.is_unavailable || login.is_none()) => Ok(cached),
+            (Err(error), Some(cached)) if error.failure.is_unavailable || login.is_none() => Ok(cached),
             (answer, _) => answer,
         }
+    }
+
+    /// Returns the registry's answer about a name, reusing a recent one if possible.
+    async fn look_up(
+        &self,
+        index: &Index,
+        image: &ImageReference,
+        login: Option<&Login>,
+        has_fallback: bool,
+    ) -> Result<Description> {
+        let remote = self.remote(&image.domain)?;
+
+        let for_node = self.access.is_some();
+        let recent_digest = if for_node { index.recent_answer(image, now()) } else { None };
+        if let Some(digest) = image.digest.as_deref().or(recent_digest)
+            && let Some(description) = self.cache.description(digest)
+        {
+            return Ok(description);
+        }
+
+        let request = self.ask_registry(&remote, image, login, has_fallback);
+        unless_just_refused(&self.failed_lookups, image, login, request).await
     }
 
     async fn ask_registry(
@@ -195,33 +215,19 @@ impl Puller {
         has_fallback: bool,
     ) -> Result<Description> {
         let platform = &read_platform("")?;
-        let ask = |repository: Repository| async move {
-            // Only a request for the manifest itself counts toward Docker Hub's limit.
-            if let Some(tag) = image.tag.as_ref().filter(|_| image.digest.is_none()) {
-                match repository.digest_of(tag).await.map_err(|error| PullError::of(error, image)) {
-                    Err(error) if error.failure.is_unavailable => return Err(error),
-                    Ok(Some(digest)) => {
-                        if let Some(known) = self.cache.description(&digest) {
-                            return Ok(known);
-                        }
-                    }
-                    // A response to HEAD has no body, so the next request gets the better error message.
-                    _ => {}
-                }
-            }
-            let description = Description::download(&repository, image, platform).await?;
-            description.check(image, platform).map_err(|error| PullError::new(Cause::Registry, error))?;
-            self.cache.store_description(&description).map_err(storage)?;
-            Ok(description)
-        };
-        let (began, limit) = (Instant::now(), if has_fallback { REVALIDATION_TIMEOUT } else { Duration::MAX });
+        let began = Instant::now();
+        let limit = if has_fallback { REVALIDATION_TIMEOUT } else { Duration::MAX };
+        let ask = |repository| self.ask_repository(repository, image, platform);
         let answer = tokio::time::timeout(limit, remote.try_each(image, login, ask)).await;
+
         // After a timeout, the cached image counts as the answer, so that the nodes in the queue don't each wait. The registry
         // may only be slow, so that isn't an outage.
         let answer = match answer {
             Ok(answer) => answer,
             Err(_) => Ok(self.cached(image)?.ok_or_else(|| unavailable("the registry isn't responding".into()))?),
         };
+
+        // Remember the tag's digest, or that the registry was slow to fail.
         match &answer {
             Ok(description) if image.digest.is_none() => self
                 .cache
@@ -239,6 +245,35 @@ impl Puller {
         answer
     }
 
+    /// Downloads and stores an image's documents, unless its tag points to documents that are already stored.
+    async fn ask_repository(
+        &self,
+        repository: Repository,
+        image: &ImageReference,
+        platform: &Platform,
+    ) -> Result<Description> {
+        // Only a request for the manifest itself counts toward Docker Hub's limit.
+        if image.digest.is_none()
+            && let Some(tag) = &image.tag
+        {
+            match repository.digest_of(tag).await.map_err(|error| PullError::of(error, image)) {
+                Err(error) if error.failure.is_unavailable => return Err(error),
+                Ok(Some(digest)) => {
+                    if let Some(known) = self.cache.description(&digest) {
+                        return Ok(known);
+                    }
+                }
+                // A response to HEAD has no body, so the next request gets the better error message.
+                _ => {}
+            }
+        }
+
+        let description = Description::download(&repository, image, platform).await?;
+        description.check(image, platform).map_err(|error| PullError::new(Cause::Registry, error))?;
+        self.cache.store_description(&description).map_err(storage)?;
+        Ok(description)
+    }
+
     /// Puts an image in the cache. Dropping the future cancels the downloads.
     ///
     /// # Errors
@@ -254,13 +289,13 @@ impl Puller {
             let description = self.resolve(&pinned, login).await?;
             description.check(image, &read_platform("")?)?;
             progress.pulling(image).await;
-            let lease = Arc::new(Locks::new(&self.cache.dir)?);
-            let (held, layers) = (lease.clone(), description.layers.clone());
-            blocking(move || layers.iter().try_for_each(|(_, diff_id)| held.share(diff_id))).await?;
+
+            let lease = self.lease_layers(&description).await?;
             let downloaded = self.fetch_layers(&pinned, login, &description, progress).await?;
             self.cache.add(&pinned, &description, false).map_err(storage)?;
             Ok(Pulled { description, downloaded, _lease: lease })
         };
+
         pull.await.map_err(|error: PullError| {
             // The layers of a broken download are kept for the next attempt.
             if !error.failure.is_unavailable {
@@ -268,6 +303,15 @@ impl Puller {
             }
             self.advise(&pinned, error)
         })
+    }
+
+    /// Keeps an image's layers from being removed until the result is dropped.
+    async fn lease_layers(&self, description: &Description) -> Result<Arc<Locks>> {
+        let lease = Arc::new(Locks::new(&self.cache.dir)?);
+        let held = lease.clone();
+        let layers = description.layers.clone();
+        blocking(move || layers.iter().try_for_each(|(_, diff_id)| held.share(diff_id))).await?;
+        Ok(lease)
     }
 
     /// Downloads and extracts the layers that the cache lacks. Returns `false` if there were none.
@@ -278,13 +322,8 @@ impl Puller {
         description: &Description,
         progress: &Progress,
     ) -> Result<bool> {
-        let (layers, mut seen, mut missing) = (self.cache.layers()?, BTreeSet::new(), Vec::new());
-        for layer @ (blob, diff_id) in description.layers.iter().filter(|(_, diff_id)| seen.insert(diff_id)) {
-            self.cache.restore_owners(diff_id).map_err(storage)?;
-            let exists = layers.get(diff_id).is_some();
-            progress.step(&short(&blob.digest), if exists { "Already exists" } else { "Pulling fs layer" }).await;
-            missing.extend((!exists).then_some(layer));
-        }
+        let layers = self.cache.layers()?;
+        let missing = &self.missing_layers(description, progress).await?;
         if missing.is_empty() {
             return Ok(false);
         }
@@ -292,27 +331,66 @@ impl Puller {
         if description.download_size() > limit {
             return Err(too_large(limit).into());
         }
-        let missing = &missing;
-        let fetch_all = |repository: Repository| async move {
-            // A layer is retried for a while, which would be wasted on a mirror that is down.
-            repository.reach().await.map_err(|error| PullError::of(error, image))?;
 
-            let fetches = missing.iter().map(|layer| self.fetch_layer(&repository, image, layer, limit, progress));
-            stream::iter(fetches).buffer_unordered(PARALLEL_LAYERS).try_collect::<()>().await
-        };
+        let fetch_all = |repository| self.fetch_from(repository, image, missing, limit, progress);
         let fetch = async { self.remote(&image.domain)?.try_each(image, login, fetch_all).await };
         let fetched = unless_just_refused(&self.failed_downloads, image, login, fetch).await;
-        fetched.map_err(|mut error| {
+
+        if let Err(mut error) = fetched {
             let [with_owners, _] = self.cache.all_layers();
             let is_unreadable = |diff_id| with_owners.get(diff_id).is_some() && layers.get(diff_id).is_none();
             if missing.iter().any(|(_, diff_id)| is_unreadable(diff_id)) {
                 error.failure.error.message +=
                     ". The cached copy needs subordinate user IDs, which you no longer have; see `swarmlab doctor`";
             }
-            error
-        })?;
+            return Err(error);
+        }
+
         self.cache.make_room(limit, [description])?;
         Ok(true)
+    }
+
+    /// Reports whether each distinct layer is cached, and returns the blobs and diff IDs of those that aren't.
+    async fn missing_layers<'a>(
+        &self,
+        description: &'a Description,
+        progress: &Progress,
+    ) -> Result<Vec<&'a (Descriptor, String)>> {
+        let cached = self.cache.layers()?;
+        let mut seen = BTreeSet::new();
+        let mut missing = Vec::new();
+
+        for layer in &description.layers {
+            let (blob, diff_id) = layer;
+            if !seen.insert(diff_id) {
+                continue;
+            }
+
+            self.cache.restore_owners(diff_id).map_err(storage)?;
+            if cached.get(diff_id).is_some() {
+                progress.step(&short(&blob.digest), "Already exists").await;
+            } else {
+                progress.step(&short(&blob.digest), "Pulling fs layer").await;
+                missing.push(layer);
+            }
+        }
+        Ok(missing)
+    }
+
+    /// Fetches layers from one registry or mirror, several at a time.
+    async fn fetch_from(
+        &self,
+        repository: Repository,
+        image: &ImageReference,
+        layers: &[&(Descriptor, String)],
+        max_bytes: u64,
+        progress: &Progress,
+    ) -> Result<()> {
+        // A layer is retried for a while, which would be wasted on a mirror that is down.
+        repository.reach().await.map_err(|error| PullError::of(error, image))?;
+
+        let fetches = layers.iter().map(|layer| self.fetch_layer(&repository, image, layer, max_bytes, progress));
+        stream::iter(fetches).buffer_unordered(PARALLEL_LAYERS).try_collect::<()>().await
     }
 
     async fn fetch_layer(
@@ -323,21 +401,28 @@ impl Puller {
         max_bytes: u64,
         progress: &Progress,
     ) -> Result<()> {
-        let (name, mut turn) = (short(&blob.digest), Locks::new(&self.cache.dir)?);
+        let name = short(&blob.digest);
+        let mut turn = Locks::new(&self.cache.dir)?;
         if !turn.try_take(&format!("download {diff_id}")) {
             progress.step(&name, "Waiting").await;
             turn = self.lock(format!("download {diff_id}")).await?;
         }
+
+        // Whoever held the lock may have downloaded the layer.
         if self.cache.layers()?.get(diff_id).is_none() {
             let scratch = self.cache.scratch().map_err(storage)?;
-            let (path, bar) = (scratch.path.join("blob"), progress.bar(&name, "Downloading", blob.size));
+            let path = scratch.path.join("blob");
+            let bar = progress.bar(&name, "Downloading", blob.size);
             repository.blob(blob, &path, &bar).await.map_err(|error| PullError::of(error, image))?;
+
             progress.step(&name, "Extracting").await;
-            let (layers, diff_id) = (self.cache.layers_dir(), diff_id.clone());
+            let layers = self.cache.layers_dir();
+            let diff_id = diff_id.clone();
             let extracted = blocking(move || {
                 let input = File::open(&path).map_err(io_error("read", &path))?;
                 let job = Job::Extract { layers, scratch: scratch.path.clone(), diff_id, max_bytes };
                 let result = job.run(input.into(), Stdio::null());
+                // This thread owns the lock and the directory, because it continues if the pull is canceled.
                 drop((turn, scratch));
                 result
             });
@@ -346,6 +431,7 @@ impl Puller {
                 PullError::new(cause, failed(format_args!("failed to extract layer {}: {error}", blob.digest)))
             })?;
         }
+
         progress.step(&name, "Pull complete").await;
         Ok(())
     }
@@ -423,6 +509,11 @@ impl Cache {
         }
         Ok(())
     }
+}
+
+fn not_allowed(registry: &str) -> PullError {
+    let path = Settings::path();
+    unavailable(format!("labs may pull from {registry} only if it is in the list `allow` in {}", path.display()))
 }
 
 fn unavailable(why: String) -> PullError {

@@ -44,6 +44,18 @@ pub(crate) struct Settings {
     offline: bool,
 }
 
+/// Why the settings file is invalid.
+#[derive(Debug, thiserror::Error)]
+enum ParseError {
+    #[error("the file is larger than {} KiB", MAX_FILE_BYTES >> 10)]
+    TooLarge,
+    #[error("the file isn't UTF-8; save it with that encoding")]
+    Encoding(#[from] std::str::Utf8Error),
+    /// The line itself isn't quoted, because a node can see this message.
+    #[error("line {line}: {}", source.message())]
+    Toml { line: usize, source: toml::de::Error },
+}
+
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "String")]
 struct Url(String);
@@ -62,20 +74,24 @@ impl TryFrom<String> for Url {
 #[serde(try_from = "String")]
 struct Size(u64);
 
+#[derive(Debug, thiserror::Error)]
+#[error("expected a whole number of MB or GB, such as \"20GB\"")]
+struct InvalidSize;
+
 impl TryFrom<String> for Size {
-    type Error = &'static str;
+    type Error = InvalidSize;
 
     fn try_from(text: String) -> std::result::Result<Self, Self::Error> {
         let text = text.trim().to_uppercase();
         let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
         let factor = match unit.trim() {
-            "KB" => Some(1_000),
-            "MB" => Some(1_000_000),
-            "GB" => Some(1_000_000_000),
-            _ => None,
+            "KB" => 1_000,
+            "MB" => 1_000_000,
+            "GB" => 1_000_000_000,
+            _ => return Err(InvalidSize),
         };
-        let bytes = number.parse::<u64>().ok().zip(factor).and_then(|(number, factor)| number.checked_mul(factor));
-        bytes.map(Self).ok_or("expected a whole number of MB or GB, such as \"20GB\"")
+        let number: u64 = number.parse().map_err(|_| InvalidSize)?;
+        number.checked_mul(factor).map(Self).ok_or(InvalidSize)
     }
 }
 
@@ -94,7 +110,8 @@ impl Settings {
 
     /// Reads the settings file, which may be missing.
     pub fn read() -> Result<Self> {
-        let (path, mut bytes) = (Self::path(), Vec::new());
+        let path = Self::path();
+        let mut bytes = Vec::new();
         match File::open(&path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("read", &path)(error)),
             _ => Self::parse(&bytes)
@@ -102,16 +119,15 @@ impl Settings {
         }
     }
 
-    fn parse(bytes: &[u8]) -> std::result::Result<Self, String> {
+    fn parse(bytes: &[u8]) -> std::result::Result<Self, ParseError> {
         if bytes.len() as u64 > MAX_FILE_BYTES {
-            return Err(format!("the file is larger than {} KiB", MAX_FILE_BYTES >> 10));
+            return Err(ParseError::TooLarge);
         }
-        let text = std::str::from_utf8(bytes).map_err(|_| "the file isn't UTF-8; save it with that encoding")?;
-        let text = text.trim_start_matches('\u{feff}');
-        // The line itself isn't quoted, because a node can see this message.
-        toml::from_str(text).map_err(|error: toml::de::Error| {
-            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            format!("line {}: {}", before.matches('\n').count() + 1, error.message())
+
+        let text = std::str::from_utf8(bytes)?.trim_start_matches('\u{feff}');
+        toml::from_str(text).map_err(|source: toml::de::Error| {
+            let before = source.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            ParseError::Toml { line: before.matches('\n').count() + 1, source }
         })
     }
 
@@ -176,7 +192,7 @@ mod tests {
             (b"\xff\xfea\0", "the file isn't UTF-8"),
         ];
         for (text, expected) in cases {
-            let message = Settings::parse(text).unwrap_err();
+            let message = Settings::parse(text).unwrap_err().to_string();
             assert!(message.starts_with(expected), "{message}");
         }
     }

@@ -5,12 +5,14 @@
 //! container engine, `this_node` serves the API's swarm requests, and `serve` owns the API's sockets.
 
 mod bounded_log;
+mod compat;
+mod error;
 mod serve;
 mod tasks;
 mod this_node;
 
 use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::PermissionsExt;
@@ -32,6 +34,8 @@ use tracing::{error, info};
 use tracing_subscriber::EnvFilter;
 
 use crate::bounded_log::BoundedLog;
+pub use crate::compat::clear_network;
+use crate::error::DaemonError;
 pub use crate::tasks::checkpoint::CHECKPOINT;
 use crate::tasks::{EngineTasks, checkpoint};
 use crate::this_node::ThisNode;
@@ -127,18 +131,25 @@ struct ConfigFile {
 /// to that directory.
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
-    let [flag, path] = &args[..] else { return usage() };
-    if flag == "--checkpoint" {
-        let written = checkpoint::write(Path::new(path)).inspect_err(|error| eprintln!("{path}: {error}"));
-        return written.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    match &args[..] {
+        [flag, path] if flag == "--config" => run_daemon(Path::new(path)),
+        [flag, path] if flag == "--checkpoint" => write_checkpoint(Path::new(path)),
+        _ => usage(),
     }
-    if flag != "--config" {
-        return usage();
-    }
+}
+
+fn write_checkpoint(state_dir: &Path) -> ExitCode {
+    let Err(error) = checkpoint::write(state_dir) else { return ExitCode::SUCCESS };
+    eprintln!("{}: {error}", state_dir.display());
+    ExitCode::FAILURE
+}
+
+fn run_daemon(config_path: &Path) -> ExitCode {
     let filter = EnvFilter::try_from_env(LOG_FILTER).unwrap_or_else(|_| EnvFilter::new("info"));
     let Ok(log) = BoundedLog::of_stderr() else { return ExitCode::FAILURE };
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(Mutex::new(log)).with_ansi(false).init();
-    match read_config(Path::new(path)).and_then(run) {
+
+    match read_config(config_path).and_then(run) {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => {
             error!("{reason}");
@@ -152,12 +163,12 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
-fn read_config(path: &Path) -> Result<ConfigFile, String> {
-    let text = fs::read_to_string(path).map_err(|error| format!("failed to read {}: {error}", path.display()))?;
-    serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
+fn read_config(path: &Path) -> Result<ConfigFile, DaemonError> {
+    let text = fs::read_to_string(path).map_err(|source| DaemonError::ReadConfig { path: path.into(), source })?;
+    serde_json::from_str(&text).map_err(|source| DaemonError::ParseConfig { path: path.into(), source })
 }
 
-fn run(config: ConfigFile) -> Result<(), String> {
+fn run(config: ConfigFile) -> Result<(), DaemonError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(POLLS_PER_IO_CHECK)
@@ -165,76 +176,67 @@ fn run(config: ConfigFile) -> Result<(), String> {
         .thread_keep_alive(THREAD_KEEP_ALIVE)
         .thread_stack_size(BLOCKING_STACK_BYTES)
         .build()
-        .map_err(|error| format!("failed to start the event loop: {error}"))?;
+        .map_err(DaemonError::EventLoop)?;
+
     let result = runtime.block_on(serve_node(config));
     // Don't let in-flight requests delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
 }
 
-async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFile) -> Result<(), String> {
-    let mut terminate =
-        signal(SignalKind::terminate()).map_err(|error| format!("failed to handle SIGTERM: {error}"))?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| format!("failed to handle SIGINT: {error}"))?;
+async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFile) -> Result<(), DaemonError> {
+    let mut terminate = signal(SignalKind::terminate()).map_err(|error| DaemonError::Signal("SIGTERM", error))?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| DaemonError::Signal("SIGINT", error))?;
     let inherited = config.listener.map(take_listener).transpose()?;
-    let cgroups = match config.cgroup_parent.clone() {
-        Some(parent) => CgroupMode::Enforce { parent },
-        None => CgroupMode::Ignore,
-    };
-    let shim_exe = PathBuf::from("/proc/self/exe");
-    let options = Options { shim_exe, cgroups, host: Host::from_environment() };
+
+    // Start the container engine.
     let opened = std::time::SystemTime::now();
-    let runner = EngineTasks::open(&config.state_dir, options, config.node_name.clone()).await;
-    let runner = Arc::new(runner.map_err(|error| error.to_string())?);
-    let engine = runner.engine().clone();
-
-    let offer = Offer::read(&config.labels, &config.node_generic_resources)
-        .map_err(|error| format!("invalid daemon configuration: {error}"))?;
-    if let Some(max) = max_containers {
-        engine.set_max_containers(max);
-    }
-    engine.set_offer(offer);
-    engine.set_registries(Registries::new(config.insecure_registries.clone()).reaching(registries));
-
-    let restores = config.state_dir.join(CHECKPOINT).is_dir();
-    // Containers may mount the API socket, so the socket must exist before they are restarted.
-    let early_listener = restores.then(|| listen(&config.socket)).transpose()?;
-    if restores {
-        let restored = checkpoint::restore(&runner, &config.state_dir, opened).await;
-        restored.map_err(|error| format!("failed to restore the checkpoint: {error}"))?;
+    let runner = open_engine(&config, registries, max_containers).await?;
+    let has_checkpoint = config.state_dir.join(CHECKPOINT).is_dir();
+    let mut early_listener = None;
+    if has_checkpoint {
+        // Containers may mount the API socket, so the socket must exist before they are restarted.
+        early_listener = Some(listen(&config.socket)?);
+        checkpoint::restore(&runner, &config.state_dir, opened).await.map_err(DaemonError::Checkpoint)?;
     }
 
+    // Start the swarm node.
     let node = NodeOptions {
         advertise_addr: config.advertise_addr,
         listen_addr: config.listen_addr,
         tick: config.election_timeout_ms.map_or(TICK, tick),
         ..NodeOptions::new(config.state_dir.clone(), runner.clone())
     };
-    let (handle, mut running) = core::start(node).map_err(|error| error.to_string())?;
+    let (handle, mut running) = core::start(node)?;
     runner.set_node(handle.clone());
     // Don't wait for a leader after restoring a checkpoint, because the cluster may not have had a leader when the
     // checkpoint was taken. Only the process that started this daemon knows whether to expect a leader.
-    handle.wait_for_leader(if restores { Duration::ZERO } else { LEADER_TIMEOUT }).await;
+    handle.wait_for_leader(if has_checkpoint { Duration::ZERO } else { LEADER_TIMEOUT }).await;
+
+    // Open the API.
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
+    let engine = runner.engine().clone();
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
     if let Some(addr) = config.metrics_addr {
-        serve::metrics(addr, &api).await.map_err(|error| format!("failed to serve metrics on {addr}: {error}"))?;
+        serve::metrics(addr, &api).await.map_err(|source| DaemonError::Metrics { addr, source })?;
     }
-    let listener = early_listener.map_or_else(|| listen(&config.socket), Ok)?;
+    let listener = match early_listener {
+        Some(listener) => listener,
+        None => listen(&config.socket)?,
+    };
     info!("node {} is serving the API on {}", config.node_name, config.socket.display());
     signal_ready();
     tokio::spawn(trim_memory());
 
     let outcome = tokio::select! {
-        served = serve::api(listener, api.clone()) => {
-            served.map_err(|error| format!("the API socket failed: {error}"))
-        }
-        served = serve_if_any(inherited, api) => served.map_err(|error| format!("the inherited API socket failed: {error}")),
+        served = serve::api(listener, api.clone()) => served.map_err(DaemonError::Api),
+        served = serve_if_any(inherited, api) => served.map_err(DaemonError::InheritedApi),
         // After a panic in the event loop, only a new daemon can serve the swarm.
-        _ = &mut running => return Err("the swarm's event loop has crashed".to_owned()),
+        _ = &mut running => return Err(DaemonError::NodeCrashed),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
+
     info!("node {} is shutting down; its containers keep running", config.node_name);
     handle.shutdown().await;
     let _ = running.await;
@@ -242,17 +244,28 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
     outcome
 }
 
-/// Removes the network configuration that the daemon for `state_dir` left in this process's network namespace. Call it
-/// only after that daemon's containers have exited. This cleanup is needed in the host machine's namespace, whereas a
-/// sandbox's network disappears on its own.
-///
-/// # Errors
-///
-/// Returns the reason if something couldn't be removed.
-pub fn clear_network(state_dir: &Path) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("failed to start the event loop: {error}"))?;
-    runtime.block_on(container_engine::clear_network(state_dir)).map_err(|error| error.to_string())
+/// Opens the container engine and applies the configuration to it.
+async fn open_engine(
+    config: &DaemonConfig,
+    registries: Outside,
+    max_containers: Option<u32>,
+) -> Result<Arc<EngineTasks>, DaemonError> {
+    let cgroups = match config.cgroup_parent.clone() {
+        Some(parent) => CgroupMode::Enforce { parent },
+        None => CgroupMode::Ignore,
+    };
+    let options = Options { shim_exe: PathBuf::from("/proc/self/exe"), cgroups, host: Host::from_environment() };
+    let runner = EngineTasks::open(&config.state_dir, options, config.node_name.clone()).await?;
+
+    let engine = runner.engine();
+    let offer = Offer::read(&config.labels, &config.node_generic_resources)
+        .map_err(|error| DaemonError::InvalidOffer(error.into()))?;
+    if let Some(max) = max_containers {
+        engine.set_max_containers(max);
+    }
+    engine.set_offer(offer);
+    engine.set_registries(Registries::new(config.insecure_registries.clone()).reaching(registries));
+    Ok(Arc::new(runner))
 }
 
 /// Returns the length of a Raft tick: a tenth of the given election timeout, as with Docker's settings. The heartbeat
@@ -273,36 +286,37 @@ async fn trim_memory() {
 }
 
 /// Serves the API on `listener`. Never completes if `listener` is `None`.
-async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>) -> std::io::Result<()> {
+async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>) -> io::Result<()> {
     match listener {
         Some(listener) => serve::api(listener, api).await,
         None => std::future::pending().await,
     }
 }
 
-fn take_listener(fd: RawFd) -> Result<UnixListener, String> {
+fn take_listener(fd: RawFd) -> Result<UnixListener, DaemonError> {
     if fd <= 2 {
-        return Err(format!("invalid daemon configuration: listener must be a file descriptor above 2, not {fd}"));
+        return Err(DaemonError::InvalidListener(fd));
     }
+
     // SAFETY: the parent process opened this descriptor for the daemon, and nothing else in this process uses it.
     let listener = std::os::unix::net::UnixListener::from(unsafe { OwnedFd::from_raw_fd(fd) });
     let close_on_exec = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
-    nix::fcntl::fcntl(&listener, close_on_exec)
-        .map_err(std::io::Error::from)
-        .and_then(|_| listener.set_nonblocking(true))
-        .and_then(|()| UnixListener::from_std(listener))
-        .map_err(|error| format!("failed to use inherited socket {fd}: {error}"))
+    let failed = |source| DaemonError::InheritSocket { fd, source };
+    nix::fcntl::fcntl(&listener, close_on_exec).map_err(|errno| failed(errno.into()))?;
+    listener.set_nonblocking(true).map_err(failed)?;
+    UnixListener::from_std(listener).map_err(failed)
 }
 
-fn listen(socket: &Path) -> Result<UnixListener, String> {
-    let failed = |error: std::io::Error| format!("failed to listen on {}: {error}", socket.display());
+fn listen(socket: &Path) -> Result<UnixListener, DaemonError> {
+    let failed = |source| DaemonError::Listen { path: socket.into(), source };
     match fs::remove_file(socket) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
     }
     if let Some(dir) = socket.parent() {
         fs::create_dir_all(dir).map_err(failed)?;
     }
+
     let listener = UnixListener::bind(socket).map_err(failed)?;
     fs::set_permissions(socket, fs::Permissions::from_mode(0o660)).map_err(failed)?;
     Ok(listener)

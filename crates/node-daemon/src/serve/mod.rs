@@ -17,7 +17,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::{TcpListener, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 
 /// The maximum number of metrics connections served concurrently. Further clients wait.
@@ -48,6 +48,7 @@ async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
 }
 
 async fn connection(stream: UnixStream, api: Arc<Api>) {
+    // Handlers can ask whether the client has yet to read some of their output.
     let file = stream.as_raw_fd();
     let unread = Unread(Arc::new(move || {
         let mut bytes: nix::libc::c_int = 0;
@@ -59,6 +60,7 @@ async fn connection(stream: UnixStream, api: Arc<Api>) {
         request.extensions_mut().insert(unread.clone());
         engine_api::answer(api.clone(), request).map(Ok::<_, Infallible>)
     });
+
     let served = http1::Builder::new()
         // Clients may half-close and keep reading, as `docker attach` does when its stdin ends.
         .half_close(true)
@@ -75,6 +77,7 @@ pub async fn metrics(addr: SocketAddr, api: &Arc<Api>) -> std::io::Result<()> {
     let listener = TcpListener::bind(addr).await?;
     let metrics = Arc::new(Metrics::of(api).map_err(std::io::Error::other)?);
     let permits = Arc::new(Semaphore::new(METRICS_CLIENTS));
+
     tokio::spawn(async move {
         loop {
             let Ok(permit) = permits.clone().acquire_owned().await else { return };
@@ -85,17 +88,21 @@ pub async fn metrics(addr: SocketAddr, api: &Arc<Api>) -> std::io::Result<()> {
                     Err(error) => return tracing::error!("stopped serving metrics: {error}"),
                 },
             };
+
             let metrics = metrics.clone();
             tokio::spawn(async move {
-                let service = service_fn(move |request: Request<Incoming>| {
-                    let metrics = metrics.clone();
-                    async move { Ok::<_, Infallible>(metrics.answer(request.uri().path()).await) }
-                });
-                // Close the connection after one response, so that other clients get a turn.
-                let _ = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
+                metrics_connection(stream, &metrics).await;
                 drop(permit);
             });
         }
     });
     Ok(())
+}
+
+async fn metrics_connection(stream: TcpStream, metrics: &Metrics) {
+    let service = service_fn(|request: Request<Incoming>| async move {
+        Ok::<_, Infallible>(metrics.answer(request.uri().path()).await)
+    });
+    // Close the connection after one response, so that other clients get a turn.
+    let _ = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
 }

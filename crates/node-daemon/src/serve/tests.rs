@@ -66,7 +66,9 @@ impl Node {
             request = request.header("Content-Type", content_type);
         }
         let answer = sender.send_request(request.body(Full::<bytes::Bytes>::from(body.into())).unwrap()).await.unwrap();
-        let (status, headers) = (answer.status(), answer.headers().clone());
+
+        let status = answer.status();
+        let headers = answer.headers().clone();
         let body = answer.into_body().collect().await.unwrap().to_bytes();
         Answer { status, headers, body: String::from_utf8(body.to_vec()).unwrap() }
     }
@@ -115,6 +117,7 @@ async fn bad_bodies_are_refused_and_nothing_changes() {
     let node = Node::start().await;
     let path = "/containers/create?name=bad";
     let bad = async |content_type: &str, body: Vec<u8>| node.send(Method::POST, path, content_type, body).await;
+
     assert_eq!(bad("application/json", b"{".to_vec()).await.status, 400);
     assert_eq!(bad("application/json", Vec::new()).await.message(), "invalid JSON: got EOF while reading request body");
     assert_eq!(
@@ -126,6 +129,7 @@ async fn bad_bodies_are_refused_and_nothing_changes() {
         wrong.message(),
         "json: cannot unmarshal number into Go struct field ContainerCreateConfig.Image of type string"
     );
+
     let oversized = vec![b' '; docker_api::limits::MAX_JSON_BODY + 1];
     assert_eq!(bad("application/json", oversized).await.status, 413);
     assert_eq!(node.get("/containers/json?all=1").await.json(), json!([]));

@@ -15,9 +15,11 @@ use overlay_network::IngressLink;
 use overlay_network::rules::IngressRules;
 use swarm_node::core::{NodeErrorKind, NodeHandle};
 use swarm_node::networking::{Gateway, GatewayFuture, Networking, task_networks};
-use swarm_node::runner::TaskInputs;
+use swarm_node::runner::{RunnerError, TaskInputs};
 use swarm_types::{JoiningContainer, NetworkId, SwarmAttachment, Task, TaskId};
 use tokio::sync::watch;
+
+use super::refused;
 
 /// How long to wait for an attachment task from the managers, as in Docker.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -41,12 +43,12 @@ impl Attachments {
     }
 
     /// Records an attachment task and returns its container ID. Returns `None` for a regular task.
-    pub fn arrived(&self, task: &Task, inputs: &TaskInputs) -> std::result::Result<Option<String>, String> {
+    pub fn arrived(&self, task: &Task, inputs: &TaskInputs) -> std::result::Result<Option<String>, RunnerError> {
         let Some(attachment) = &task.spec.attachment else { return Ok(None) };
         let container = attachment.container_id.clone();
-        let networks = task_networks(task, &inputs.networks)?;
+        let networks = task_networks(task, &inputs.networks).map_err(refused)?;
         let [network] = <[SwarmAttachment; 1]>::try_from(networks.swarm)
-            .map_err(|_| "an attachment must have exactly one network".to_owned())?;
+            .map_err(|_| refused("an attachment must have exactly one network"))?;
         self.tasks.send_modify(|tasks| drop(tasks.insert(task.id, (container.clone(), network))));
         Ok(Some(container))
     }
@@ -86,6 +88,7 @@ impl Attachments {
         if node.swarm_info().await.node_id.is_none() {
             return Err(unknown());
         }
+
         let task = node.attach_network(network, container, addresses).await.map_err(|error| {
             let kind = match error.kind {
                 NodeErrorKind::NotFound => return unknown(),
@@ -95,6 +98,7 @@ impl Attachments {
             };
             Error::new(kind, error.message)
         })?;
+
         match self.wait(task).await {
             Ok(attachment) => Ok((attachment, task.to_string())),
             Err(error) => {

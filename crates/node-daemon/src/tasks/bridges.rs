@@ -9,12 +9,17 @@ use swarm_types::{Network, Task};
 /// Returns the swarm-scoped bridge networks of a task, each with the service's aliases on it.
 pub(super) fn of<'a>(task: &'a Task, inputs: &'a TaskInputs) -> Vec<(&'a Network, &'a [String])> {
     let is_bridge = |network: &Network| network.spec.driver.as_ref().is_some_and(|driver| driver.name == "bridge");
-    let find =
-        |id| inputs.networks.iter().find(|network| network.id == id && is_bridge(network) && !network.is_predefined());
-    task.networks
-        .iter()
-        .filter_map(|attachment| Some((&**find(attachment.network_id)?, &*attachment.aliases)))
-        .collect()
+
+    let mut bridges = Vec::new();
+    for attachment in &task.networks {
+        if let Some(network) = inputs.networks.iter().find(|network| network.id == attachment.network_id)
+            && is_bridge(network)
+            && !network.is_predefined()
+        {
+            bridges.push((network.as_ref(), attachment.aliases.as_slice()));
+        }
+    }
+    bridges
 }
 
 /// Creates the instances that don't exist yet, and returns the container's attachments to all of them.

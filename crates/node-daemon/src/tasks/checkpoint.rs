@@ -21,7 +21,10 @@ pub const CHECKPOINT: &str = "checkpoint";
 pub fn write(state_dir: &Path) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
     fs::DirBuilder::new().mode(0o700).recursive(true).create(&checkpoint)?;
-    files::folder(state_dir).filter(|files| files.exists()).map_or(Ok(()), |files| copy_into(&files, &checkpoint))
+    match files::folder(state_dir) {
+        Some(files) if files.exists() => copy_into(&files, &checkpoint),
+        _ => Ok(()),
+    }
 }
 
 /// Restarts the containers that were running at the checkpoint, and deletes the checkpoint. When the container runtime
@@ -29,16 +32,17 @@ pub fn write(state_dir: &Path) -> io::Result<()> {
 /// recognized by an exit time at or after `opened`.
 pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
-    tasks.files.as_deref().map_or(Ok(()), |files| copy_into(&checkpoint, files))?;
+    if let Some(files) = &tasks.files {
+        copy_into(&checkpoint, files)?;
+    }
     fs::remove_dir_all(&checkpoint)?;
+
     let opened = i64::try_from(opened.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
     let all = tasks.engine.runtime().list().into_iter();
     let interrupted =
         all.filter(|container| container.state.status == Status::Exited && container.state.finished_at >= Some(opened));
-    futures_util::future::join_all(
-        interrupted.map(|container| restart(tasks, container.id, container.healthcheck.is_some())),
-    )
-    .await;
+    let restarts = interrupted.map(|container| restart(tasks, container.id, container.healthcheck.is_some()));
+    futures_util::future::join_all(restarts).await;
     Ok(())
 }
 
@@ -47,6 +51,7 @@ async fn restart(tasks: &EngineTasks, id: ContainerId, has_health_check: bool) {
     let Ok(mut state) = started.inspect_err(|error| tracing::warn!(container = %id, "restart failed: {error}")) else {
         return;
     };
+
     let networking = tasks.networking().clone();
     // Add the container to the load balancer here. The agent won't do it, because it already considers the task
     // running.
@@ -63,7 +68,8 @@ fn copy_into(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (metadata, target) = (entry.metadata()?, to.join(entry.file_name()));
+        let metadata = entry.metadata()?;
+        let target = to.join(entry.file_name());
         if metadata.is_dir() {
             copy_into(&entry.path(), &target)?;
         } else {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use swarm_manager::task_template::TaskContext;
 use swarm_node::networking::TaskNetworks;
 use swarm_node::runner::RunnerError;
-use swarm_types::{GenericResource, Mount, MountKind, PortConfig, PublishMode, Task};
+use swarm_types::{GenericResource, Mount, MountKind, PublishMode, Task};
 
 use super::{failed, refused};
 
@@ -25,17 +25,8 @@ pub(super) fn container(
     lab_node: Option<&str>,
 ) -> Result<CreateContainer, RunnerError> {
     let spec = &task.spec.container;
-    let expand = |what: &str, text: &str| {
-        context.expand(text).map_err(|error| refused(format!("expanding {what} failed: {error}")))
-    };
-    let mut mounts = spec.mounts.clone();
-    for mount in &mut mounts {
-        mount.source = expand("mount", &mount.source)?;
-        mount.target = expand("mount", &mount.target)?;
-        if let Some(reason) = mount_error(mount) {
-            return Err(refused(reason));
-        }
-    }
+    let mounts = mounts(task, context)?;
+
     let no_new_privileges = spec.privileges_json.as_deref().is_some_and(|text| {
         serde_json::from_str::<Value>(text).is_ok_and(|value| value["NoNewPrivileges"] == Value::Bool(true))
     });
@@ -44,6 +35,7 @@ pub(super) fn container(
     // An empty value means that the image's default applies.
     let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let list = |list: &Vec<String>| Some(list.clone()).filter(|list| !list.is_empty());
+
     let config = ContainerConfig {
         image: spec.image.clone(),
         entrypoint: list(&spec.command),
@@ -52,7 +44,7 @@ pub(super) fn container(
         user: text(&spec.user),
         groups: spec.groups.clone(),
         working_dir: text(&spec.dir),
-        hostname: text(&expand("hostname", &spec.hostname)?),
+        hostname: text(&expand(context, "hostname", &spec.hostname)?),
         labels: labels(task),
         tty: spec.tty,
         open_stdin: spec.open_stdin,
@@ -74,6 +66,7 @@ pub(super) fn container(
         oom_score_adj: Some(i32::try_from(spec.oom_score_adj).unwrap_or(i32::MAX)).filter(|score| *score != 0),
         ..ContainerConfig::default()
     };
+
     let network = networks.local.unwrap_or_else(|| "bridge".to_owned());
     Ok(CreateContainer {
         config,
@@ -87,6 +80,24 @@ pub(super) fn container(
         host_json: swap_json(task),
         ..CreateContainer::default()
     })
+}
+
+/// Expands the template in a field of the spec. `what` names the field in an error.
+fn expand(context: &TaskContext, what: &str, template: &str) -> Result<String, RunnerError> {
+    context.expand(template).map_err(|error| refused(format!("expanding {what} failed: {error}")))
+}
+
+/// Returns the task's mounts, expanded and checked.
+fn mounts(task: &Task, context: &TaskContext) -> Result<Vec<Mount>, RunnerError> {
+    let mut mounts = task.spec.container.mounts.clone();
+    for mount in &mut mounts {
+        mount.source = expand(context, "mount", &mount.source)?;
+        mount.target = expand(context, "mount", &mount.target)?;
+        if let Some(reason) = mount_error(mount) {
+            return Err(refused(reason));
+        }
+    }
+    Ok(mounts)
 }
 
 /// Returns Docker's error message if a task's mount is invalid. Mounts are checked before the container is created.
@@ -104,10 +115,12 @@ fn mount_error(Mount { kind, source, target, .. }: &Mount) -> Option<String> {
 }
 
 fn variables(task: &Task, context: &TaskContext, lab_node: Option<&str>) -> Result<Vec<String>, RunnerError> {
-    let expand = |entry: &String| {
-        context.expand_variable(entry).map_err(|error| refused(format!("expanding env {entry:?} failed: {error}")))
-    };
-    let mut all = task.spec.container.env.iter().map(expand).collect::<Result<Vec<_>, _>>()?;
+    let mut all = Vec::new();
+    for entry in &task.spec.container.env {
+        let expanded = context.expand_variable(entry);
+        all.push(expanded.map_err(|error| refused(format!("expanding env {entry:?} failed: {error}")))?);
+    }
+
     all.extend(environment(&task.assigned_resources));
     if let Some(node) = lab_node {
         all.push(format!("SWARMLAB_TASK_SLOT={}", context.slot()));
@@ -181,7 +194,8 @@ pub(super) fn network_options(task: &Task) -> NetworkOptions {
 
 fn resources(task: &Task) -> Resources {
     let all = task.spec.resources.clone().unwrap_or_default();
-    let (limits, reserved) = (all.limits.unwrap_or_default(), all.reservations.unwrap_or_default());
+    let limits = all.limits.unwrap_or_default();
+    let reserved = all.reservations.unwrap_or_default();
     let some = |value: i64| (value > 0).then_some(value);
     Resources {
         memory: some(limits.memory_bytes),
@@ -208,13 +222,14 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
 /// Returns the ports that the service publishes in host mode.
 fn host_ports(task: &Task) -> Vec<DesiredPort> {
     let ports = task.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
-    let on_node = ports.filter(|port| port.publish_mode == PublishMode::Host);
-    let port_binding = |port: &PortConfig| {
-        let target = Port { number: port.target_port, protocol: port.protocol };
-        let host_ports = (port.published_port, port.published_port);
-        (port.target_port > 0).then_some(DesiredPort { port: target, host_ip: None, host_ports })
-    };
-    on_node.filter_map(port_binding).collect()
+    ports
+        .filter(|port| port.publish_mode == PublishMode::Host && port.target_port > 0)
+        .map(|port| DesiredPort {
+            port: Port { number: port.target_port, protocol: port.protocol },
+            host_ip: None,
+            host_ports: (port.published_port, port.published_port),
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -43,36 +43,11 @@ pub(super) fn write(
     context: &TaskContext,
     folder: Option<&Path>,
 ) -> Result<Vec<config::Mount>, RunnerError> {
-    let spec = &task.spec.container;
-    let mut wanted: Vec<(String, &FileTarget, Cow<'_, [u8]>)> = Vec::new();
-    // Files without templating are borrowed instead of copied.
-    let render = |kind: &str, id: &dyn Display, data, templating: Option<&Driver>| match templating {
-        None => Ok(Cow::Borrowed(data)),
-        Some(driver) => {
-            let content = context.content(data, driver, spec, &inputs.secrets, &inputs.configs);
-            content.map(Cow::Owned).map_err(|error| {
-                let reason = format!("unable to get {kind} from {kind} store: failed to expand templated {kind} {id}");
-                refused(format!("starting container failed: {reason}: {error}"))
-            })
-        }
-    };
-    for reference in &spec.secrets {
-        let secret = inputs.secrets.iter().find(|secret| secret.id == reference.secret_id);
-        let secret = secret.ok_or_else(|| refused(format!("secret not found: {}", reference.secret_name)))?;
-        let data = render("secret", &secret.id, &secret.spec.data.0, secret.spec.templating.as_ref())?;
-        wanted.push((joined("/run/secrets", &reference.target.name), &reference.target, data));
-    }
-    for reference in &spec.configs {
-        let config = inputs.configs.iter().find(|config| config.id == reference.config_id);
-        let config = config.ok_or_else(|| refused(format!("config not found: {}", reference.config_name)))?;
-        if let Some(target) = &reference.target {
-            let data = render("config", &config.id, &config.spec.data, config.spec.templating.as_ref())?;
-            wanted.push((joined("/", &target.name), target, data));
-        }
-    }
+    let wanted = task_files(task, inputs, context)?;
     if wanted.is_empty() {
         return Ok(Vec::new());
     }
+
     let folder = folder.ok_or_else(|| {
         refused("cannot store secrets and configs in memory: neither /run nor /dev/shm is a writable tmpfs")
     })?;
@@ -80,8 +55,9 @@ pub(super) fn write(
     let failed = |error: std::io::Error| refused(format!("failed to write secrets and configs: {error}"));
     std::fs::create_dir_all(dir).map_err(failed)?;
     std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o700)).map_err(failed)?;
+
     let mut mounts = Vec::new();
-    for (number, (path, target, data)) in wanted.into_iter().enumerate() {
+    for (number, TaskFile { path, target, data }) in wanted.into_iter().enumerate() {
         let file = dir.join(number.to_string());
         std::fs::write(&file, data).map_err(failed)?;
         let mode = if target.mode == 0 { 0o444 } else { target.mode & 0o7777 };
@@ -92,17 +68,69 @@ pub(super) fn write(
     Ok(mounts)
 }
 
+/// A secret or config as the container sees it.
+struct TaskFile<'a> {
+    path: String,
+    target: &'a FileTarget,
+    data: Cow<'a, [u8]>,
+}
+
+/// Looks up a task's secrets and configs, and expands those that are templates.
+fn task_files<'a>(
+    task: &'a Task,
+    inputs: &'a TaskInputs,
+    context: &TaskContext,
+) -> Result<Vec<TaskFile<'a>>, RunnerError> {
+    let spec = &task.spec.container;
+    let expand = |data: &[u8], driver: &Driver| context.content(data, driver, spec, &inputs.secrets, &inputs.configs);
+    let mut files = Vec::new();
+
+    for reference in &spec.secrets {
+        let Some(secret) = inputs.secrets.iter().find(|secret| secret.id == reference.secret_id) else {
+            return Err(refused(format!("secret not found: {}", reference.secret_name)));
+        };
+        let target = &reference.target;
+        let mut data = Cow::Borrowed(&secret.spec.data.0[..]);
+        if let Some(driver) = &secret.spec.templating {
+            data = expand(&data, driver).map_err(|error| template_error("secret", secret.id, error))?.into();
+        }
+        files.push(TaskFile { path: joined("/run/secrets", &target.name), target, data });
+    }
+
+    for reference in &spec.configs {
+        let Some(config) = inputs.configs.iter().find(|config| config.id == reference.config_id) else {
+            return Err(refused(format!("config not found: {}", reference.config_name)));
+        };
+        let Some(target) = &reference.target else { continue };
+        let mut data = Cow::Borrowed(&config.spec.data[..]);
+        if let Some(driver) = &config.spec.templating {
+            data = expand(&data, driver).map_err(|error| template_error("config", config.id, error))?.into();
+        }
+        files.push(TaskFile { path: joined("/", &target.name), target, data });
+    }
+    Ok(files)
+}
+
+fn template_error(kind: &str, id: impl Display, error: impl Display) -> RunnerError {
+    let reason = format!("unable to get {kind} from {kind} store: failed to expand templated {kind} {id}");
+    refused(format!("starting container failed: {reason}: {error}"))
+}
+
+/// Parses a user or group ID, which is root's if it's empty.
+fn parse_owner(text: &str, file_name: &str) -> Result<u32, RunnerError> {
+    if text.is_empty() {
+        return Ok(0);
+    }
+    text.parse().map_err(|_| refused(format!("invalid owner {text:?} for {file_name}: expected a numeric ID")))
+}
+
 fn set_owner(file: &Path, target: &FileTarget) -> Result<(), RunnerError> {
-    let number = |text: &str| match text {
-        "" => Ok(0),
-        text => text
-            .parse::<u32>()
-            .map_err(|_| refused(format!("invalid owner {text:?} for {}: expected a numeric ID", target.name))),
-    };
-    let (uid, gid) = (number(&target.uid)?, number(&target.gid)?);
+    let uid = parse_owner(&target.uid, &target.name)?;
+    let gid = parse_owner(&target.gid, &target.name)?;
     if (uid, gid) == (0, 0) {
         return Ok(());
     }
+
     std::os::unix::fs::chown(file, Some(uid), Some(gid)).map_err(|error| {
         refused(format!(
             "failed to chown {} to {uid}:{gid}: {error} (rootless containers have only one user)",

@@ -7,17 +7,16 @@ mod attachments;
 mod bridges;
 pub mod checkpoint;
 mod container;
+mod events;
 mod files;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use container_engine::single_user_note;
 use container_engine::{Engine, memory_bytes, open_local, processors};
-use container_runtime::{ContainerId, EventKind, HealthStatus, Host, Inspect, Options, State, Status};
-use futures_util::StreamExt;
+use container_runtime::{ContainerId, Host, Inspect, LogLine, LogOptions, Options, State, Status};
+use futures_util::{Stream, StreamExt};
 use image_reference::familiar;
 use registry_client::Login;
 use swarm_manager::task_template::TaskContext;
@@ -28,7 +27,6 @@ use swarm_node::runner::{
     TaskInputs, TaskLogRequest, TaskRunner,
 };
 use swarm_types::{NodeDescription, NodeId, PortConfig, PublishMode, Resources, Task, TaskId, Timestamp};
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;
 
 use attachments::{Attachments, LocalNetworks};
@@ -36,18 +34,8 @@ use attachments::{Attachments, LocalNetworks};
 /// The CPU architecture that the node reports.
 const ARCHITECTURE: &str = std::env::consts::ARCH;
 
-const TASK_LABEL: &str = "com.docker.swarm.task.id";
-
 /// The directory in which network namespaces are bind-mounted to keep them alive, as in Docker.
 const NETNS_DIR: &str = "/var/run/docker/netns";
-
-/// Returns the task that a container runs. Any container can carry a task's label, so the label only decides if the task's
-/// own container is already removed, as after `docker rm --force`.
-fn task_of(engine: &Engine, container: &str, labels: &BTreeMap<String, String>) -> Option<TaskId> {
-    let task = labels.get(TASK_LABEL)?;
-    let is_own = engine.of_task(task).is_none_or(|own| own.as_str() == container);
-    task.parse().ok().filter(|_| is_own)
-}
 
 /// A task runner backed by the container engine.
 #[derive(Clone)]
@@ -76,8 +64,9 @@ impl EngineTasks {
             // Create the network namespaces in the node's user namespace, so that users on the node can enter them.
             users: runtime.host().map(Host::users),
         };
-        let networks =
-            Attachments::new(Networking::start(folders, Arc::new(LocalNetworks(local.clone())), local.dns().clone()));
+        let networking = Networking::start(folders, Arc::new(LocalNetworks(local.clone())), local.dns().clone());
+        let networks = Attachments::new(networking);
+
         let engine = Engine::open(state_dir, runtime, local, networks.clone()).await?;
         let files = files::folder(state_dir);
         Ok(Self { engine, networks, hostname: hostname.into(), files, bridges: Arc::default() })
@@ -103,30 +92,37 @@ impl EngineTasks {
     }
 
     async fn create_container(&self, task: &Task, inputs: &TaskInputs) -> Result<String, RunnerError> {
-        if let Some(container) = self.networks.arrived(task, inputs).map_err(refused)? {
+        // An attachment task's container already exists, as does that of a task that was prepared before.
+        if let Some(container) = self.networks.arrived(task, inputs)? {
             return Ok(container);
         }
         if let Some(id) = self.container(task.id) {
             return Ok(id.to_string());
         }
+
+        // A failed pull matters only if the node doesn't have the image.
         let image = &task.spec.container.image;
-        let login = task.spec.container.registry_login.as_ref();
-        let pulled = self.engine.try_pull_for_task(image, login.and_then(|login| Login::from_header(&login.0))).await;
-        let own_image = match (self.engine.runtime().images().resolve(image), pulled) {
+        let login = task.spec.container.registry_login.as_ref().and_then(|login| Login::from_header(&login.0));
+        let pulled = self.engine.try_pull_for_task(image, login).await;
+        let is_builtin_image = match (self.engine.runtime().images().resolve(image), pulled) {
             (Ok(found), _) => found.machine_userland,
             // Docker 28 reports only the first half, and 29.7 only the second. Checks look for either.
             (Err(_), Err(why)) => return Err(refused(format!("No such image: {}: {why}", familiar(image)))),
             (Err(_), Ok(())) => return Err(refused(format!("No such image: {}", familiar(image)))),
         };
+
         let networks = task_networks(task, &inputs.networks).map_err(refused)?;
-        let context = TaskContext::of(task, &self.hostname, ARCHITECTURE);
         let wanted = bridges::of(task, inputs);
         let _bridges = if wanted.is_empty() { None } else { Some(self.bridges.lock().await) };
         let bridges = bridges::create(&self.engine, &wanted).await.map_err(failed)?;
-        let mut request =
-            container::container(task, &context, networks, bridges, own_image.then_some(self.hostname.as_str()))?;
+
+        let context = TaskContext::of(task, &self.hostname, ARCHITECTURE);
+        let lab_node = is_builtin_image.then_some(self.hostname.as_str());
+        let mut request = container::container(task, &context, networks, bridges, lab_node)?;
         request.config.mounts.extend(files::write(task, inputs, &context, self.files.as_deref())?);
-        let (settings, options) = (container::host_settings(task), container::network_options(task));
+        let settings = container::host_settings(task);
+        let options = container::network_options(task);
+
         match self.engine.create_on_host(request, settings, options, Some(task.name())).await {
             Ok((id, _)) => Ok(id.to_string()),
             Err(error) => {
@@ -167,18 +163,37 @@ impl EngineTasks {
         if let Some(container_id) = self.networks.container(task) {
             return Ok(RunningTask { container_id, ..RunningTask::default() });
         }
+
         let id =
             self.container(task).ok_or_else(|| refused(format!("the container of task {task} no longer exists")))?;
         self.engine
             .start(&id)
             .await
             .map_err(|error| RunnerError { exit_code: error.exit_code(), message: error.message })?;
+
         let inspect = self.engine.runtime().inspect(&id).map_err(failed)?;
         if inspect.healthcheck.is_none() {
             self.networking().serve(id.as_str(), true).await;
         }
         Ok(self.running(&inspect))
     }
+}
+
+/// Opens a container's log. The stream ends at the first error.
+async fn log_lines(engine: Engine, id: ContainerId, options: LogOptions) -> impl Stream<Item = LogLine> {
+    if options.follow
+        && let Ok(mut state) = engine.runtime().watch(&id)
+    {
+        // There is no log to follow until the container has started.
+        let _ = state.wait_for(|state| matches!(state.status, Status::Running | Status::Exited)).await;
+    }
+
+    let lines = engine.runtime().logs(&id, options).await.ok();
+    futures_util::stream::unfold(lines, |lines| async move {
+        let mut lines = lines?;
+        let line = lines.recv().await?.ok()?;
+        Some((line, Some(lines)))
+    })
 }
 
 /// Converts a container's final state to its exit status.
@@ -208,6 +223,7 @@ impl TaskRunner for EngineTasks {
             if let Some((container, attachment)) = self.networks.removed(task) {
                 self.networking().leave_network(&container, attachment.network).await;
             }
+
             let Some(id) = self.container(task) else { return Stopped::NothingRan };
             // Stop routing new connections to the task. Existing connections can finish during the stop grace period.
             self.networking().serve(id.as_str(), false).await;
@@ -245,6 +261,7 @@ impl TaskRunner for EngineTasks {
                 let known = self.engine.has_reservation(&attachment.container_id, &task.id.to_string());
                 return if known { Recovered::Running(running) } else { Recovered::Absent };
             }
+
             let inspect = self.container(task.id).and_then(|id| self.engine.runtime().inspect(&id).ok());
             let Some(inspect) = inspect else { return Recovered::Absent };
             match inspect.state.status {
@@ -256,74 +273,7 @@ impl TaskRunner for EngineTasks {
     }
 
     fn events(&self) -> mpsc::UnboundedReceiver<(TaskId, RunnerEvent)> {
-        let (send, receive) = mpsc::unbounded_channel();
-        let (_, mut events) = self.engine.events().subscribe();
-        let runtime = self.engine.runtime().clone();
-        let networking = self.networking().clone();
-        let engine = self.engine.clone();
-        let sender = send.clone();
-        let healthy = move |task: TaskId, container: &str| {
-            let (serving, sender) = (networking.serve(container, true), sender.clone());
-            // Wait for the load balancer update in the background. The update can take seconds if the network
-            // reconciler is busy, and must not delay the reports of other containers' exits.
-            tokio::spawn(async move {
-                serving.await;
-                let _ = sender.send((task, RunnerEvent::Healthy));
-            });
-        };
-        tokio::spawn(async move {
-            loop {
-                let event = match events.recv().await {
-                    Ok(event) => event,
-                    Err(RecvError::Lagged(lost)) => {
-                        tracing::warn!(lost, "missed some container events; rechecking all tasks");
-                        // Rechecking all containers may report an exit or a health status a second time, which is
-                        // harmless.
-                        for container in runtime.list() {
-                            let Some(task) = task_of(&engine, container.id.as_str(), &container.labels) else {
-                                continue;
-                            };
-                            match (container.state.status, container.state.health.as_ref().map(|health| health.status))
-                            {
-                                (Status::Exited, _) => {
-                                    drop(send.send((task, RunnerEvent::Exited(exit(container.state)))))
-                                }
-                                (Status::Running, Some(HealthStatus::Healthy)) => healthy(task, container.id.as_str()),
-                                (Status::Running, Some(HealthStatus::Unhealthy)) => {
-                                    let _ = send.send((task, RunnerEvent::Unhealthy));
-                                }
-                                _ => {}
-                            }
-                        }
-                        continue;
-                    }
-                    Err(RecvError::Closed) => return,
-                };
-                let Some(task) = task_of(&engine, &event.id, &event.attributes) else { continue };
-                let runner_event = match &event.cause {
-                    Some(EventKind::Health(HealthStatus::Healthy)) => {
-                        healthy(task, &event.id);
-                        continue;
-                    }
-                    Some(EventKind::Health(HealthStatus::Unhealthy)) => RunnerEvent::Unhealthy,
-                    Some(EventKind::Exited { code, oom }) => {
-                        let inspect = runtime.resolve(&event.id).and_then(|id| runtime.inspect(&id));
-                        let explain = |container: Inspect| {
-                            let image = || runtime.images().resolve(&container.image_id).ok();
-                            let note = || single_user_note(&*image().filter(|_| *code == 1)?).map(str::to_owned);
-                            container.state.error.clone().or_else(note)
-                        };
-                        let message = inspect.ok().and_then(explain).unwrap_or_default();
-                        RunnerEvent::Exited(Exit { code: *code, oom: *oom, message })
-                    }
-                    _ => continue,
-                };
-                if send.send((task, runner_event)).is_err() {
-                    return;
-                }
-            }
-        });
-        receive
+        events::subscribe(self.engine.clone(), self.networking().clone())
     }
 
     fn logs(&self, request: &TaskLogRequest, node: NodeId) -> LogStream {
@@ -332,8 +282,9 @@ impl TaskRunner for EngineTasks {
         let Some(id) = self.container(request.task).filter(keeps_log) else {
             return Box::pin(futures_util::stream::empty());
         };
-        let (task, service, wanted) = (request.task, request.service, request.options.clone());
-        let options = container_runtime::LogOptions {
+
+        let wanted = &request.options;
+        let options = LogOptions {
             follow: wanted.follow,
             tail: wanted.tail.map(|tail| usize::try_from(tail).unwrap_or(usize::MAX)),
             since: wanted.since.map(Timestamp::as_nanos),
@@ -341,22 +292,10 @@ impl TaskRunner for EngineTasks {
             stdout: wanted.stdout,
             stderr: wanted.stderr,
         };
-        let runtime = self.engine.runtime().clone();
-        let open = async move {
-            if options.follow
-                && let Ok(mut state) = runtime.watch(&id)
-            {
-                // There is no log to follow until the container has started.
-                let _ = state.wait_for(|s| matches!(s.status, Status::Running | Status::Exited)).await;
-            }
-            let lines = runtime.logs(&id, options).await.ok();
-            futures_util::stream::unfold(lines, |lines| async move {
-                let mut lines = lines?;
-                let line = lines.recv().await?.ok()?;
-                Some((line, Some(lines)))
-            })
-        };
-        let message = move |line: container_runtime::LogLine| LogMessage {
+        let lines = futures_util::stream::once(log_lines(self.engine.clone(), id, options)).flatten();
+
+        let TaskLogRequest { task, service, .. } = *request;
+        Box::pin(lines.map(move |line| LogMessage {
             node,
             task,
             service,
@@ -366,8 +305,7 @@ impl TaskRunner for EngineTasks {
             },
             timestamp: Timestamp::from_nanos(line.at),
             data: line.bytes.into(),
-        };
-        Box::pin(futures_util::stream::once(open).flatten().map(message))
+        }))
     }
 
     fn networks(&self, facts: Option<NetworkFacts>) {
@@ -390,6 +328,7 @@ impl TaskRunner for EngineTasks {
             ("Network", "overlay"),
             ("Volume", "local"),
         ];
+
         let offer = self.engine.offer();
         NodeDescription {
             hostname: self.hostname.clone(),

@@ -1,0 +1,43 @@
+//! The errors that stop the daemon.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::RawFd;
+use std::path::PathBuf;
+
+/// Why the daemon can't start or continue. Each message includes its cause.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DaemonError {
+    #[error("failed to read {}: {source}", path.display())]
+    ReadConfig { path: PathBuf, source: io::Error },
+    #[error("{}: {source}", path.display())]
+    ParseConfig { path: PathBuf, source: serde_json::Error },
+    #[error("invalid daemon configuration: {0}")]
+    InvalidOffer(#[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("invalid daemon configuration: listener must be a file descriptor above 2, not {0}")]
+    InvalidListener(RawFd),
+
+    #[error("failed to start the event loop: {0}")]
+    EventLoop(#[source] io::Error),
+    #[error("failed to handle {0}: {1}")]
+    Signal(&'static str, #[source] io::Error),
+    #[error(transparent)]
+    Engine(#[from] container_runtime::Error),
+    #[error("failed to restore the checkpoint: {0}")]
+    Checkpoint(#[source] io::Error),
+    #[error(transparent)]
+    Node(#[from] swarm_node::storage::StorageError),
+    #[error("the swarm's event loop has crashed")]
+    NodeCrashed,
+
+    #[error("failed to listen on {}: {source}", path.display())]
+    Listen { path: PathBuf, source: io::Error },
+    #[error("failed to use inherited socket {fd}: {source}")]
+    InheritSocket { fd: RawFd, source: io::Error },
+    #[error("failed to serve metrics on {addr}: {source}")]
+    Metrics { addr: SocketAddr, source: io::Error },
+    #[error("the API socket failed: {0}")]
+    Api(#[source] io::Error),
+    #[error("the inherited API socket failed: {0}")]
+    InheritedApi(#[source] io::Error),
+}
