@@ -65,12 +65,15 @@ impl Connection {
         let find = |number| attributes::find(list, number);
         let (protocol, asked) = direction(find(TUPLE_ORIGINAL)?)?;
         let (_, answer) = direction(find(TUPLE_REPLY)?)?;
-        let identity = [TUPLE_ORIGINAL, ID, ZONE].into_iter().filter_map(|number| Some((number, find(number)?)));
-        // Parsing stripped the `NLA_F_NESTED` flag from the attribute types. Restore the flag on the tuple, which is a
-        // nested attribute.
-        let marked = |number| if number == TUPLE_ORIGINAL { number | libc::NLA_F_NESTED as u16 } else { number };
-        let identity =
-            identity.fold(Attributes::new(), |identity, (number, value)| identity.with(marked(number), value));
+
+        let mut identity = Attributes::new();
+        for number in [TUPLE_ORIGINAL, ID, ZONE] {
+            let Some(value) = find(number) else { continue };
+            // Parsing stripped the `NLA_F_NESTED` flag from the attribute types. The tuple is nested, so restore it.
+            let flag = if number == TUPLE_ORIGINAL { libc::NLA_F_NESTED as u16 } else { 0 };
+            identity = identity.with(number | flag, value);
+        }
+
         // `CTA_PROTOINFO_TCP` and `CTA_PROTOINFO_TCP_STATE` are both 1.
         let state = find(PROTOCOL_INFO).and_then(|info| attributes::find(attributes::find(info, 1)?, 1));
         let ended = state.and_then(|state| state.first()).is_some_and(|state| CLOSED_STATES.contains(state));
@@ -84,7 +87,8 @@ impl Connection {
 }
 
 fn direction(list: &[u8]) -> Option<(u8, Direction)> {
-    let (addresses, ports) = (attributes::find(list, ADDRESSES)?, attributes::find(list, PORTS)?);
+    let addresses = attributes::find(list, ADDRESSES)?;
+    let ports = attributes::find(list, PORTS)?;
     // The source and destination addresses have attribute types 1 and 2 for IPv4, and 3 and 4 for IPv6.
     let ip =
         |v4, v6| attributes::find(addresses, v4).or_else(|| attributes::find(addresses, v6)).and_then(attributes::ip);

@@ -10,6 +10,7 @@
 //! Constants come from the kernel's `linux/netlink.h` and the headers that each module names.
 
 pub mod attributes;
+mod compat;
 pub mod conntrack;
 pub mod filter;
 pub mod route;

@@ -98,8 +98,14 @@ pub fn in_namespace_of(pid: u32) -> Attributes {
 
 /// Returns the attributes that set a link's MTU and MAC address. `None` leaves the value to the kernel.
 pub fn of_link(mtu: Option<u32>, mac: Option<Mac>) -> Attributes {
-    let list = mtu.into_iter().fold(Attributes::new(), |list, mtu| list.number(libc::IFLA_MTU, mtu));
-    mac.iter().fold(list, |list, mac| list.with(libc::IFLA_ADDRESS, mac))
+    let mut list = Attributes::new();
+    if let Some(mtu) = mtu {
+        list = list.number(libc::IFLA_MTU, mtu);
+    }
+    if let Some(mac) = mac {
+        list = list.with(libc::IFLA_ADDRESS, &mac);
+    }
+    list
 }
 
 /// Returns the attribute that attaches a link to the bridge with this index.
@@ -204,8 +210,10 @@ fn family_of(ip: IpAddr) -> u8 {
 
 /// Adds an address to a link, or updates an existing one. `broadcast` is the subnet's broadcast address.
 pub fn set_address(index: u32, ip: IpAddr, prefix: u8, broadcast: Option<IpAddr>) -> Request {
-    let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
-    let list = broadcast.into_iter().fold(list, |list, ip| list.ip(libc::IFA_BROADCAST, ip));
+    let mut list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
+    if let Some(broadcast) = broadcast {
+        list = list.ip(libc::IFA_BROADCAST, broadcast);
+    }
     Request::new(libc::RTM_NEWADDR, CREATE | REPLACE, address_header(ip, prefix, index), list)
 }
 
@@ -225,11 +233,17 @@ pub fn list_addresses() -> Request {
 /// Adds or replaces a route in the main table.
 pub fn set_route(to: IpAddr, prefix: u8, via: Option<IpAddr>, index: u32) -> Request {
     let scope = if to.is_ipv4() && via.is_none() { libc::RT_SCOPE_LINK } else { libc::RT_SCOPE_UNIVERSE };
-    let (table, protocol, kind) = (libc::RT_TABLE_MAIN, libc::RTPROT_BOOT, libc::RTN_UNICAST);
-    let head = [family_of(to), prefix, 0, 0, table, protocol, scope, kind, 0, 0, 0, 0];
-    let list = Attributes::new().number(libc::RTA_OIF, index);
-    let list = if prefix == 0 { list } else { list.ip(libc::RTA_DST, to) };
-    let list = via.into_iter().fold(list, |list, via| list.ip(libc::RTA_GATEWAY, via));
+    // `struct rtmsg`: family, destination and source prefix lengths, TOS, table, protocol, scope, type and flags.
+    let head =
+        [family_of(to), prefix, 0, 0, libc::RT_TABLE_MAIN, libc::RTPROT_BOOT, scope, libc::RTN_UNICAST, 0, 0, 0, 0];
+
+    let mut list = Attributes::new().number(libc::RTA_OIF, index);
+    if prefix > 0 {
+        list = list.ip(libc::RTA_DST, to);
+    }
+    if let Some(via) = via {
+        list = list.ip(libc::RTA_GATEWAY, via);
+    }
     Request::new(libc::RTM_NEWROUTE, CREATE | REPLACE, head, list)
 }
 
@@ -264,8 +278,14 @@ impl Neighbor {
         head.extend(self.index.to_ne_bytes());
         head.extend(self.state.to_ne_bytes());
         head.extend([self.flags, 0]);
-        let list = self.ip.into_iter().fold(Attributes::new(), |list, ip| list.ip(libc::NDA_DST, ip));
-        let list = self.mac.iter().fold(list, |list, mac| list.with(libc::NDA_LLADDR, mac));
+
+        let mut list = Attributes::new();
+        if let Some(ip) = self.ip {
+            list = list.ip(libc::NDA_DST, ip);
+        }
+        if let Some(mac) = self.mac {
+            list = list.with(libc::NDA_LLADDR, &mac);
+        }
         Request::new(kind, flags, head, list)
     }
 
@@ -353,11 +373,13 @@ pub struct Link {
 impl Link {
     /// Parses a link. Returns `None` if the message doesn't describe a link.
     pub fn read(message: &Message) -> Option<Self> {
+        // The header is a `struct ifinfomsg`, with the index at offset 4 and the flags at offset 8.
         let (head, list) = message.body.split_at_checked(16)?;
         let word = |at: usize| attributes::number(head.get(at..at + 4)?);
         let flags = word(8)?;
         let mut link = Self { index: word(4)?, up: flags & UP != 0, ..Self::default() };
         link.loopback = flags & libc::IFF_LOOPBACK as u32 != 0;
+
         for (kind, value) in attributes::read(list) {
             match kind {
                 libc::IFLA_IFNAME => link.name = attributes::text(value),
@@ -506,7 +528,8 @@ impl Socket {
     /// Returns whether the kernel delivers packets for `ip` locally, rather than forwarding or rejecting them.
     pub fn receives(&self, ip: IpAddr) -> Result<bool, Error> {
         let mut head = vec![0; 12];
-        (head[0], head[1]) = (family_of(ip), if ip.is_ipv4() { 32 } else { 128 });
+        head[0] = family_of(ip);
+        head[1] = if ip.is_ipv4() { 32 } else { 128 };
         match self.ask(&Request::new(libc::RTM_GETROUTE, 0, head, Attributes::new().ip(libc::RTA_DST, ip))) {
             // Byte 7 of `struct rtmsg` is `rtm_type`.
             Ok(answer) => Ok(answer.iter().any(|route| route.body.get(7) == Some(&libc::RTN_LOCAL))),

@@ -85,7 +85,7 @@ impl Request {
         Self::new(kind, libc::NLM_F_DUMP, head, attributes)
     }
 
-    fn lists(&self) -> bool {
+    fn is_dump(&self) -> bool {
         self.flags & libc::NLM_F_DUMP as u16 == libc::NLM_F_DUMP as u16
     }
 
@@ -160,6 +160,7 @@ impl Socket {
         };
         let file = nix::sys::socket::socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
         setsockopt(&file, sockopt::ReceiveTimeout, &RECEIVE_TIMEOUT)?;
+
         for option in [libc::NETLINK_EXT_ACK, libc::NETLINK_CAP_ACK] {
             let on: libc::c_int = 1;
             // SAFETY: The value is an int of the given length.
@@ -177,7 +178,8 @@ impl Socket {
     /// Sends a request and returns the kernel's replies.
     pub fn ask(&self, request: &Request) -> Result<Vec<Message>, Error> {
         for _ in 1..MAX_DUMP_ATTEMPTS {
-            if let (answers, false) = self.try_ask(request)? {
+            let (answers, interrupted) = self.try_ask(request)?;
+            if !interrupted {
                 return Ok(answers);
             }
         }
@@ -189,16 +191,20 @@ impl Socket {
     /// Sends a request once. Returns the replies, and whether the dump was interrupted by a change.
     fn try_ask(&self, request: &Request) -> Result<(Vec<Message>, bool), Error> {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
-        let sequence = take(&mut next, 1);
+        let sequence = reserve_sequence(&mut next, 1);
         let mut bytes = Vec::new();
-        request.write(&mut bytes, sequence, !request.lists())?;
+        request.write(&mut bytes, sequence, !request.is_dump())?;
         self.send(&bytes)?;
-        let (mut answers, mut changed, mut result) = (Vec::new(), false, Ok(()));
+
+        // Collect replies until an acknowledgement (an error message, possibly with code 0) or the end of the dump.
+        let mut answers = Vec::new();
+        let mut interrupted = false;
+        let mut result = Ok(());
         self.receive(|part| {
             if part.sequence != sequence {
                 return ControlFlow::Continue(());
             }
-            changed |= part.flags & libc::NLM_F_DUMP_INTR as u16 != 0;
+            interrupted |= part.flags & libc::NLM_F_DUMP_INTR as u16 != 0;
             if i32::from(part.kind) == libc::NLMSG_ERROR || i32::from(part.kind) == libc::NLMSG_DONE {
                 result = part.result();
                 return ControlFlow::Break(());
@@ -206,7 +212,7 @@ impl Socket {
             answers.push(Message { kind: part.kind, body: part.body.to_vec() });
             ControlFlow::Continue(())
         })?;
-        result.map(|()| (answers, changed))
+        result.map(|()| (answers, interrupted))
     }
 
     /// Sends a request and waits for its acknowledgement.
@@ -217,17 +223,19 @@ impl Socket {
     /// Sends independent requests in one datagram and returns the result of each. Pass at most about 200 requests,
     /// because the acknowledgements must fit in the socket's receive buffer.
     pub fn execute_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
+        if requests.is_empty() {
+            return Ok(Vec::new());
+        }
+
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
-        let first = take(&mut next, requests.len());
+        let first = reserve_sequence(&mut next, requests.len());
         let mut bytes = Vec::new();
         for (sequence, request) in sequence_from(first).zip(requests) {
             request.write(&mut bytes, sequence, true)?;
         }
-        let mut results: Vec<Result<(), Error>> = Vec::with_capacity(requests.len());
-        if requests.is_empty() {
-            return Ok(results);
-        }
         self.send(&bytes)?;
+
+        let mut results = Vec::with_capacity(requests.len());
         self.receive(|part| {
             // The kernel processes and acknowledges the requests in order.
             let awaited = first.wrapping_add(u32::try_from(results.len()).unwrap_or(u32::MAX));
@@ -247,8 +255,11 @@ impl Socket {
         if requests.is_empty() {
             return Ok(());
         }
+
+        // `begin` has the sequence number `first`, and the last request has `last`. Only that request asks for an
+        // acknowledgement; the others get a reply only if they fail.
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
-        let first = take(&mut next, requests.len() + 2);
+        let first = reserve_sequence(&mut next, requests.len() + 2);
         let last = first.wrapping_add(u32::try_from(requests.len()).unwrap_or(u32::MAX));
         let mut bytes = Vec::new();
         begin.write(&mut bytes, first, false)?;
@@ -257,22 +268,22 @@ impl Socket {
         }
         end.write(&mut bytes, last.wrapping_add(1), false)?;
         self.send(&bytes)?;
+
         let mut result = Ok(());
         self.receive(|part| {
-            let ours = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
-            if ours && i32::from(part.kind) == libc::NLMSG_ERROR {
-                let refused = part.result();
-                // If an error affects the whole batch, the kernel reports it in reply to the batch's first message.
-                // That may be the only reply, so don't wait for more.
-                let all = part.sequence == first && refused.is_err();
-                if result.is_ok() {
-                    result = refused;
-                }
-                if all || part.sequence == last {
-                    return ControlFlow::Break(());
-                }
+            let in_batch = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
+            if !in_batch || i32::from(part.kind) != libc::NLMSG_ERROR {
+                return ControlFlow::Continue(());
             }
-            ControlFlow::Continue(())
+
+            // If an error affects the whole batch, the kernel reports it in reply to the batch's first message. That
+            // may be the only reply, so don't wait for more.
+            let reply = part.result();
+            let batch_refused = part.sequence == first && reply.is_err();
+            if result.is_ok() {
+                result = reply;
+            }
+            if batch_refused || part.sequence == last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         result
     }
@@ -313,7 +324,7 @@ impl Socket {
 }
 
 /// Reserves `count` sequence numbers and returns the first.
-fn take(next: &mut u32, count: usize) -> u32 {
+fn reserve_sequence(next: &mut u32, count: usize) -> u32 {
     let first = *next;
     *next = next.wrapping_add(u32::try_from(count).unwrap_or(1));
     first
@@ -335,26 +346,6 @@ fn parts(mut bytes: &[u8]) -> impl Iterator<Item = Part<'_>> {
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some(part)
     })
-}
-
-impl Socket {
-    /// The former name of `execute`.
-    #[deprecated(since = "0.2.0", note = "renamed to `execute`")]
-    pub fn tell(&self, request: &Request) -> Result<(), Error> {
-        self.execute(request)
-    }
-
-    /// The former name of `execute_each`.
-    #[deprecated(since = "0.2.0", note = "renamed to `execute_each`")]
-    pub fn tell_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
-        self.execute_each(requests)
-    }
-
-    /// The former name of `execute_batch`.
-    #[deprecated(since = "0.2.0", note = "renamed to `execute_batch`")]
-    pub fn tell_all(&self, begin: &Request, requests: &[Request], end: &Request) -> Result<(), Error> {
-        self.execute_batch(begin, requests, end)
-    }
 }
 
 #[cfg(test)]

@@ -85,8 +85,11 @@ impl Verdict {
             Self::Goto(chain) => (-4, Some(chain)),
             Self::Return => (-5, None),
         };
-        let list = Attributes::new().network_number(1, code.cast_unsigned());
-        Attributes::new().list(2, chain.into_iter().fold(list, |list, chain| list.text(2, chain)))
+        let mut list = Attributes::new().network_number(1, code.cast_unsigned());
+        if let Some(chain) = chain {
+            list = list.text(2, chain);
+        }
+        Attributes::new().list(2, list)
     }
 
     /// Parses the value of an `NFTA_DATA_VERDICT` attribute.
@@ -118,44 +121,54 @@ impl Expression {
         if list == Attributes::new() { named } else { named.list(2, list) }
     }
 
+    /// Returns the kernel's name for the expression, and its attributes. Their numbers are those of the expression's
+    /// `enum nft_*_attributes` in `linux/netfilter/nf_tables.h`.
     fn parts(&self) -> (&str, Attributes) {
-        let word = |register: &u32| FIRST_REGISTER + register;
+        let register = |index: &u32| FIRST_REGISTER + index;
         match self {
-            Self::Meta { key, to } => ("meta", numbers([word(to), *key])),
-            Self::Payload { base, offset, length, to } => ("payload", numbers([word(to), *base, *offset, *length])),
-            Self::Connection { key, to } => ("ct", numbers([word(to), *key])),
-            Self::DestinationType { to } => ("fib", numbers([word(to), FIB_TYPE, FIB_DESTINATION])),
-            Self::Number { kind, modulus, to } => ("numgen", numbers([word(to), *modulus, *kind, 0])),
+            Self::Meta { key, to } => ("meta", numbers([register(to), *key])),
+            Self::Payload { base, offset, length, to } => ("payload", numbers([register(to), *base, *offset, *length])),
+            Self::Connection { key, to } => ("ct", numbers([register(to), *key])),
+            Self::DestinationType { to } => ("fib", numbers([register(to), FIB_TYPE, FIB_DESTINATION])),
+            Self::Number { kind, modulus, to } => ("numgen", numbers([register(to), *modulus, *kind, 0])),
             Self::NetworkOrder { at } => {
-                ("byteorder", numbers([word(at), word(at), libc::NFT_BYTEORDER_HTON.cast_unsigned(), 4, 4]))
+                ("byteorder", numbers([register(at), register(at), libc::NFT_BYTEORDER_HTON.cast_unsigned(), 4, 4]))
             }
             Self::Mask { at, mask } => {
+                // The kernel computes `(register & mask) ^ xor`. Attribute 4 is the mask, and attribute 5 is `xor`.
                 let length = u32::try_from(mask.len()).unwrap_or(u32::MAX);
-                let list = numbers([word(at), word(at), length]).list(4, value(mask));
+                let list = numbers([register(at), register(at), length]).list(4, value(mask));
                 ("bitwise", list.list(5, value(&vec![0; mask.len()])))
             }
             Self::Compare { from, operator, value: bytes } => {
-                ("cmp", numbers([word(from), *operator]).list(3, value(bytes)))
+                ("cmp", numbers([register(from), *operator]).list(3, value(bytes)))
             }
             Self::Lookup { set, number, from, to } => {
-                let list = Attributes::new().text(1, set).network_number(2, word(from));
-                let list = to.iter().fold(list, |list, to| list.network_number(3, word(to)));
-                ("lookup", number.iter().fold(list, |list, number| list.network_number(4, *number)))
+                let mut list = Attributes::new().text(1, set).network_number(2, register(from));
+                if let Some(to) = to {
+                    list = list.network_number(3, register(to));
+                }
+                if let Some(number) = number {
+                    list = list.network_number(4, *number);
+                }
+                ("lookup", list)
             }
             Self::Choose { map, from } => (
                 "lookup",
-                Attributes::new().text(1, map).network_number(2, word(from)).network_number(3, VERDICT_REGISTER),
+                Attributes::new().text(1, map).network_number(2, register(from)).network_number(3, VERDICT_REGISTER),
             ),
-            Self::Immediate { to, value: bytes } => ("immediate", numbers([word(to)]).list(2, value(bytes))),
+            Self::Immediate { to, value: bytes } => ("immediate", numbers([register(to)]).list(2, value(bytes))),
             Self::Decide(verdict) => ("immediate", numbers([VERDICT_REGISTER]).list(2, verdict.attributes())),
             Self::Translate { kind, family, address, port } => {
-                let list = numbers([*kind, *family, word(address)]);
-                ("nat", port.iter().fold(list, |list, port| list.network_number(5, word(port))))
+                let mut list = numbers([*kind, *family, register(address)]);
+                if let Some(port) = port {
+                    list = list.network_number(5, register(port));
+                }
+                ("nat", list)
             }
             Self::Masquerade => ("masq", Attributes::new()),
-            Self::Reject { kind, code } => {
-                ("reject", code.iter().fold(numbers([*kind]), |list, code| list.with(2, &[*code])))
-            }
+            Self::Reject { kind, code: Some(code) } => ("reject", numbers([*kind]).with(2, &[*code])),
+            Self::Reject { kind, code: None } => ("reject", numbers([*kind])),
             Self::Untracked => ("notrack", Attributes::new()),
             Self::Other(name) => (name, Attributes::new()),
         }
@@ -168,11 +181,14 @@ impl Expression {
         Self::read_parts(&name, inside).unwrap_or(Self::Other(name))
     }
 
+    /// The inverse of [`parts`](Self::parts). Returns `None` for anything that `parts` doesn't produce.
     fn read_parts(name: &str, list: &[u8]) -> Option<Self> {
+        // Each of these reads the attribute with the given number.
         let find = |number| attributes::find(list, number);
         let number = |at| find(at).and_then(attributes::network_number);
         let bytes = |at| find(at).and_then(|data| attributes::find(data, 1)).map(<[u8]>::to_vec);
         let register = |at| number(at).and_then(word_of);
+
         // Only the reading forms of these expressions are supported. The forms that write to the packet have no
         // destination register, so parsing them returns `None`.
         Some(match name {
@@ -192,7 +208,8 @@ impl Expression {
             "cmp" => Self::Compare { from: register(1)?, operator: number(2)?, value: bytes(3)? },
             // Inverted lookups set a flag in attribute 5 and aren't supported.
             "lookup" if number(5).unwrap_or(0) == 0 => {
-                let (set, from) = (find(1).map(attributes::text)?, register(2)?);
+                let set = find(1).map(attributes::text)?;
+                let from = register(2)?;
                 match number(3) {
                     Some(VERDICT_REGISTER) => Self::Choose { map: set, from },
                     Some(to) => Self::Lookup { set, number: None, from, to: Some(word_of(to)?) },
@@ -204,8 +221,10 @@ impl Expression {
             }
             "immediate" => Self::Immediate { to: register(1)?, value: bytes(2)? },
             "nat" => {
-                let port = number(5).map(word_of);
-                let port = if port == Some(None) { return None } else { port.flatten() };
+                let port = match number(5) {
+                    Some(port) => Some(word_of(port)?),
+                    None => None,
+                };
                 Self::Translate { kind: number(1)?, family: number(2)?, address: register(3)?, port }
             }
             "masq" => Self::Masquerade,
@@ -250,6 +269,7 @@ mod tests {
             "[a-z]{1,9}".prop_map(Verdict::Jump),
             "[a-z]{1,9}".prop_map(Verdict::Goto),
         ];
+
         prop_oneof![
             (any::<u32>(), word.clone()).prop_map(|(key, to)| Expression::Meta { key, to }),
             (any::<u32>(), any::<u32>(), any::<u32>(), word.clone())

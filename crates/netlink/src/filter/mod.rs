@@ -115,28 +115,61 @@ pub struct NewSet<'a> {
     pub size: Option<usize>,
 }
 
+/// The attribute types of a set (`NFTA_SET_*`).
+mod set_attribute {
+    pub const TABLE: u16 = 1;
+    pub const NAME: u16 = 2;
+    pub const FLAGS: u16 = 3;
+    pub const KEY_TYPE: u16 = 4;
+    pub const KEY_LEN: u16 = 5;
+    pub const DATA_TYPE: u16 = 6;
+    pub const DATA_LEN: u16 = 7;
+    pub const DESC: u16 = 9;
+    pub const ID: u16 = 10;
+    pub const USERDATA: u16 = 13;
+    /// Nested in [`DESC`].
+    pub const DESC_SIZE: u16 = 1;
+}
+
 /// Creates a set.
 pub fn create_set(set: &NewSet<'_>) -> Request {
-    let list = Attributes::new().text(1, set.table).text(2, set.name).network_number(3, set.flags);
-    let mut list = list.network_number(4, set.key.number).network_number(5, set.key.length);
-    // Record the byte order of the keys (entry 0) and values (entry 1) in the set's user data, as libnftnl does.
-    // Without this data, `nft` lists interface names as empty strings.
-    let host = matches!(set.key.number, datatype::INTEGER | datatype::IFNAME);
-    let order = |network: bool| if network { 2_u32 } else { 1 }.to_ne_bytes();
-    let mut user_data = [&[0, 4], order(!host).as_slice()].concat();
+    let mut list = Attributes::new()
+        .text(set_attribute::TABLE, set.table)
+        .text(set_attribute::NAME, set.name)
+        .network_number(set_attribute::FLAGS, set.flags)
+        .network_number(set_attribute::KEY_TYPE, set.key.number)
+        .network_number(set_attribute::KEY_LEN, set.key.length);
     if let Some(value) = set.value {
-        list = list.network_number(6, value.number);
+        list = list.network_number(set_attribute::DATA_TYPE, value.number);
         if value.length > 0 {
-            list = list.network_number(7, value.length);
+            list = list.network_number(set_attribute::DATA_LEN, value.length);
         }
-        user_data.extend([&[1, 4], order(true).as_slice()].concat());
     }
-    list = list.with(13, &user_data).network_number(10, set.number);
+
+    list = list.with(set_attribute::USERDATA, &byte_orders(set)).network_number(set_attribute::ID, set.number);
     if let Some(size) = set.size {
         let size = u32::try_from(size).unwrap_or(u32::MAX);
-        list = list.list(9, Attributes::new().network_number(1, size));
+        list = list.list(set_attribute::DESC, Attributes::new().network_number(set_attribute::DESC_SIZE, size));
     }
     request(libc::NFT_MSG_NEWSET, CREATE | EXCLUSIVE, list)
+}
+
+/// Encodes the byte order of a set's keys and values as user data, as libnftnl does. Without this data, `nft` lists
+/// interface names as empty strings.
+fn byte_orders(set: &NewSet<'_>) -> Vec<u8> {
+    const HOST_ORDER: u32 = 1;
+    const NETWORK_ORDER: u32 = 2;
+
+    // Each entry is a type (0 for keys, 1 for values), a length and a value.
+    let key_order =
+        if matches!(set.key.number, datatype::INTEGER | datatype::IFNAME) { HOST_ORDER } else { NETWORK_ORDER };
+    let mut data = vec![0, 4];
+    data.extend(key_order.to_ne_bytes());
+    if set.value.is_some() {
+        data.extend([1, 4]);
+        data.extend(NETWORK_ORDER.to_ne_bytes());
+    }
+    data
 }
 
 /// The value that a set element maps to.
@@ -152,16 +185,18 @@ pub enum Target {
 
 /// Adds elements to a set. The encoded elements must fit in 65,531 bytes.
 pub fn add_members(set: &NewSet<'_>, members: &[(Vec<u8>, Target)]) -> Request {
-    let members = members.iter().fold(Attributes::new(), |list, (key, target)| {
+    let mut encoded = Attributes::new();
+    for (key, target) in members {
         let member = Attributes::new().list(1, value(key));
         let member = match target {
             Target::Nothing => member,
             Target::Value(bytes) => member.list(2, value(bytes)),
             Target::Verdict(verdict) => member.list(2, verdict.attributes()),
         };
-        list.list(1, member)
-    });
-    let list = Attributes::new().text(1, set.table).text(2, set.name).network_number(4, set.number).list(3, members);
+        encoded = encoded.list(1, member);
+    }
+
+    let list = Attributes::new().text(1, set.table).text(2, set.name).network_number(4, set.number).list(3, encoded);
     request(libc::NFT_MSG_NEWSETELEM, CREATE, list)
 }
 
@@ -199,14 +234,16 @@ pub fn add_periodic_rule(
 ) -> Request {
     /// `XT_STATISTIC_MODE_NTH`
     const NTH: u16 = 1;
+
     // `struct xt_statistic_info`: mode, flags, every, packet, count, and a pointer that the kernel fills in. The kernel
     // matches when its counter has reached `every`, and then restarts it at 0.
     let last = (period.get() - 1).to_ne_bytes();
     let info = [&NTH.to_ne_bytes()[..], &[0; 2], &last, &[0; 4], &last, &[0; 8]].concat();
     let statistic = Attributes::new().text(1, "statistic").network_number(2, 0).with(3, &info);
     let statistic = Attributes::new().text(1, IPTABLES_MATCH).list(2, statistic);
-    let (conditions, action) =
-        (conditions.iter().map(Expression::attributes), action.iter().map(Expression::attributes));
+
+    let conditions = conditions.iter().map(Expression::attributes);
+    let action = action.iter().map(Expression::attributes);
     append_rule(table, chain, conditions.chain([statistic]).chain(action))
 }
 
