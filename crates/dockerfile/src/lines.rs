@@ -14,15 +14,20 @@ pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
     if text.len() > MAX_DOCKERFILE {
         return Err(Error::Whole(format!("the Dockerfile is longer than {MAX_DOCKERFILE} bytes")));
     }
+
     let text = text.trim_start_matches('\u{feff}');
     let escape = escape(text)?;
-    let (mut lines, mut open): (Vec<Line>, Option<Line>) = (Vec::new(), None);
+
+    let mut lines = Vec::new();
+    // The logical line that is being continued.
+    let mut open: Option<Line> = None;
     for (at, line) in text.lines().enumerate() {
         let bare = line.trim();
         if bare.starts_with('#') || bare.is_empty() {
             // Comments and blank lines are skipped even inside a continued line.
             continue;
         }
+
         let (part, continues) = match line.trim_end().strip_suffix(escape) {
             Some(part) => (part, true),
             None => (line.trim_end(), false),
@@ -33,6 +38,7 @@ pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
             lines.extend(open.take());
         }
     }
+
     lines.extend(open);
     lines.retain(|line| !line.text.trim().is_empty());
     Ok((lines, escape))

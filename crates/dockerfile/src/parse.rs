@@ -2,7 +2,7 @@
 
 use crate::lines::{self, Line};
 use crate::words::{json, split};
-use crate::{Error, expand};
+use crate::{Error, InstructionError};
 
 /// A command in shell form or exec form.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub enum Command {
     Healthcheck(serde_json::Value),
     /// `MAINTAINER`: the author.
     Maintainer(String),
-    /// `ONBUILD`: an instruction for builds that use this image as their base. See [`trigger`].
+    /// `ONBUILD`: an instruction for builds that use this image as their base. See [`parse_trigger`].
     OnBuild(String),
 }
 
@@ -127,11 +127,11 @@ pub fn parse(text: &str, name: &str) -> Result<Dockerfile, Error> {
     if lines.is_empty() {
         return Err(Error::Whole(format!("failed to parse {name}: file with no instructions")));
     }
+
     let mut steps = Vec::new();
     let mut seen_from = false;
     for line in lines {
-        let at = |message| Error::At(line.number, message);
-        let command = instruction(&line, escape).map_err(at)?;
+        let command = instruction(&line, escape).map_err(|error| Error::At(line.number, error.to_string()))?;
         seen_from |= matches!(command, Command::From { .. });
         if !seen_from && !matches!(command, Command::Arg(_)) {
             return Err(Error::Whole("no build stage in current context".into()));
@@ -146,44 +146,79 @@ pub fn parse(text: &str, name: &str) -> Result<Dockerfile, Error> {
 ///
 /// # Errors
 /// Returns Docker's error message if the trigger is invalid.
-pub fn trigger(text: &str) -> Result<Command, String> {
+pub fn parse_trigger(text: &str) -> Result<Command, InstructionError> {
     on_build(text)?;
     single(text)
 }
 
 /// Checks that this kind of instruction is allowed after `ONBUILD`. As in Docker, any other errors in the instruction
 /// are only reported when a later build runs it.
-fn on_build(text: &str) -> Result<Command, String> {
+fn on_build(text: &str) -> Result<Command, InstructionError> {
     match text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase().as_str() {
-        "" => Err("ONBUILD requires at least one argument".into()),
-        "ONBUILD" => Err("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed".into()),
-        word @ ("FROM" | "MAINTAINER") => Err(format!("{word} isn't allowed as an ONBUILD trigger")),
+        "" => Err(InstructionError::NeedsArguments("ONBUILD")),
+        "ONBUILD" => Err(InstructionError::ChainedTrigger),
+        word @ ("FROM" | "MAINTAINER") => Err(InstructionError::ForbiddenTrigger(word.to_owned())),
         _ => Ok(Command::OnBuild(text.to_owned())),
     }
 }
 
 /// Parses a single instruction, as given to `docker commit --change`.
-pub(crate) fn single(text: &str) -> Result<Command, String> {
-    let (lines, escape) = lines::read(text).map_err(|error| error.to_string())?;
+pub(crate) fn single(text: &str) -> Result<Command, InstructionError> {
+    let (lines, escape) = lines::read(text)?;
     match lines.as_slice() {
         [line] => instruction(line, escape),
-        _ => Err("expected exactly one instruction".into()),
+        _ => Err(InstructionError::NotOneInstruction),
     }
 }
 
-fn instruction(line: &Line, escape: char) -> Result<Command, String> {
+fn instruction(line: &Line, escape: char) -> Result<Command, InstructionError> {
     let (word, rest) = line.text.split_once(char::is_whitespace).unwrap_or((&line.text, ""));
-    let word = word.to_ascii_uppercase();
-    if !KNOWN.contains(&word.as_str()) {
-        let close = KNOWN.iter().find(|known| distance(known, &word) <= word.len() / 2 && word.len() > 2);
-        let hint = close.map(|known| format!(" (did you mean {known}?)")).unwrap_or_default();
-        return Err(format!("unknown instruction: {word}{hint}"));
-    }
-    if word == "ONBUILD" {
+    let keyword = known_keyword(word)?;
+    if keyword == "ONBUILD" {
         return on_build(rest.trim());
     }
+
     let (flags, rest) = flags(rest.trim());
-    let allowed: &[&str] = match word.as_str() {
+    check_flags(keyword, &flags)?;
+    check_no_heredoc(keyword, rest, escape)?;
+
+    match keyword {
+        "FROM" => from(&split(rest, escape)),
+        "ARG" => declarations(non_empty_list(keyword, rest, escape)?).map(Command::Arg),
+        "ENV" => pairs(keyword, rest, escape).map(Command::Env),
+        "LABEL" => pairs(keyword, rest, escape).map(Command::Label),
+        "ADD" | "COPY" => copying(keyword, list(rest, escape), &flags).map(Command::Copy),
+        "RUN" => call(rest).ok_or(InstructionError::NeedsArguments(keyword)).map(Command::Run),
+        "CMD" => Ok(Command::Cmd(call(rest).unwrap_or(Call::Program(Vec::new())))),
+        "ENTRYPOINT" => Ok(Command::Entrypoint(call(rest).unwrap_or(Call::Program(Vec::new())))),
+        "WORKDIR" => one_argument(keyword, rest).map(Command::Workdir),
+        "USER" => one_argument(keyword, rest).map(Command::User),
+        "STOPSIGNAL" => one_argument(keyword, rest).map(Command::StopSignal),
+        "MAINTAINER" => one_argument(keyword, rest).map(Command::Maintainer),
+        "EXPOSE" => non_empty_list(keyword, rest, escape).map(Command::Expose),
+        "VOLUME" => non_empty_list(keyword, rest, escape).map(Command::Volume),
+        "SHELL" => match json(rest) {
+            Some(shell) if !shell.is_empty() => Ok(Command::Shell(shell)),
+            Some(_) => Err(InstructionError::NeedsArguments(keyword)),
+            None => Err(InstructionError::ShellNotJson),
+        },
+        // `HEALTHCHECK` is the only keyword that is left.
+        _ => health(rest, &flags).map(Command::Healthcheck),
+    }
+}
+
+/// Returns an instruction's keyword in uppercase. The error for an unknown one suggests a similar keyword.
+fn known_keyword(word: &str) -> Result<&'static str, InstructionError> {
+    let word = word.to_ascii_uppercase();
+    if let Some(keyword) = KNOWN.into_iter().find(|known| *known == word) {
+        return Ok(keyword);
+    }
+    let suggestion = KNOWN.into_iter().find(|known| distance(known, &word) <= word.len() / 2 && word.len() > 2);
+    Err(InstructionError::UnknownInstruction { keyword: word, suggestion })
+}
+
+fn check_flags(keyword: &str, flags: &[(String, String)]) -> Result<(), InstructionError> {
+    let allowed: &[&str] = match keyword {
         // `--link` lets BuildKit reuse the layer on another base image. An ordinary copy gives the same files.
         "ADD" => &["chown", "chmod", "link"],
         "COPY" => &["chown", "chmod", "from", "link"],
@@ -191,79 +226,32 @@ fn instruction(line: &Line, escape: char) -> Result<Command, String> {
         "HEALTHCHECK" => &["interval", "timeout", "start-period", "start-interval", "retries"],
         _ => &[],
     };
-    for (name, _) in &flags {
-        if word == "RUN" && ["mount", "network", "security"].contains(&name.as_str()) {
+
+    for (name, _) in flags {
+        if keyword == "RUN" && ["mount", "network", "security"].contains(&name.as_str()) {
             let instead = match name.as_str() {
                 "mount" => "use COPY for the files that the command needs, and build without a cache mount",
                 _ => "remove the option",
             };
-            return Err(format!("the --{name} option requires BuildKit, which this engine does not have: {instead}"));
+            return Err(InstructionError::BuildKitFlag { flag: name.clone(), instead });
         }
         if !allowed.contains(&name.as_str()) {
-            return Err(format!("unknown flag: {name}"));
+            return Err(InstructionError::UnknownFlag(name.clone()));
         }
     }
-    let flag = |name: &str| flags.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
-    if ["RUN", "COPY", "ADD"].contains(&word.as_str()) && split(rest, escape).iter().any(|word| is_heredoc(word)) {
-        let instead = match word.as_str() {
-            "RUN" => "join the lines with && \\, or copy a script and run it",
-            _ => "put the text in a file in the build context",
-        };
-        return Err(format!("here-documents require BuildKit, which this engine does not have: {instead}"));
-    }
-    let list = || json(rest).unwrap_or_else(|| split(rest, escape));
-    let single_arg = |wanted: &str| match rest {
-        "" => Err(format!("{wanted} requires exactly one argument")),
-        rest => Ok(rest.to_owned()),
+    Ok(())
+}
+
+fn check_no_heredoc(keyword: &str, rest: &str, escape: char) -> Result<(), InstructionError> {
+    let instead = match keyword {
+        "RUN" => "join the lines with && \\, or copy a script and run it",
+        "COPY" | "ADD" => "put the text in a file in the build context",
+        _ => return Ok(()),
     };
-    let some = |wanted: &str| match list() {
-        list if list.is_empty() => Err(format!("{wanted} requires at least one argument")),
-        list => Ok(list),
-    };
-    match word.as_str() {
-        "FROM" => from(&split(rest, escape)),
-        "ARG" => {
-            let words = some("ARG")?;
-            let pair = |word: String| match word.split_once('=') {
-                Some(("", _)) => Err("ARG names can not be blank".to_owned()),
-                Some((name, value)) => Ok((name.to_owned(), Some(value.to_owned()))),
-                None => Ok((word, None)),
-            };
-            words.into_iter().map(pair).collect::<Result<_, _>>().map(Command::Arg)
-        }
-        "ENV" => pairs("ENV", rest, escape).map(Command::Env),
-        "LABEL" => pairs("LABEL", rest, escape).map(Command::Label),
-        "ADD" | "COPY" => {
-            let mut sources = list();
-            let to = match sources.len() {
-                0 => return Err(format!("{word} requires at least two arguments, but none were provided")),
-                1 => {
-                    return Err(format!(
-                        "{word} requires at least two arguments, but only one was provided. Destination could not be determined"
-                    ));
-                }
-                _ => sources.pop().unwrap_or_default(),
-            };
-            let text = |name| flag(name).unwrap_or_default();
-            let (from, chown, chmod) = (text("from"), text("chown"), text("chmod"));
-            Ok(Command::Copy(Copying { sources, to, from, chown, chmod, unpacks: word == "ADD" }))
-        }
-        "RUN" => call(rest).ok_or_else(|| "RUN requires at least one argument".to_owned()).map(Command::Run),
-        "CMD" => Ok(Command::Cmd(call(rest).unwrap_or(Call::Program(Vec::new())))),
-        "ENTRYPOINT" => Ok(Command::Entrypoint(call(rest).unwrap_or(Call::Program(Vec::new())))),
-        "WORKDIR" => single_arg("WORKDIR").map(Command::Workdir),
-        "USER" => single_arg("USER").map(Command::User),
-        "STOPSIGNAL" => single_arg("STOPSIGNAL").map(Command::StopSignal),
-        "MAINTAINER" => single_arg("MAINTAINER").map(Command::Maintainer),
-        "EXPOSE" => some("EXPOSE").map(Command::Expose),
-        "VOLUME" => some("VOLUME").map(Command::Volume),
-        "SHELL" => match json(rest) {
-            Some(shell) if !shell.is_empty() => Ok(Command::Shell(shell)),
-            Some(_) => Err("SHELL requires at least one argument".into()),
-            None => Err("SHELL requires the arguments to be in JSON form".into()),
-        },
-        _ => health(rest, &flags).map(Command::Healthcheck),
+    if split(rest, escape).iter().any(|word| is_heredoc(word)) {
+        return Err(InstructionError::Heredoc { instead });
     }
+    Ok(())
 }
 
 fn is_heredoc(word: &str) -> bool {
@@ -301,6 +289,55 @@ fn flags(mut rest: &str) -> (Vec<(String, String)>, &str) {
     (flags, rest)
 }
 
+/// Parses arguments that are either a JSON array or words.
+fn list(rest: &str, escape: char) -> Vec<String> {
+    json(rest).unwrap_or_else(|| split(rest, escape))
+}
+
+fn non_empty_list(keyword: &'static str, rest: &str, escape: char) -> Result<Vec<String>, InstructionError> {
+    let words = list(rest, escape);
+    if words.is_empty() { Err(InstructionError::NeedsArguments(keyword)) } else { Ok(words) }
+}
+
+fn one_argument(keyword: &'static str, rest: &str) -> Result<String, InstructionError> {
+    if rest.is_empty() { Err(InstructionError::NeedsOneArgument(keyword)) } else { Ok(rest.to_owned()) }
+}
+
+/// Parses the `NAME[=default]` words of `ARG`.
+fn declarations(words: Vec<String>) -> Result<Vec<(String, Option<String>)>, InstructionError> {
+    let mut declared = Vec::new();
+    for word in words {
+        match word.split_once('=') {
+            Some(("", _)) => return Err(InstructionError::BlankName("ARG")),
+            Some((name, default)) => declared.push((name.to_owned(), Some(default.to_owned()))),
+            None => declared.push((word, None)),
+        }
+    }
+    Ok(declared)
+}
+
+/// Parses `COPY` or `ADD`. The last of the `paths` is the destination.
+fn copying(
+    keyword: &'static str,
+    mut paths: Vec<String>,
+    flags: &[(String, String)],
+) -> Result<Copying, InstructionError> {
+    let to = paths.pop().ok_or(InstructionError::NeedsSource(keyword))?;
+    if paths.is_empty() {
+        return Err(InstructionError::NeedsDestination(keyword));
+    }
+
+    let flag = |name: &str| flags.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
+    Ok(Copying {
+        sources: paths,
+        to,
+        from: flag("from").unwrap_or_default(),
+        chown: flag("chown").unwrap_or_default(),
+        chmod: flag("chmod").unwrap_or_default(),
+        unpacks: keyword == "ADD",
+    })
+}
+
 fn call(rest: &str) -> Option<Call> {
     match json(rest) {
         Some(words) => Some(Call::Program(words)),
@@ -309,56 +346,60 @@ fn call(rest: &str) -> Option<Call> {
     }
 }
 
-fn from(words: &[String]) -> Result<Command, String> {
+fn from(words: &[String]) -> Result<Command, InstructionError> {
     let (image, name) = match words {
         [image] => (image, None),
         [image, word, name] if word.eq_ignore_ascii_case("as") => (image, Some(name.to_lowercase())),
-        _ => return Err("FROM requires either one or three arguments".into()),
+        _ => return Err(InstructionError::MalformedFrom),
     };
     if let Some(name) = &name {
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
         if !name.starts_with(|first: char| first.is_ascii_lowercase()) || !name.bytes().all(fits) {
-            return Err(format!(
-                "invalid name for build stage: {name:?}, name can't start with a number or contain symbols"
-            ));
+            return Err(InstructionError::InvalidStageName(name.clone()));
         }
     }
     Ok(Command::From { image: image.clone(), name })
 }
 
 /// Parses `NAME=value ...` or the legacy form `NAME rest of line`.
-fn pairs(word: &str, rest: &str, escape: char) -> Result<Vec<(String, String)>, String> {
+fn pairs(keyword: &'static str, rest: &str, escape: char) -> Result<Vec<(String, String)>, InstructionError> {
     let words = split(rest, escape);
-    let Some(first) = words.first() else { return Err(format!("{word} requires at least one argument")) };
+    let first = words.first().ok_or(InstructionError::NeedsArguments(keyword))?;
     if !first.contains('=') {
-        let (name, value) = rest.split_once(char::is_whitespace).ok_or(format!("{word} must have two arguments"))?;
+        let (name, value) = rest.split_once(char::is_whitespace).ok_or(InstructionError::NeedsValue(keyword))?;
         return Ok(vec![(name.to_owned(), value.trim_start().to_owned())]);
     }
-    let pair = |text: &String| match text.split_once('=') {
-        Some(("", _)) => Err(format!("{word} names can not be blank")),
-        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-        None => Err(format!("Syntax error - can't find = in {text:?}. Must be of the form: name=value")),
-    };
-    words.iter().map(pair).collect()
+
+    let mut pairs = Vec::new();
+    for word in words {
+        match word.split_once('=') {
+            Some(("", _)) => return Err(InstructionError::BlankName(keyword)),
+            Some((name, value)) => pairs.push((name.to_owned(), value.to_owned())),
+            None => return Err(InstructionError::MissingEquals(word)),
+        }
+    }
+    Ok(pairs)
 }
 
-fn health(rest: &str, flags: &[(String, String)]) -> Result<serde_json::Value, String> {
+/// Parses `HEALTHCHECK` into the Engine API's format.
+fn health(rest: &str, flags: &[(String, String)]) -> Result<serde_json::Value, InstructionError> {
     let (kind, command) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
     let test = match (kind.to_ascii_uppercase().as_str(), call(command.trim_start())) {
-        ("", _) => return Err("HEALTHCHECK requires at least one argument".into()),
+        ("", _) => return Err(InstructionError::NeedsArguments("HEALTHCHECK")),
         ("NONE", None) => vec!["NONE".to_owned()],
-        ("NONE", Some(_)) => return Err("HEALTHCHECK NONE takes no arguments".into()),
-        ("CMD", None) => return Err("Missing command after HEALTHCHECK CMD".into()),
+        ("NONE", Some(_)) => return Err(InstructionError::ArgumentsAfterNone),
+        ("CMD", None) => return Err(InstructionError::MissingHealthCommand),
         ("CMD", Some(Call::Line(line))) => vec!["CMD-SHELL".to_owned(), line],
         ("CMD", Some(Call::Program(words))) => std::iter::once("CMD".to_owned()).chain(words).collect(),
-        (other, _) => return Err(format!("Unknown type {other:?} in HEALTHCHECK (try CMD)")),
+        (other, _) => return Err(InstructionError::UnknownHealthType(other.to_owned())),
     };
+
     let mut check = serde_json::json!({ "Test": test });
     for (name, value) in flags {
         let (key, number) = match name.as_str() {
             "retries" => {
-                let retries =
-                    value.parse::<u32>().map_err(|_| format!("--retries must be a whole number (not {value:?})"))?;
+                let invalid = |source| InstructionError::InvalidRetries { text: value.clone(), source };
+                let retries: u32 = value.parse().map_err(invalid)?;
                 ("Retries", i64::from(retries))
             }
             "interval" => ("Interval", nanos(name, value)?),
@@ -372,42 +413,39 @@ fn health(rest: &str, flags: &[(String, String)]) -> Result<serde_json::Value, S
 }
 
 /// Parses a Go duration such as `1m30s`, `1.5s` or `100ms` into nanoseconds.
-fn nanos(name: &str, text: &str) -> Result<i64, String> {
-    let invalid = || format!("time: invalid duration {text:?} for --{name}");
-    let (mut rest, mut sum) = (text, 0.0);
-    if rest.is_empty() {
+fn nanos(flag: &str, text: &str) -> Result<i64, InstructionError> {
+    let invalid = || InstructionError::InvalidDuration { flag: flag.to_owned(), text: text.to_owned() };
+    if text.is_empty() {
         return Err(invalid());
     }
+
+    // Each round reads a number and its unit. Only a final zero needs no unit.
+    let mut rest = text;
+    let mut sum = 0.0;
+
     while !rest.is_empty() && rest != "0" {
         let end = rest.find(|char: char| !char.is_ascii_digit() && char != '.').ok_or_else(invalid)?;
         let number: f64 = rest[..end].parse().map_err(|_| invalid())?;
         rest = &rest[end..];
+
         let end = rest.find(|char: char| char.is_ascii_digit() || char == '.').unwrap_or(rest.len());
-        sum += number
-            * match &rest[..end] {
-                "h" => 3.6e12,
-                "m" => 6e10,
-                "s" => 1e9,
-                "ms" => 1e6,
-                "us" | "µs" => 1e3,
-                "ns" => 1.0,
-                _ => return Err(invalid()),
-            };
+        let unit = match &rest[..end] {
+            "h" => 3.6e12,
+            "m" => 6e10,
+            "s" => 1e9,
+            "ms" => 1e6,
+            "us" | "µs" => 1e3,
+            "ns" => 1.0,
+            _ => return Err(invalid()),
+        };
+        sum += number * unit;
         rest = &rest[end..];
     }
+
     if sum != 0.0 && sum < 1e6 {
-        return Err(format!("Interval {name:?} cannot be less than 1ms"));
+        return Err(InstructionError::DurationTooShort { flag: flag.to_owned() });
     }
     Ok(sum as i64)
-}
-
-/// Expands the variables in each string.
-pub(crate) fn expand_all(
-    texts: &[String],
-    escape: char,
-    value: &dyn Fn(&str) -> Option<String>,
-) -> Result<Vec<String>, String> {
-    texts.iter().map(|text| expand(text, escape, value)).collect()
 }
 
 #[cfg(test)]

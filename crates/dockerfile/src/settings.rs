@@ -3,8 +3,9 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::parse::{Call, Command, expand_all, single};
-use crate::words::expand;
+use crate::InstructionError;
+use crate::parse::{Call, Command, single};
+use crate::words::expand_word;
 
 /// An image configuration, which `docker inspect` shows as `Config`.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -16,6 +17,9 @@ pub struct Settings {
 
 /// Looks up the value of a build argument.
 type Arguments<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// Expands the variables in a word.
+type Expand<'a> = &'a dyn Fn(&str) -> Result<String, InstructionError>;
 
 impl Settings {
     /// Creates settings from the configuration of a base image. Pass `Null` if there is no base image.
@@ -45,10 +49,9 @@ impl Settings {
 
     /// Returns the value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<String> {
-        let value_of = |entry: &String| {
-            entry.split_once('=').filter(|(known, _)| *known == name).map(|(_, value)| value.to_owned())
-        };
-        self.texts("Env").iter().find_map(value_of)
+        let env = self.texts("Env");
+        let (_, value) = env.iter().filter_map(|entry| entry.split_once('=')).find(|(known, _)| *known == name)?;
+        Some(value.to_owned())
     }
 
     /// Returns the absolute path of the working directory.
@@ -88,89 +91,50 @@ impl Settings {
     ///
     /// # Errors
     /// Returns Docker's error message if an argument is invalid.
-    pub fn apply(
+    pub fn apply_command(
         &mut self,
         command: &Command,
         escape: char,
         arguments: Arguments<'_>,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, InstructionError> {
+        // Variables have the values from before this instruction, even if it changes them.
         let before = self.clone();
         let value = |name: &str| before.variable(name).or_else(|| arguments(name));
-        let fill = |text: &str| expand(text, escape, &value);
+        let expand = |text: &str| expand_word(text, escape, &value);
+
         let history = match command {
             Command::From { .. } | Command::Arg(_) | Command::Copy(_) | Command::Run(_) => return Ok(None),
-            Command::Env(pairs) => {
-                let mut env = self.texts("Env");
-                let mut history = Vec::new();
-                for (name, text) in pairs {
-                    let (name, text) = (fill(name)?, fill(text)?);
-                    let entry = format!("{name}={text}");
-                    match env.iter_mut().find(|known| known.split('=').next() == Some(&name)) {
-                        Some(known) => known.clone_from(&entry),
-                        None => env.push(entry.clone()),
-                    }
-                    history.push(entry);
-                }
-                self.config.insert("Env".into(), json!(env));
-                format!("ENV {}", history.join(" "))
-            }
-            Command::Label(pairs) => {
-                let mut history = Vec::new();
-                for (name, text) in pairs {
-                    let (name, text) = (fill(name)?, fill(text)?);
-                    history.push(format!("{name}={text}"));
-                    self.object("Labels").insert(name, json!(text));
-                }
-                format!("LABEL {}", history.join(" "))
-            }
+            Command::Env(pairs) => self.set_env(pairs, &expand)?,
+            Command::Label(pairs) => self.set_labels(pairs, &expand)?,
+            Command::Expose(ports) => self.expose(ports, &expand)?,
+            Command::Volume(paths) => self.add_volumes(paths, &expand)?,
             Command::Cmd(call) => {
                 self.has_command = true;
                 let words = self.program(call);
-                let history = format!("CMD {}", quoted(&words));
                 self.config.insert("Cmd".into(), json!(words));
-                history
+                format!("CMD {}", quoted(&words))
             }
             Command::Entrypoint(call) => {
                 let words = self.program(call);
-                let history = format!("ENTRYPOINT {}", quoted(&words));
                 self.config.insert("Entrypoint".into(), json!(words));
                 if !self.has_command {
                     // Clear the inherited `Cmd`, because it was meant for the base image's entrypoint.
                     self.config.remove("Cmd");
                 }
-                history
+                format!("ENTRYPOINT {}", quoted(&words))
             }
             Command::Workdir(folder) => {
-                let folder = joined(self.folder(), &fill(folder)?);
+                let folder = joined(self.folder(), &expand(folder)?);
                 self.config.insert("WorkingDir".into(), json!(folder));
                 format!("WORKDIR {folder}")
             }
             Command::User(user) => {
-                let user = fill(user)?;
+                let user = expand(user)?;
                 self.config.insert("User".into(), json!(user));
                 format!("USER {user}")
             }
-            Command::Expose(ports) => {
-                let ports = expand_all(ports, escape, &value)?;
-                for port in ports.iter().flat_map(|ports| ports.split_whitespace()) {
-                    for port in range(port)? {
-                        self.object("ExposedPorts").insert(port, json!({}));
-                    }
-                }
-                format!("EXPOSE {}", ports.join(" "))
-            }
-            Command::Volume(paths) => {
-                let paths = expand_all(paths, escape, &value)?;
-                for path in &paths {
-                    if path.trim().is_empty() {
-                        return Err("VOLUME specified can not be an empty string".into());
-                    }
-                    self.object("Volumes").insert(path.clone(), json!({}));
-                }
-                format!("VOLUME [{}]", paths.join(" "))
-            }
             Command::StopSignal(signal) => {
-                let signal = fill(signal)?;
+                let signal = expand(signal)?;
                 self.config.insert("StopSignal".into(), json!(signal));
                 format!("STOPSIGNAL {signal}")
             }
@@ -193,11 +157,59 @@ impl Settings {
         Ok(Some(history))
     }
 
+    fn set_env(&mut self, pairs: &[(String, String)], expand: Expand<'_>) -> Result<String, InstructionError> {
+        let mut env = self.texts("Env");
+        let mut history = Vec::new();
+        for (name, value) in pairs {
+            let name = expand(name)?;
+            let entry = format!("{name}={}", expand(value)?);
+            match env.iter_mut().find(|known| known.split('=').next() == Some(&name)) {
+                Some(known) => known.clone_from(&entry),
+                None => env.push(entry.clone()),
+            }
+            history.push(entry);
+        }
+        self.config.insert("Env".into(), json!(env));
+        Ok(format!("ENV {}", history.join(" ")))
+    }
+
+    fn set_labels(&mut self, pairs: &[(String, String)], expand: Expand<'_>) -> Result<String, InstructionError> {
+        let mut history = Vec::new();
+        for (name, value) in pairs {
+            let name = expand(name)?;
+            let value = expand(value)?;
+            history.push(format!("{name}={value}"));
+            self.object("Labels").insert(name, json!(value));
+        }
+        Ok(format!("LABEL {}", history.join(" ")))
+    }
+
+    fn expose(&mut self, words: &[String], expand: Expand<'_>) -> Result<String, InstructionError> {
+        let words: Vec<String> = words.iter().map(|word| expand(word)).collect::<Result<_, _>>()?;
+        for ports in words.iter().flat_map(|word| word.split_whitespace()) {
+            for port in range(ports)? {
+                self.object("ExposedPorts").insert(port, json!({}));
+            }
+        }
+        Ok(format!("EXPOSE {}", words.join(" ")))
+    }
+
+    fn add_volumes(&mut self, paths: &[String], expand: Expand<'_>) -> Result<String, InstructionError> {
+        let paths: Vec<String> = paths.iter().map(|path| expand(path)).collect::<Result<_, _>>()?;
+        for path in &paths {
+            if path.trim().is_empty() {
+                return Err(InstructionError::EmptyVolume);
+            }
+            self.object("Volumes").insert(path.clone(), json!({}));
+        }
+        Ok(format!("VOLUME [{}]", paths.join(" ")))
+    }
+
     /// Applies an instruction given to `docker commit --change`.
     ///
     /// # Errors
     /// Returns Docker's error message if the instruction is invalid or not allowed.
-    pub fn change(&mut self, text: &str) -> Result<(), String> {
+    pub fn apply_change(&mut self, text: &str) -> Result<(), InstructionError> {
         let word = text.split_whitespace().next().unwrap_or_default().to_lowercase();
         let allowed = [
             "cmd",
@@ -213,10 +225,11 @@ impl Settings {
             "workdir",
         ];
         if !allowed.contains(&word.as_str()) {
-            return Err(format!("{word} is not a valid change command"));
+            return Err(InstructionError::ForbiddenChange(word));
         }
+
         let command = single(text)?;
-        self.apply(&command, '\\', &|_| None).map(drop)
+        self.apply_command(&command, '\\', &|_| None).map(drop)
     }
 
     fn object(&mut self, key: &str) -> &mut Map<String, Value> {
@@ -251,14 +264,16 @@ pub fn joined(folder: &str, path: &str) -> String {
 }
 
 /// Expands a port or port range such as `80`, `53/udp` or `8000-8010`.
-fn range(text: &str) -> Result<Vec<String>, String> {
+fn range(text: &str) -> Result<Vec<String>, InstructionError> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol.to_lowercase();
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-    let number = |port: &str| port.parse::<u16>().map_err(|_| format!("invalid containerPort: {text}"));
-    let (first, last) = (number(first)?, number(last)?);
+
+    let invalid = || InstructionError::InvalidPort(text.to_owned());
+    let first: u16 = first.parse().map_err(|_| invalid())?;
+    let last: u16 = last.parse().map_err(|_| invalid())?;
     if first > last || !["tcp", "udp", "sctp"].contains(&protocol.as_str()) {
-        return Err(format!("invalid containerPort: {text}"));
+        return Err(invalid());
     }
     Ok((first..=last).map(|port| format!("{port}/{protocol}")).collect())
 }

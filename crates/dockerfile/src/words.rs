@@ -3,6 +3,8 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use crate::{ExpansionError, InstructionError};
+
 /// The maximum length of an expanded string. Without a limit, a series of definitions such as `ENV B=$A$A` could grow
 /// the string exponentially.
 const MAX_EXPANSION: usize = 1 << 20;
@@ -12,10 +14,14 @@ const MAX_EXPANSION: usize = 1 << 20;
 ///
 /// # Errors
 /// Fails if a quote or brace is not closed, or if the result is too long.
-pub fn expand(word: &str, escape: char, value: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+pub fn expand_word(
+    word: &str,
+    escape: char,
+    value: &dyn Fn(&str) -> Option<String>,
+) -> Result<String, InstructionError> {
     let mut expansion = Expansion { escape, value, depth: 0 };
     let expanded = expansion.text(&mut word.chars().peekable(), None);
-    expanded.map_err(|reason| format!("failed to process {word:?}: {reason}"))
+    expanded.map_err(|source| InstructionError::Expansion { word: word.to_owned(), source })
 }
 
 struct Expansion<'a> {
@@ -26,25 +32,24 @@ struct Expansion<'a> {
 
 impl Expansion<'_> {
     /// Reads from `chars` and expands variables until the input ends or the `end` character has been consumed.
-    fn text(&mut self, chars: &mut Peekable<Chars<'_>>, end: Option<char>) -> Result<String, String> {
+    fn text(&mut self, chars: &mut Peekable<Chars<'_>>, end: Option<char>) -> Result<String, ExpansionError> {
+        let in_double_quotes = end == Some('"');
         let mut out = String::new();
         while let Some(char) = chars.next() {
             match char {
                 char if Some(char) == end => return Ok(out),
-                '\'' if end != Some('"') => loop {
+                '\'' if !in_double_quotes => loop {
                     match chars.next() {
                         Some('\'') => break,
                         Some(char) => out.push(char),
-                        None => {
-                            return Err("unexpected end of statement while looking for matching single-quote".into());
-                        }
+                        None => return Err(ExpansionError::UnclosedSingleQuote),
                     }
                 },
                 '"' => out.push_str(&self.text(chars, Some('"'))?),
                 '$' => out.push_str(&self.variable(chars)?),
                 char if char == self.escape => match chars.next() {
                     // Inside double quotes, only these characters can be escaped.
-                    Some(next) if end == Some('"') && !['"', '$', self.escape].contains(&next) => {
+                    Some(next) if in_double_quotes && !['"', '$', self.escape].contains(&next) => {
                         out.extend([char, next]);
                     }
                     Some(next) => out.push(next),
@@ -53,59 +58,74 @@ impl Expansion<'_> {
                 char => out.push(char),
             }
             if out.len() > MAX_EXPANSION {
-                return Err(format!("the expanded text is longer than {MAX_EXPANSION} bytes"));
+                return Err(ExpansionError::TooLong { max_bytes: MAX_EXPANSION });
             }
         }
+
         match end {
             None => Ok(out),
-            Some('"') => Err("unexpected end of statement while looking for matching double-quote".into()),
-            Some(_) => Err("syntax error: missing '}'".into()),
+            Some('"') => Err(ExpansionError::UnclosedDoubleQuote),
+            Some(_) => Err(ExpansionError::UnclosedBrace),
         }
     }
 
-    fn variable(&mut self, chars: &mut Peekable<Chars<'_>>) -> Result<String, String> {
+    /// Expands the variable that follows a `$`.
+    fn variable(&mut self, chars: &mut Peekable<Chars<'_>>) -> Result<String, ExpansionError> {
         let is_braced = chars.next_if_eq(&'{').is_some();
-        let mut name = String::new();
-        while let Some(char) = chars.next_if(|char| char.is_ascii_alphanumeric() || *char == '_') {
-            name.push(char);
-            if name.len() == 1 && char.is_ascii_digit() {
-                break;
-            }
-        }
+        let name = read_name(chars);
+
         if !is_braced {
             return Ok(if name.is_empty() { "$".into() } else { (self.value)(&name).unwrap_or_default() });
         }
         if name.is_empty() {
-            return Err("syntax error: bad substitution".into());
+            return Err(ExpansionError::BadSubstitution);
         }
-        let known = (self.value)(&name);
-        let empty_is_unset = chars.next_if_eq(&':').is_some();
-        let is_set = known.as_ref().is_some_and(|value| !empty_is_unset || !value.is_empty());
-        match chars.next() {
-            Some('}') if !empty_is_unset => Ok(known.unwrap_or_default()),
-            Some(kind @ ('-' | '+' | '?')) => {
-                self.depth += 1;
-                if self.depth > 32 {
-                    return Err("variables are nested too deeply".into());
-                }
-                let word = self.text(chars, Some('}'))?;
-                self.depth -= 1;
-                match (kind, is_set) {
-                    ('-', true) | ('?', true) => Ok(known.unwrap_or_default()),
-                    ('-', false) | ('+', true) => Ok(word),
-                    ('+', false) => Ok(String::new()),
-                    _ => Err(format!("{name}: {}", if word.is_empty() { "is not allowed to be unset" } else { &word })),
-                }
-            }
-            Some(other) => Err(format!("unsupported modifier ({other}) in substitution")),
-            None => Err("syntax error: missing '}'".into()),
+
+        let value = (self.value)(&name);
+        let has_colon = chars.next_if_eq(&':').is_some();
+        let modifier = match chars.next() {
+            Some('}') if !has_colon => return Ok(value.unwrap_or_default()),
+            Some(modifier @ ('-' | '+' | '?')) => modifier,
+            Some(other) => return Err(ExpansionError::UnsupportedModifier(other)),
+            None => return Err(ExpansionError::UnclosedBrace),
+        };
+        let word = self.nested_word(chars)?;
+
+        // With a colon, an empty variable counts as unset.
+        let value = value.filter(|value| !(has_colon && value.is_empty()));
+        match modifier {
+            '-' => Ok(value.unwrap_or(word)),
+            '+' => Ok(if value.is_some() { word } else { String::new() }),
+            _ => value.ok_or(ExpansionError::Unset { name, message: word }),
         }
+    }
+
+    /// Expands the word in `${NAME:-word}`, and consumes the closing brace.
+    fn nested_word(&mut self, chars: &mut Peekable<Chars<'_>>) -> Result<String, ExpansionError> {
+        self.depth += 1;
+        if self.depth > 32 {
+            return Err(ExpansionError::TooDeep);
+        }
+        let word = self.text(chars, Some('}'))?;
+        self.depth -= 1;
+        Ok(word)
     }
 }
 
-/// Splits at whitespace that is neither quoted nor escaped. Quotes are kept for [`expand`].
+/// Reads a variable's name. As in a shell, a leading digit is a name by itself.
+fn read_name(chars: &mut Peekable<Chars<'_>>) -> String {
+    if let Some(digit) = chars.next_if(char::is_ascii_digit) {
+        return digit.to_string();
+    }
+    std::iter::from_fn(|| chars.next_if(|char| char.is_ascii_alphanumeric() || *char == '_')).collect()
+}
+
+/// Splits at whitespace that is neither quoted nor escaped. Quotes are kept for [`expand_word`].
 pub(crate) fn split(text: &str, escape: char) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut quote = None;
+
     let mut chars = text.chars();
     while let Some(char) = chars.next() {
         match char {
@@ -126,6 +146,7 @@ pub(crate) fn split(text: &str, escape: char) -> Vec<String> {
         }
         word.push(char);
     }
+
     if !word.is_empty() {
         words.push(word);
     }
@@ -144,7 +165,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn filled(word: &str) -> Result<String, String> {
-        expand(word, '\\', &|name| match name {
+        crate::expand(word, '\\', &|name| match name {
             "A" => Some("a b".into()),
             "E" => Some(String::new()),
             _ => None,
