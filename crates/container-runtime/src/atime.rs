@@ -21,6 +21,7 @@ pub fn atime_flags(path: &CStr) -> MsFlags {
         }
         found.assume_init().f_flag
     };
+
     let mut mode = MsFlags::empty();
     mode.set(MsFlags::MS_NOATIME, flags & libc::ST_NOATIME != 0);
     mode.set(MsFlags::MS_STRICTATIME, flags & (libc::ST_NOATIME | RELATIME) == 0);

@@ -103,7 +103,8 @@ impl Caps {
     /// Sets this process's effective and permitted capabilities to exactly this set. See capset(2).
     pub(crate) fn apply(self) -> nix::Result<()> {
         const VERSION_3: u32 = 0x2008_0522;
-        let (low, high) = (self.0 as u32, (self.0 >> 32) as u32);
+        let low = self.0 as u32;
+        let high = (self.0 >> 32) as u32;
         let header = [VERSION_3, 0];
         // The kernel expects the low 32 bits of the effective, permitted and inheritable sets, and then the high 32
         // bits of each.
@@ -115,12 +116,9 @@ impl Caps {
 
 /// Computes a container's capabilities from `--cap-add`, `--cap-drop` and `--privileged`.
 pub(crate) fn resolve(add: &[String], drop: &[String], privileged: bool) -> Result<Caps> {
-    let bit = |name: &str, which: &str| {
-        let unknown = || Error::invalid(format!("invalid {which}: unknown capability: \"{name}\""));
-        number(name).map(|number| 1 << number).ok_or_else(unknown)
-    };
     let default = || DEFAULT.iter().filter_map(|name| number(name)).fold(0, |set, number| set | 1 << number);
     let mut set = if privileged { EVERY.0 } else { default() };
+
     // Apply `ALL` before individual names, so that `--cap-drop ALL --cap-add CHOWN` leaves only `CHOWN`.
     let is_all = |s: &String| matches!(s.to_ascii_uppercase().as_str(), "ALL" | "CAP_ALL");
     if add.iter().any(is_all) {
@@ -129,13 +127,22 @@ pub(crate) fn resolve(add: &[String], drop: &[String], privileged: bool) -> Resu
     if drop.iter().any(is_all) {
         set = 0;
     }
+
     for name in drop.iter().filter(|s| !is_all(s)) {
-        set &= !bit(name, "CapDrop")?;
+        set &= !bit_of(name, "CapDrop")?;
     }
     for name in add.iter().filter(|s| !is_all(s)) {
-        set |= bit(name, "CapAdd")?;
+        set |= bit_of(name, "CapAdd")?;
     }
     Ok(Caps(set & bounding()))
+}
+
+/// Returns the bit of the named capability. `field` is the API field that named it, for the error message.
+fn bit_of(name: &str, field: &str) -> Result<u64> {
+    match number(name) {
+        Some(number) => Ok(1 << number),
+        None => Err(Error::invalid(format!("invalid {field}: unknown capability: \"{name}\""))),
+    }
 }
 
 fn number(name: &str) -> Option<usize> {
@@ -146,13 +153,9 @@ fn number(name: &str) -> Option<usize> {
 
 /// Returns this process's bounding set, which is the upper limit on the capabilities that the process can request.
 fn bounding() -> u64 {
-    std::fs::read_to_string("/proc/self/status")
-        .ok()
-        .and_then(|s| {
-            let line = s.lines().find_map(|l| l.strip_prefix("CapBnd:"))?.trim().to_owned();
-            u64::from_str_radix(&line, 16).ok()
-        })
-        .unwrap_or(u64::MAX)
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("CapBnd:")).unwrap_or_default();
+    u64::from_str_radix(mask.trim(), 16).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

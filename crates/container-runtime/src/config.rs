@@ -255,20 +255,36 @@ pub enum Network {
 impl ContainerConfig {
     /// Validates the configuration without creating anything.
     pub fn validate(&self) -> Result<()> {
+        self.validate_id_and_name()?;
+        self.validate_process()?;
+        self.validate_mounts()?;
+        if let Some(signal) = &self.stop_signal {
+            crate::signal::parse(signal)?;
+        }
+        self.validate_limits()
+    }
+
+    fn validate_id_and_name(&self) -> Result<()> {
         if let Some(id) = &self.id
             && (id.len() != 64 || !id.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')))
         {
             return Err(Error::invalid(format!("container id {id:?} is not 64 lower-case hexadecimal digits")));
         }
+
         if let Some(name) = &self.name {
-            let n = name.strip_prefix('/').unwrap_or(name);
-            let rest_ok = n.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'));
-            if n.len() < 2 || n.len() > 255 || !rest_ok || !n.as_bytes()[0].is_ascii_alphanumeric() {
+            let name = name.strip_prefix('/').unwrap_or(name);
+            let valid_characters = name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'));
+            if name.len() < 2 || name.len() > 255 || !valid_characters || !name.as_bytes()[0].is_ascii_alphanumeric() {
                 return Err(Error::invalid(format!(
-                    "Invalid container name ({n}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"
+                    "Invalid container name ({name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"
                 )));
             }
         }
+        Ok(())
+    }
+
+    /// Validates the command, environment, working directory and hostname.
+    fn validate_process(&self) -> Result<()> {
         let strings = self.env.iter().chain(self.cmd.iter().flatten()).chain(self.entrypoint.iter().flatten());
         if strings.clone().any(|s| s.contains('\0')) {
             return Err(Error::invalid("the command and environment variables must not contain NUL bytes"));
@@ -279,6 +295,7 @@ impl ContainerConfig {
         if let Some(bad) = self.env.iter().find(|e| e.is_empty() || e.starts_with('=')) {
             return Err(Error::invalid(format!("invalid environment variable: {bad}")));
         }
+
         if let Some(dir) = &self.working_dir
             && !dir.is_empty()
             && !dir.starts_with('/')
@@ -290,34 +307,45 @@ impl ContainerConfig {
         if self.hostname.as_ref().is_some_and(|h| h.len() > 63 || h.contains(['/', ' ', '\n'])) {
             return Err(Error::invalid("invalid hostname: use at most 63 characters, without spaces or slashes"));
         }
+        Ok(())
+    }
+
+    fn validate_mounts(&self) -> Result<()> {
         let mut targets = std::collections::BTreeSet::new();
-        for m in &self.mounts {
-            let t = &m.target;
-            if !t.starts_with('/') || t.split('/').any(|c| c == "..") {
-                return Err(Error::invalid(format!("invalid mount path: '{t}' mount path must be absolute")));
+        for mount in &self.mounts {
+            let target = &mount.target;
+            if !target.starts_with('/') || target.split('/').any(|c| c == "..") {
+                return Err(Error::invalid(format!("invalid mount path: '{target}' mount path must be absolute")));
             }
-            if t.trim_end_matches('/').is_empty() {
+            if target.trim_end_matches('/').is_empty() {
                 return Err(Error::invalid("invalid specification: destination can't be '/'"));
             }
-            if !targets.insert(t.trim_end_matches('/')) {
-                return Err(Error::invalid(format!("Duplicate mount point: {t}")));
+            if !targets.insert(target.trim_end_matches('/')) {
+                return Err(Error::invalid(format!("Duplicate mount point: {target}")));
             }
         }
-        if let Some(s) = &self.stop_signal {
-            crate::signal::parse(s)?;
-        }
+        Ok(())
+    }
+
+    fn validate_limits(&self) -> Result<()> {
         if self.oom_score_adj.is_some_and(|v| !(-1000..=1000).contains(&v)) {
             return Err(Error::invalid("Invalid value, range for oom score adj is [-1000, 1000]"));
         }
         if self.resources.memory.is_some_and(|m| m > 0 && m < 6 << 20) {
             return Err(Error::invalid("Minimum memory limit allowed is 6MB"));
         }
-        if let Some(h) = &self.healthcheck {
-            let short = |d: Option<Duration>| d.is_some_and(|d| !d.is_zero() && d < Duration::from_millis(1));
-            if short(h.interval) || short(h.timeout) || short(h.start_period) || short(h.start_interval) {
+
+        if let Some(check) = &self.healthcheck {
+            let durations = [check.interval, check.timeout, check.start_period, check.start_interval];
+            if durations
+                .into_iter()
+                .flatten()
+                .any(|duration| !duration.is_zero() && duration < Duration::from_millis(1))
+            {
                 return Err(Error::invalid("health check durations cannot be less than 1ms"));
             }
         }
+
         if self.log.max_files == 0 || self.log.max_size < 4096 {
             return Err(Error::invalid(
                 "invalid log limits: max-file must be at least 1, and max-size at least 4096 bytes",

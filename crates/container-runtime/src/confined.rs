@@ -71,6 +71,7 @@ mod tests {
         std::fs::write(at("one"), "").unwrap();
         std::os::unix::fs::symlink("../../../a/b/../../a/b", at("root/a/link")).unwrap();
         let root = std::fs::File::open(at("root")).unwrap();
+
         let done = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| {

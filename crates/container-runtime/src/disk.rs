@@ -13,14 +13,17 @@ const MAX_FILES: usize = 1_000_000;
 /// are skipped.
 pub fn bytes_below(folder: &Path) -> u64 {
     let mut folders = vec![folder.to_owned()];
-    let (mut bytes, mut seen, mut visited) = (0_u64, BTreeSet::new(), 0);
+    let mut bytes = 0_u64;
+    let mut hard_linked = BTreeSet::new();
+    let mut visited = 0;
+
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             visited += 1;
             let Ok(found) = entry.metadata() else { continue };
             if found.is_dir() {
                 folders.push(entry.path());
-            } else if found.nlink() == 1 || seen.insert((found.dev(), found.ino())) {
+            } else if found.nlink() == 1 || hard_linked.insert((found.dev(), found.ino())) {
                 bytes = bytes.saturating_add(found.len());
             }
             if visited == MAX_FILES {

@@ -33,22 +33,24 @@ pub(crate) fn write_synced<T: Serialize>(path: &Path, value: &T) -> Result<()> {
 fn replace<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<()> {
     let body =
         serde_json::to_vec(value).map_err(|e| Error::internal(format!("failed to encode {}: {e}", path.display())))?;
+    write_and_rename(path, &body, sync).context(|| format!("failed to write {}", path.display()))
+}
+
+fn write_and_rename(path: &Path, body: &[u8], sync: bool) -> std::io::Result<()> {
     let tmp = path.with_extension("tmp");
-    let write = || -> std::io::Result<()> {
-        let mut file = File::create(&tmp)?;
-        file.write_all(hex(&Sha256::digest(&body)).as_bytes())?;
-        file.write_all(b"\n")?;
-        file.write_all(&body)?;
-        if sync {
-            file.sync_all()?;
-        }
-        fs::rename(&tmp, path)?;
-        match path.parent() {
-            Some(dir) if sync => File::open(dir)?.sync_all(),
-            _ => Ok(()),
-        }
-    };
-    write().context(|| format!("failed to write {}", path.display()))
+    let mut file = File::create(&tmp)?;
+    file.write_all(hex(&Sha256::digest(body)).as_bytes())?;
+    file.write_all(b"\n")?;
+    file.write_all(body)?;
+    if sync {
+        file.sync_all()?;
+    }
+
+    fs::rename(&tmp, path)?;
+    match path.parent() {
+        Some(dir) if sync => File::open(dir)?.sync_all(),
+        _ => Ok(()),
+    }
 }
 
 /// Reads and verifies a state file. Returns `None` if it doesn't exist.
@@ -60,11 +62,14 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
         Ok(m) if m.len() > MAX_BYTES => return Err(corrupt(format!("{} bytes long", m.len()))),
         Ok(_) => {}
     }
+
     let bytes = fs::read(path).context(|| format!("failed to read {}", path.display()))?;
     let Some(split) = bytes.iter().position(|b| *b == b'\n') else {
         return Err(corrupt("the file has no checksum line".into()));
     };
-    let (sum, body) = (&bytes[..split], &bytes[split + 1..]);
+    let sum = &bytes[..split];
+    let body = &bytes[split + 1..];
+
     // Earlier versions of swarmlab used a CRC-32 checksum for network files and for the separate files that held
     // container metadata.
     let expected = match sum.len() {

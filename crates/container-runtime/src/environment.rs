@@ -1,6 +1,6 @@
 //! Merges lists of environment variables.
 
-/// Merges `over` into `base`. `NAME=value` sets a variable, and a bare `NAME` removes it.
+/// Merges `overrides` into `base`. `NAME=value` sets a variable, and a bare `NAME` removes it.
 pub(crate) fn merge(base: &mut Vec<String>, overrides: &[String]) {
     for entry in overrides {
         let name = entry.split('=').next().unwrap_or(entry);

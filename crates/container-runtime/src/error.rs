@@ -92,8 +92,8 @@ impl<T, E: Into<io::Error>> Context<T> for std::result::Result<T, E> {
         self.map_err(|e| {
             let e: io::Error = e.into();
             let hint = match e.raw_os_error() {
-                Some(28) => " (the disk is full: free up space on the state directory's filesystem)",
-                Some(12) => " (out of memory)",
+                Some(nix::libc::ENOSPC) => " (the disk is full: free up space on the state directory's filesystem)",
+                Some(nix::libc::ENOMEM) => " (out of memory)",
                 _ => "",
             };
             Error::internal(format!("{}: {e}{hint}", what()))

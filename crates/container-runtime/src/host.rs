@@ -58,16 +58,16 @@ impl Host {
     /// # Errors
     /// Fails if these namespaces no longer exist.
     pub fn on<T: Send>(self, work: impl FnOnce() -> T + Send) -> Result<T> {
-        let on_thread = || -> nix::Result<T> {
-            let host = self.open()?;
-            // Threads share their root and working directory by default, so unshare them first.
-            unshare(CloneFlags::CLONE_FS)?;
-            setns(host, CloneFlags::CLONE_NEWNS)?;
-            Ok(work())
-        };
-        std::thread::scope(|scope| scope.spawn(on_thread).join())
+        std::thread::scope(|scope| scope.spawn(|| self.enter_mount_namespace().map(|()| work())).join())
             .map_err(|_| Error::internal("the thread running in the host's mount namespace panicked"))?
             .context(|| "failed to enter the host's mount namespace".into())
+    }
+
+    fn enter_mount_namespace(self) -> nix::Result<()> {
+        let host = self.open()?;
+        // Threads share their root and working directory by default, so unshare them first.
+        unshare(CloneFlags::CLONE_FS)?;
+        setns(host, CloneFlags::CLONE_NEWNS)
     }
 
     /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see.

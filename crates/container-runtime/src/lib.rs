@@ -29,6 +29,7 @@
 
 mod atime;
 mod caps;
+mod compat;
 pub mod config;
 mod confined;
 mod daemon;
@@ -59,6 +60,8 @@ mod tmpfs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use atime::atime_flags;
+#[allow(deprecated)]
+pub use compat::Kept;
 pub use config::{ContainerConfig, Healthcheck};
 pub use daemon::events::{Event, EventKind};
 pub use daemon::exec::{ExecConfig, ExecState};
@@ -72,19 +75,12 @@ pub use daemon::{CgroupMode, ContainerMetadata, Options, Runtime};
 pub use descriptor::close_all_but;
 pub use durable::now_nanos;
 pub use error::{Error, Kind, Result};
-pub use files::{Change, ChangeKind, Copying, PathStat, Pieces, Source, Unpacking};
+pub use files::{Change, ChangeKind, Copying, PathStat, Pieces, Source, SourcesError, Unpacking};
 pub use host::{HOST, Host, on_host, open_process, process};
 pub use id::{ContainerId, hex, random_id};
 pub use log::Stream;
 pub use resolution::{NameService, Resolution, own_hosts, resolution};
 pub use tmpfs::TmpfsOptions;
-
-/// Deprecated alias for [`ContainerMetadata`].
-#[deprecated(since = "0.2.0", note = "renamed to `ContainerMetadata`")]
-pub trait Kept: ContainerMetadata {}
-
-#[allow(deprecated)]
-impl<T: ContainerMetadata> Kept for T {}
 
 // Locks a mutex, ignoring poisoning. Each table is updated in a single step, so a panic can't leave it inconsistent.
 pub(crate) fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {

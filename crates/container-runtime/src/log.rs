@@ -96,6 +96,7 @@ impl LogWriter {
         Ok(())
     }
 
+    /// Writes the pending bytes of one stream as a record, after starting a new file if the current one is full.
     fn store(&mut self, slot: usize, partial: bool, now: i64) -> std::io::Result<()> {
         let len = self.pending[slot].len();
         if self.size > 0 && self.size + (HEADER + len) as u64 > self.limits.max_size {
@@ -104,6 +105,7 @@ impl LogWriter {
             self.size = 0;
             self.prune();
         }
+
         // Use one write per record, so that readers see whole records and only a crash can truncate one.
         self.record.clear();
         self.record.extend_from_slice(&[MAGIC, slot as u8 + 1, if partial { PARTIAL } else { 0 }, 0]);
@@ -111,6 +113,7 @@ impl LogWriter {
         self.record.extend_from_slice(&now.to_le_bytes());
         self.record.extend_from_slice(&self.pending[slot]);
         self.pending[slot].clear();
+
         if let Err(error) = self.file.write_all(&self.record) {
             // Part of a record would make all later ones unreadable.
             self.file.set_len(self.size)?;
@@ -150,7 +153,27 @@ fn files(dir: &Path) -> Vec<u32> {
 /// Reads a container's log across files, keeping its position between calls. Used by the daemon.
 pub(crate) struct LogReader {
     dir: PathBuf,
-    current: Option<(u32, BufReader<File>, u64)>,
+    current: Option<OpenLog>,
+}
+
+/// The log file that is being read.
+struct OpenLog {
+    seq: u32,
+    file: BufReader<File>,
+    /// Where the next record starts.
+    offset: u64,
+}
+
+impl OpenLog {
+    fn new(seq: u32, file: File, offset: u64) -> Self {
+        OpenLog { seq, file: BufReader::with_capacity(32 << 10, file), offset }
+    }
+}
+
+/// Where a record starts: the number of its file, and the offset in that file.
+struct Position {
+    seq: u32,
+    offset: u64,
 }
 
 impl LogReader {
@@ -160,40 +183,36 @@ impl LogReader {
 
     /// Returns the next record, or `None` if no complete record is available yet.
     pub(crate) fn next(&mut self) -> Result<Option<LogEntry>> {
-        self.read(true)
+        Ok(self.read(true)?.map(|(entry, _)| entry))
     }
 
-    fn read(&mut self, payload: bool) -> Result<Option<LogEntry>> {
+    /// Reads the next record, and returns it with its position. Its bytes are skipped unless `payload` is set.
+    fn read(&mut self, payload: bool) -> Result<Option<(LogEntry, Position)>> {
         loop {
-            if self.current.is_none() && !self.advance(0)? {
-                return Ok(None);
+            if let Some(log) = &mut self.current {
+                let what = || format!("failed to read logs in {}", self.dir.display());
+                if let Some((entry, length)) = read_record(&mut log.file, payload).context(what)? {
+                    let position = Position { seq: log.seq, offset: log.offset };
+                    log.offset += length;
+                    return Ok(Some((entry, position)));
+                }
+                // Seek back over any partial record.
+                log.file.seek(SeekFrom::Start(log.offset)).context(|| "failed to read logs".into())?;
             }
-            let Some((seq, file, offset)) = &mut self.current else {
+
+            if !self.open_next_file()? {
                 return Ok(None);
-            };
-            let seq = *seq;
-            match record(file, payload).context(|| format!("failed to read logs in {}", self.dir.display()))? {
-                Some((entry, length)) => {
-                    *offset += length;
-                    return Ok(Some(entry));
-                }
-                None => {
-                    // Seek back over any partial record, then move to the next file if there is one.
-                    let back = *offset;
-                    file.seek(SeekFrom::Start(back)).context(|| "failed to read logs".into())?;
-                    if !self.advance(seq)? {
-                        return Ok(None);
-                    }
-                }
             }
         }
     }
 
-    fn advance(&mut self, after: u32) -> Result<bool> {
+    /// Moves on to the next file. Returns `false` if there is none.
+    fn open_next_file(&mut self) -> Result<bool> {
+        let after = self.current.as_ref().map_or(0, |log| log.seq);
         for seq in files(&self.dir).into_iter().filter(|s| *s > after) {
             match File::open(path(&self.dir, seq)) {
-                Ok(f) => {
-                    self.current = Some((seq, BufReader::with_capacity(32 << 10, f), 0));
+                Ok(file) => {
+                    self.current = Some(OpenLog::new(seq, file, 0));
                     return Ok(true);
                 }
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {} // deleted by rotation since it was listed
@@ -208,56 +227,53 @@ impl LogReader {
     pub(crate) fn tail(dir: &Path, lines: usize, keep: impl Fn(&LogEntry) -> bool) -> Result<LogReader> {
         let mut scan = LogReader::open(dir);
         // Track only the start offsets of the last `lines` lines, so that memory use doesn't grow with the log.
-        let mut starts: VecDeque<(u32, u64)> = VecDeque::new();
-        let mut inside = [false; 2];
-        loop {
-            let position = scan.current.as_ref().map(|(s, _, o)| (*s, *o));
-            let Some(entry) = scan.read(false)? else {
-                break;
-            };
+        let mut starts = VecDeque::new();
+        // For each stream, whether its next record continues a line.
+        let mut mid_line = [false; 2];
+        while let Some((entry, start)) = scan.read(false)? {
             if !keep(&entry) {
                 continue;
             }
             let slot = entry.stream as usize - 1;
-            if !inside[slot] && lines > 0 {
-                // If the reader has just moved on to a new file, this record starts at offset 0 of that file.
-                let now = scan.current.as_ref().map_or(0, |(s, _, _)| *s);
-                let start = position.filter(|(s, _)| *s == now).unwrap_or((now, 0));
+            if !mid_line[slot] && lines > 0 {
                 if starts.len() == lines {
                     starts.pop_front();
                 }
                 starts.push_back(start);
             }
-            inside[slot] = entry.partial;
+            mid_line[slot] = entry.partial;
         }
-        match starts.front() {
-            None => Ok(scan), // The reader is at the end, so it only returns new lines.
-            Some((seq, offset)) => {
-                let mut f = File::open(path(dir, *seq)).context(|| "failed to open a log".into())?;
-                f.seek(SeekFrom::Start(*offset)).context(|| "failed to open a log".into())?;
-                Ok(LogReader { dir: dir.into(), current: Some((*seq, BufReader::with_capacity(32 << 10, f), *offset)) })
-            }
-        }
+
+        let Some(Position { seq, offset }) = starts.pop_front() else {
+            return Ok(scan); // The reader is at the end, so it only returns new lines.
+        };
+        let mut file = File::open(path(dir, seq)).context(|| "failed to open a log".into())?;
+        file.seek(SeekFrom::Start(offset)).context(|| "failed to open a log".into())?;
+        Ok(LogReader { dir: dir.into(), current: Some(OpenLog::new(seq, file, offset)) })
     }
 }
 
-fn record(file: &mut BufReader<File>, payload: bool) -> std::io::Result<Option<(LogEntry, u64)>> {
-    let mut h = [0; HEADER];
-    if !read_or_end(file, &mut h)? {
+/// Reads one record, and returns it with its length in the file. Returns `None` if it isn't complete yet.
+fn read_record(file: &mut BufReader<File>, payload: bool) -> std::io::Result<Option<(LogEntry, u64)>> {
+    let mut header = [0; HEADER];
+    if !read_or_end(file, &mut header)? {
         return Ok(None);
     }
-    let stream = match (h[0], h[1]) {
+
+    let stream = match (header[0], header[1]) {
         (MAGIC, 1) => Stream::Stdout,
         (MAGIC, 2) => Stream::Stderr,
         _ => return Err(std::io::Error::other("a log record has an invalid header")),
     };
-    let len = u32::from_le_bytes([h[4], h[5], h[6], h[7]]) as usize;
+    let len = u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
     if len > MAX_LINE {
         return Err(std::io::Error::other("a log record has an invalid length"));
     }
+
     let mut at = [0; 8];
-    at.copy_from_slice(&h[8..]);
-    let mut entry = LogEntry { stream, at: i64::from_le_bytes(at), bytes: Vec::new(), partial: h[2] & PARTIAL != 0 };
+    at.copy_from_slice(&header[8..]);
+    let mut entry =
+        LogEntry { stream, at: i64::from_le_bytes(at), bytes: Vec::new(), partial: header[2] & PARTIAL != 0 };
     if payload {
         entry.bytes = vec![0; len];
         if !read_or_end(file, &mut entry.bytes)? {

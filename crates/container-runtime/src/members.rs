@@ -35,8 +35,14 @@ impl Members {
 
     /// Kills the processes, as the kernel does when the first process of a PID namespace exits.
     pub fn kill(&self) {
-        for pids in (0..KILL_ROUNDS).map(|_| self.pids()).take_while(|pids| !pids.is_empty()) {
-            pids.into_iter().for_each(|pid| _ = kill(Pid::from_raw(pid), Signal::SIGKILL));
+        for _ in 0..KILL_ROUNDS {
+            let pids = self.pids();
+            if pids.is_empty() {
+                return;
+            }
+            for pid in pids {
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+            }
         }
     }
 }

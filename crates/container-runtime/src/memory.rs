@@ -28,7 +28,8 @@ pub(crate) fn page_size() -> usize {
 }
 
 fn release_stack() {
-    let (stack_marker, page) = (0u8, page_size());
+    let stack_marker = 0u8;
+    let page = page_size();
     let end = ((&raw const stack_marker).addr() - STACK_MARGIN) & !(page - 1);
     // SAFETY: the main thread's stack grows down, so nothing below this frame is in use. If the range extends past the
     // stack, it only reaches the kernel's unmapped 1 MB guard gap, and the call returns `ENOMEM`.
@@ -56,13 +57,16 @@ mod tests {
             let bytes = std::hint::black_box([1u8; 400 << 10]);
             bytes[std::hint::black_box(7)]
         }
+
         // SAFETY: the child only computes, reads a file and exits.
         match unsafe { nix::unistd::fork() }.unwrap() {
             nix::unistd::ForkResult::Child => {
+                // Use some heap and stack, and then stop using them. `last` keeps the allocator from shrinking the heap.
                 let small: Vec<Vec<u8>> = (0..1000).map(|_| vec![1; 1000]).collect();
                 let last = vec![1u8; 1000];
                 drop(small);
                 assert_eq!(deep(), 1);
+
                 let before = resident();
                 give_back();
                 let freed = before.saturating_sub(resident());

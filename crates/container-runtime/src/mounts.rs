@@ -1,7 +1,7 @@
 //! Wrappers for the descriptor-based mount API (Linux 5.12). Mounts are created detached and then attached. No path is
 //! resolved twice, which rules out symlink races. The callers decide what is mounted where.
 
-use std::ffi::{CStr, CString, c_char};
+use std::ffi::{CStr, CString};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -23,6 +23,13 @@ impl Tree {
         open_tree(libc::AT_FDCWD, &path, 0)
     }
 
+    /// Like [`copy`](Self::copy), followed by [`restrict`].
+    pub(crate) fn copy_restricted(path: &Path, attributes: u64, reach: Reach) -> nix::Result<Self> {
+        let tree = Self::copy(path)?;
+        restrict(&tree, attributes, reach)?;
+        Ok(tree)
+    }
+
     /// Recursively clones the mounts at an open file or directory.
     pub(crate) fn copy_of(path: impl AsFd) -> nix::Result<Self> {
         open_tree(path.as_fd().as_raw_fd(), c"", libc::AT_EMPTY_PATH.cast_unsigned())
@@ -31,30 +38,29 @@ impl Tree {
     /// Creates a filesystem that has no backing device, such as tmpfs. `attributes` is a set of `MOUNT_ATTR_*` flags.
     pub(crate) fn new(kind: &CStr, options: &[(&CStr, &str)], attributes: u64) -> nix::Result<Self> {
         // SAFETY: the name outlives the call.
-        let fresh =
+        let context =
             descriptor::from_syscall(unsafe { libc::syscall(libc::SYS_fsopen, kind.as_ptr(), libc::FSOPEN_CLOEXEC) })?;
-        let configure = |command: libc::fsconfig_command, name: *const c_char, value: *const c_char| {
-            // SAFETY: each pointer is either null or a C string that outlives the call. Callers pass null only where
-            // the `fsconfig` command expects it.
-            let result = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
-            Errno::result(result).map(drop)
-        };
+
         // Set the mount's `source` option, which the `mount` command shows in its device column.
-        configure(libc::FSCONFIG_SET_STRING, c"source".as_ptr(), kind.as_ptr())?;
+        fsconfig(&context, libc::FSCONFIG_SET_STRING, Some((c"source", kind)))?;
         for (name, value) in options {
             let value = CString::new(*value).map_err(|_| Errno::EINVAL)?;
-            configure(libc::FSCONFIG_SET_STRING, name.as_ptr(), value.as_ptr())?;
+            fsconfig(&context, libc::FSCONFIG_SET_STRING, Some((name, &value)))?;
         }
-        configure(libc::FSCONFIG_CMD_CREATE, null(), null())?;
-        let (flags, attributes) = (libc::FSMOUNT_CLOEXEC, attributes as libc::c_uint);
+        fsconfig(&context, libc::FSCONFIG_CMD_CREATE, None)?;
+
+        let flags = libc::FSMOUNT_CLOEXEC;
+        let attributes = attributes as libc::c_uint;
         // SAFETY: this call takes no pointers.
-        let mount_fd = unsafe { libc::syscall(libc::SYS_fsmount, fresh.as_raw_fd(), flags, attributes) };
+        let mount_fd = unsafe { libc::syscall(libc::SYS_fsmount, context.as_raw_fd(), flags, attributes) };
         descriptor::from_syscall(mount_fd).map(Self)
     }
 
     /// Attaches the tree on top of `at`.
     pub(crate) fn attach(&self, at: impl AsFd) -> nix::Result<()> {
-        let (tree, at, empty_path) = (self.0.as_raw_fd(), at.as_fd().as_raw_fd(), c"".as_ptr());
+        let tree = self.0.as_raw_fd();
+        let at = at.as_fd().as_raw_fd();
+        let empty_path = c"".as_ptr();
         let flags = libc::MOVE_MOUNT_F_EMPTY_PATH | libc::MOVE_MOUNT_T_EMPTY_PATH;
         // SAFETY: both paths are the empty C string, which refers to the descriptors themselves.
         let moved = unsafe { libc::syscall(libc::SYS_move_mount, tree, empty_path, at, empty_path, flags) };
@@ -109,7 +115,8 @@ pub(crate) fn restrict(path: impl AsFd, attributes: u64, reach: Reach) -> nix::R
         Reach::Here => (libc::AT_EMPTY_PATH, 0),
     };
     let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation, userns_fd: 0 };
-    let (path, size) = (path.as_fd().as_raw_fd(), size_of_val(&change));
+    let path = path.as_fd().as_raw_fd();
+    let size = size_of_val(&change);
     // SAFETY: the struct outlives the call and has the given size.
     let done = unsafe { libc::syscall(libc::SYS_mount_setattr, path, c"".as_ptr(), flags, &raw const change, size) };
     Errno::result(done).map(drop)
@@ -118,6 +125,14 @@ pub(crate) fn restrict(path: impl AsFd, attributes: u64, reach: Reach) -> nix::R
 /// Returns the file type of an open file.
 pub(crate) fn kind(file: impl AsFd) -> nix::Result<SFlag> {
     Ok(SFlag::from_bits_truncate(fstat(file)?.st_mode) & SFlag::S_IFMT)
+}
+
+/// Configures a filesystem that is being created. `option` is a name and a value, if the command takes them.
+fn fsconfig(context: &OwnedFd, command: libc::fsconfig_command, option: Option<(&CStr, &CStr)>) -> nix::Result<()> {
+    let (name, value) = option.map_or((null(), null()), |(name, value)| (name.as_ptr(), value.as_ptr()));
+    // SAFETY: each pointer is either null or a C string that outlives the call.
+    let result = unsafe { libc::syscall(libc::SYS_fsconfig, context.as_raw_fd(), command, name, value, 0) };
+    Errno::result(result).map(drop)
 }
 
 fn open_tree(at: RawFd, path: &CStr, flags: libc::c_uint) -> nix::Result<Tree> {

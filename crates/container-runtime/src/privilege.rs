@@ -34,13 +34,8 @@ impl Privilege {
         if uid_map.contains("4294967295") {
             return Self::Machine;
         }
-        let mapped_ids = |map: &str| {
-            mapped(map).take_while(|(inside, _)| *inside < REQUIRED_IDS).map(|(_, count)| count).sum::<u32>()
-        };
-        match setgroups.trim() != "deny" && mapped_ids(uid_map) >= REQUIRED_IDS && mapped_ids(gid_map) >= REQUIRED_IDS {
-            true => Self::Namespace,
-            false => Self::Alone,
-        }
+        let has_users = setgroups.trim() != "deny" && maps_required_ids(uid_map) && maps_required_ids(gid_map);
+        if has_users { Self::Namespace } else { Self::Alone }
     }
 
     /// Returns whether the process has root privileges only inside a user namespace, and not on the whole machine.
@@ -54,11 +49,18 @@ impl Privilege {
     }
 }
 
+fn maps_required_ids(map: &str) -> bool {
+    let low_ranges = id_ranges(map).take_while(|(first, _)| *first < REQUIRED_IDS);
+    low_ranges.map(|(_, count)| count).sum::<u32>() >= REQUIRED_IDS
+}
+
 /// Parses a UID or GID map. For each range, returns its first ID inside the namespace and its length.
-fn mapped(map: &str) -> impl Iterator<Item = (u32, u32)> + '_ {
+pub(crate) fn id_ranges(map: &str) -> impl Iterator<Item = (u32, u32)> + '_ {
     map.lines().filter_map(|line| {
         let mut numbers = line.split_whitespace().filter_map(|number| number.parse().ok());
-        let (inside, _outside, count) = (numbers.next()?, numbers.next()?, numbers.next()?);
+        let inside = numbers.next()?;
+        let _outside = numbers.next()?;
+        let count = numbers.next()?;
         Some((inside, count))
     })
 }

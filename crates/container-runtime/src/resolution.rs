@@ -59,6 +59,12 @@ struct Settings {
     options: Vec<String>,
     /// Lines of other kinds (`sortlist`), kept as they are.
     other: Vec<String>,
+    /// The parts that the container's own settings replaced.
+    overrides: Vec<&'static str>,
+    /// Where the `ndots` option comes from, if there is one.
+    ndots_from: Option<&'static str>,
+    /// Comment lines that explain the choice of servers.
+    notes: String,
 }
 
 impl Settings {
@@ -77,6 +83,7 @@ impl Settings {
                 _ => settings.other.push(line.to_owned()),
             }
         }
+        settings.ndots_from = settings.has_ndots().then_some("host");
         settings
     }
 
@@ -90,6 +97,106 @@ impl Settings {
     fn has_ndots(&self) -> bool {
         self.options.iter().any(|option| option == "ndots" || option.starts_with("ndots:"))
     }
+
+    /// Replaces the parts that `--dns`, `--dns-search` and `--dns-option` set.
+    fn apply_overrides(&mut self, given: &Dns) {
+        if !given.servers.is_empty() {
+            self.servers.clear();
+            self.invalid.clear();
+            for address in &given.servers {
+                self.add_server(address);
+            }
+            self.overrides.push("nameservers");
+        }
+        if !given.search.is_empty() {
+            // `--dns-search .` clears the search list.
+            self.search = given.search.iter().filter(|domain| *domain != ".").cloned().collect();
+            self.overrides.push("search");
+        }
+        if !given.options.is_empty() {
+            self.options = given.options.clone();
+            self.ndots_from = self.has_ndots().then_some("override");
+            self.overrides.push("options");
+        }
+    }
+
+    /// Removes the servers that a container can't reach, and uses Docker's fallback servers if none remain.
+    fn keep_reachable_servers(&mut self, ipv6: bool) {
+        self.servers.retain(|address| !address.is_loopback() && (address.is_ipv4() || ipv6));
+        if self.servers.is_empty() {
+            self.servers.extend(FALLBACK);
+            if ipv6 {
+                self.servers.extend(FALLBACK_V6);
+            }
+            self.notes.push_str("# Used default nameservers.\n");
+        }
+    }
+
+    /// Replaces the servers with the embedded DNS server, and returns them as its upstream servers.
+    fn use_embedded_server(&mut self, servers_from_node: bool) -> Vec<SocketAddr> {
+        let mut upstream = Vec::new();
+        let mut shown = Vec::new();
+        for address in std::mem::replace(&mut self.servers, vec![EMBEDDED]) {
+            // In `--dns`, 127.0.0.11 means the container's embedded DNS server, which must not forward queries to
+            // itself. If the address comes from the node's `resolv.conf` instead, it is a valid upstream server.
+            if address != EMBEDDED || servers_from_node {
+                upstream.push(SocketAddr::new(address, 53));
+            }
+            shown.push(if servers_from_node { format!("host({address})") } else { address.to_string() });
+        }
+
+        if shown.is_empty() {
+            self.notes.push_str("# NO EXTERNAL NAMESERVERS DEFINED\n");
+        } else {
+            _ = writeln!(self.notes, "# ExtServers: [{}]", shown.join(" "));
+        }
+        upstream
+    }
+
+    /// Defaults to `ndots:0`, because container and service names have no dot and must be queried without a search
+    /// domain. An invalid `ndots` option counts as absent.
+    fn default_ndots_to_zero(&mut self) {
+        self.options.retain(|option| match option.split_once(':') {
+            Some(("ndots", value)) => value.parse::<u32>().is_ok(),
+            _ => option != "ndots",
+        });
+        if !self.has_ndots() {
+            self.options.push("ndots:0".to_owned());
+            self.ndots_from = Some("internal");
+        }
+    }
+
+    /// Returns the text of the file, followed by Docker's comments on where it came from.
+    fn render(&self, service: NameService) -> String {
+        let mut text = String::new();
+        for address in &self.servers {
+            _ = writeln!(text, "nameserver {address}");
+        }
+        for (keyword, values) in [("search", &self.search), ("options", &self.options)] {
+            if !values.is_empty() {
+                _ = writeln!(text, "{keyword} {}", values.join(" "));
+            }
+        }
+        for line in &self.other {
+            _ = writeln!(text, "{line}");
+        }
+
+        let kind = match service {
+            NameService::Machine => "",
+            NameService::Direct { .. } => " (legacy)",
+            NameService::Embedded => " (internal resolver)",
+        };
+        _ = writeln!(text, "\n# Based on host file: '/etc/resolv.conf'{kind}");
+        text.push_str(&self.notes);
+        if !self.invalid.is_empty() {
+            _ = writeln!(text, "# Invalid nameservers: [{}]", self.invalid.join(" "));
+        }
+        _ = writeln!(text, "# Overrides: [{}]", self.overrides.join(" "));
+        if let Some(from) = self.ndots_from {
+            _ = writeln!(text, "# Option ndots from: {from}");
+        }
+        text
+    }
 }
 
 /// Builds a container's DNS configuration from the text of the node's `resolv.conf` (empty if there is none) and the
@@ -99,90 +206,21 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
     if service == NameService::Machine && nothing_given {
         return Resolution { resolv_conf: machine.to_owned(), upstream: vec![] };
     }
-    let mut settings = Settings::parse(machine);
-    let mut ndots_from = settings.has_ndots().then_some("host");
-    let mut overrides = Vec::new();
-    if !given.servers.is_empty() {
-        (settings.servers, settings.invalid) = (vec![], vec![]);
-        given.servers.iter().for_each(|address| settings.add_server(address));
-        overrides.push("nameservers");
-    }
-    if !given.search.is_empty() {
-        // `--dns-search .` clears the search list.
-        settings.search = given.search.iter().filter(|domain| *domain != ".").cloned().collect();
-        overrides.push("search");
-    }
-    if !given.options.is_empty() {
-        settings.options = given.options.clone();
-        ndots_from = settings.has_ndots().then_some("override");
-        overrides.push("options");
-    }
 
-    let (mut kind, mut notes, mut upstream) = ("", String::new(), vec![]);
+    let mut settings = Settings::parse(machine);
+    settings.apply_overrides(given);
+
+    let servers_from_node = given.servers.is_empty();
+    let mut upstream = Vec::new();
     match service {
-        NameService::Machine => {}
-        NameService::Direct { ipv6 } => {
-            kind = " (legacy)";
-            if given.servers.is_empty() {
-                settings.servers.retain(|address| !address.is_loopback() && (address.is_ipv4() || ipv6));
-                if settings.servers.is_empty() {
-                    settings.servers.extend(FALLBACK);
-                    settings.servers.extend(FALLBACK_V6.iter().filter(|_| ipv6));
-                    notes.push_str("# Used default nameservers.\n");
-                }
-            }
-        }
+        NameService::Direct { ipv6 } if servers_from_node => settings.keep_reachable_servers(ipv6),
+        NameService::Direct { .. } | NameService::Machine => {}
         NameService::Embedded => {
-            kind = " (internal resolver)";
-            let servers = std::mem::replace(&mut settings.servers, vec![EMBEDDED]);
-            // In `--dns`, 127.0.0.11 means the container's embedded DNS server, which must not forward queries to
-            // itself. If the address comes from the node's `resolv.conf` instead, it is a valid upstream server.
-            let usable = |address: &IpAddr| *address != EMBEDDED || given.servers.is_empty();
-            upstream = servers.iter().copied().filter(usable).map(|address| SocketAddr::new(address, 53)).collect();
-            if servers.is_empty() {
-                notes.push_str("# NO EXTERNAL NAMESERVERS DEFINED\n");
-            } else {
-                let shown = |address: &IpAddr| match given.servers.is_empty() {
-                    true => format!("host({address})"),
-                    false => address.to_string(),
-                };
-                let shown: Vec<String> = servers.iter().map(shown).collect();
-                _ = writeln!(notes, "# ExtServers: [{}]", shown.join(" "));
-            }
-            // Default to `ndots:0`, because container and service names have no dot and must be queried without a
-            // search domain.
-            settings.options.retain(|option| match option.split_once(':') {
-                Some(("ndots", value)) => value.parse::<u32>().is_ok(),
-                _ => option != "ndots",
-            });
-            if !settings.has_ndots() {
-                settings.options.push("ndots:0".to_owned());
-                ndots_from = Some("internal");
-            }
+            upstream = settings.use_embedded_server(servers_from_node);
+            settings.default_ndots_to_zero();
         }
     }
-    let mut text = String::new();
-    for address in &settings.servers {
-        _ = writeln!(text, "nameserver {address}");
-    }
-    for (keyword, values) in [("search", &settings.search), ("options", &settings.options)] {
-        if !values.is_empty() {
-            _ = writeln!(text, "{keyword} {}", values.join(" "));
-        }
-    }
-    for line in &settings.other {
-        _ = writeln!(text, "{line}");
-    }
-    _ = writeln!(text, "\n# Based on host file: '/etc/resolv.conf'{kind}");
-    text.push_str(&notes);
-    if !settings.invalid.is_empty() {
-        _ = writeln!(text, "# Invalid nameservers: [{}]", settings.invalid.join(" "));
-    }
-    _ = writeln!(text, "# Overrides: [{}]", overrides.join(" "));
-    if let Some(from) = ndots_from {
-        _ = writeln!(text, "# Option ndots from: {from}");
-    }
-    Resolution { resolv_conf: text, upstream }
+    Resolution { resolv_conf: settings.render(service), upstream }
 }
 
 /// Returns the `/etc/hosts` entries for a container's own addresses. Each entry lists the container's full hostname

@@ -19,9 +19,9 @@ use nix::sys::stat::{Mode, mkdirat};
 use crate::config::MountSource;
 use crate::confined;
 use crate::error::{Context, Error, Kind, Result};
-use crate::mounts::{Reach, Tree, restrict};
+use crate::mounts::{Reach, Tree};
 use crate::plan::{Paths, Plan};
-use crate::privilege::Privilege;
+use crate::privilege::{Privilege, id_ranges};
 
 /// Enters a new mount namespace and mounts the overlay at `dir/rootfs`. The mount goes away with the shim and the
 /// container, so it never has to be unmounted.
@@ -31,13 +31,15 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
     // this namespace would keep a secret's tmpfs alive after the node had unmounted it.
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)
         .context(|| "failed to set mount propagation".into())?;
+
     let rootfs = dir.join(Paths::ROOTFS);
-    for d in [Paths::ROOTFS, "upper", "work"] {
-        fs::create_dir_all(dir.join(d)).context(|| format!("failed to create {d} in {}", dir.display()))?;
+    for name in [Paths::ROOTFS, "upper", "work"] {
+        fs::create_dir_all(dir.join(name)).context(|| format!("failed to create {name} in {}", dir.display()))?;
     }
     // The root directory of the overlay takes its mode from the upper directory.
     fs::set_permissions(dir.join("upper"), fs::Permissions::from_mode(0o755))
         .context(|| "failed to set the permissions of the writable layer".into())?;
+
     // Keep paths out of the mount options: use relative layer names, and refer to the container's directory by file
     // descriptor. The options must fit in one memory page, and commas or colons in a path would need escaping.
     let dir_file = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
@@ -49,25 +51,29 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
     // layer. The contents must be copied, because new image layers are built from the upper layer alone. In a user
     // namespace, redirects are already off.
     options.push_str(if plan.privilege.is_confined() { ",userxattr" } else { ",redirect_dir=off,metacopy=off" });
+
     let mounted = mount(Some("overlay"), &rootfs, Some("overlay"), MsFlags::empty(), Some(options.as_str()));
     std::env::set_current_dir("/").context(|| "failed to leave the layer directory".into())?;
-    mounted.map_err(|e| {
-        let hint = match e {
-            Errno::EPERM if plan.privilege.is_confined() => {
-                "; overlayfs in a user namespace needs Linux 5.11 or newer and no security \
-                 module that forbids it: run `swarmlab doctor`"
-            }
-            Errno::EINVAL => {
-                "; the state directory's filesystem may not support overlayfs (such as NFS or another overlay): \
-                 set SWARMLAB_STATE_DIR to a directory on ext4, xfs, btrfs or tmpfs"
-            }
-            Errno::ENOENT => "; the image's layers were deleted from the image cache: pull the image again",
-            Errno::ENODEV => "; the kernel has no overlayfs: run `modprobe overlay` as root",
-            _ => "",
-        };
-        Error::new(Kind::Unsupported, format!("failed to mount the container's overlay filesystem: {e}{hint}"))
-    })?;
+    mounted.map_err(|errno| overlay_error(errno, plan.privilege))?;
     Ok(rootfs)
+}
+
+/// Returns the error for a failed overlay mount, with its likely cause.
+fn overlay_error(errno: Errno, privilege: Privilege) -> Error {
+    let hint = match errno {
+        Errno::EPERM if privilege.is_confined() => {
+            "; overlayfs in a user namespace needs Linux 5.11 or newer and no security \
+                 module that forbids it: run `swarmlab doctor`"
+        }
+        Errno::EINVAL => {
+            "; the state directory's filesystem may not support overlayfs (such as NFS or another overlay): \
+                 set SWARMLAB_STATE_DIR to a directory on ext4, xfs, btrfs or tmpfs"
+        }
+        Errno::ENOENT => "; the image's layers were deleted from the image cache: pull the image again",
+        Errno::ENODEV => "; the kernel has no overlayfs: run `modprobe overlay` as root",
+        _ => "",
+    };
+    Error::new(Kind::Unsupported, format!("failed to mount the container's overlay filesystem: {errno}{hint}"))
 }
 
 /// Returns Docker's error for a bind mount whose source doesn't exist.
@@ -82,32 +88,34 @@ pub(crate) fn no_such_source(path: &Path) -> Error {
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
     let reaches: Vec<Reach> = plan.mounts.iter().map(|mount| plan.reach_of(&mount.target)).collect();
-    let paths = plan.mounts.iter_mut().zip(reaches).filter_map(|(mount, reach)| match &mut mount.source {
-        MountSource::Bind(path) | MountSource::Volume { path, .. } => Some((path, reach)),
-        MountSource::Own(_) | MountSource::Tmpfs { .. } => None,
-    });
-    let mut paths: Vec<(&mut PathBuf, Reach)> = paths.collect();
+    let mut paths = Vec::new();
+    for (mount, reach) in plan.mounts.iter_mut().zip(reaches) {
+        if let MountSource::Bind(path) | MountSource::Volume { path, .. } = &mut mount.source {
+            paths.push((path, reach));
+        }
+    }
     if paths.is_empty() {
         return Ok(());
     }
+
     // The node's mounts are shared, and no mount of the shim's may propagate to them.
-    let copy = |(path, reach): &(&mut PathBuf, Reach)| {
-        Tree::copy(path).and_then(|tree| restrict(&tree, 0, *reach).map(|()| tree))
-    };
-    let trees = host.on(|| paths.iter().map(copy).collect::<Vec<_>>())?;
-    let shown = dir.join("host");
-    let _ = fs::remove_dir_all(&shown);
+    let trees: Vec<_> =
+        host.on(|| paths.iter().map(|(path, reach)| Tree::copy_restricted(path, 0, *reach)).collect())?;
+
+    let host_dir = dir.join("host");
+    let _ = fs::remove_dir_all(&host_dir);
     for (number, ((path, _), tree)) in paths.iter_mut().zip(trees).enumerate() {
         let what = || format!("failed to mount {} from the host", path.display());
         let tree = match tree {
             Err(Errno::ENOENT) => return Err(no_such_source(path)),
             tree => tree.context(what)?,
         };
-        let mount_point = shown.join(number.to_string());
+
+        let mount_point = host_dir.join(number.to_string());
         if tree.is_dir().context(what)? {
             fs::create_dir_all(&mount_point).context(what)?;
         } else {
-            fs::create_dir_all(&shown).and_then(|()| fs::write(&mount_point, "")).context(what)?;
+            fs::create_dir_all(&host_dir).and_then(|()| fs::write(&mount_point, "")).context(what)?;
         }
         tree.attach(File::open(&mount_point).context(what)?).context(what)?;
         **path = mount_point;
@@ -176,12 +184,11 @@ impl Root {
             }
 
             let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-            let open_prefix =
-                |count: usize| Some((count, self.open_at(&parts[..count].join("/"), OFlag::O_PATH).ok()?));
-            let (existing, parent) = (0..parts.len()).rev().find_map(open_prefix).ok_or(Errno::ENOENT)?;
+            let (existing, parent) = self.open_longest_prefix(&parts)?;
             let name = parts[existing];
             let rest = &parts[existing + 1..];
 
+            // `name` is the first component that can't be opened. Follow or create it, and then try again.
             if let Ok(target) = readlinkat(&parent, name) {
                 let target = target.to_string_lossy();
                 let base = if target.starts_with('/') { &[] } else { &parts[..existing] };
@@ -202,6 +209,16 @@ impl Root {
             }
         }
         Err(Errno::ELOOP)
+    }
+
+    /// Opens the deepest existing ancestor of a path, and returns it with its number of components.
+    fn open_longest_prefix(&self, parts: &[&str]) -> nix::Result<(usize, OwnedFd)> {
+        for count in (0..parts.len()).rev() {
+            if let Ok(ancestor) = self.open_at(&parts[..count].join("/"), OFlag::O_PATH) {
+                return Ok((count, ancestor));
+            }
+        }
+        Err(Errno::ENOENT)
     }
 }
 
@@ -234,70 +251,81 @@ pub(crate) fn resolve_user(root: &Root, spec: &str, extra_groups: &[String], pri
     Ok(user)
 }
 
-fn lookup_user(passwd: &str, group: &str, spec: &str, extra: &[String]) -> Result<User> {
-    let (user, wanted_group) = spec.split_once(':').map_or((spec, None), |(u, g)| (u, Some(g)));
-    let user = if user.is_empty() { "0" } else { user };
-    let entry = passwd
-        .lines()
-        .map(|l| l.split(':').collect::<Vec<_>>())
-        .find(|f| f.len() >= 6 && (f[0] == user || (f[2] == user && user.parse::<u32>().is_ok())));
-    let number = |s: &str| s.parse::<u32>().ok().filter(|n| *n < 1 << 31);
-    let (name, uid, gid, home) = match &entry {
-        Some(f) => (
-            Some(f[0]),
-            number(f[2]).ok_or_else(|| Error::invalid(format!("/etc/passwd: bad uid for user {user}")))?,
-            number(f[3]).unwrap_or(0),
-            f[5].to_owned(),
-        ),
-        None => {
-            let uid = number(user).ok_or_else(|| {
-                Error::invalid(format!("unable to find user {user}: no matching entries in passwd file"))
-            })?;
-            (None, uid, 0, "/".to_owned())
-        }
-    };
-    let gid_of = |g: &str| -> Result<u32> {
-        group
-            .lines()
-            .map(|l| l.split(':').collect::<Vec<_>>())
-            .find(|f| f.len() >= 3 && f[0] == g)
-            .and_then(|f| number(f[2]))
-            .or_else(|| number(g))
-            .ok_or_else(|| Error::invalid(format!("unable to find group {g}: no matching entries in group file")))
-    };
-    let mut groups = Vec::new();
-    let gid = match wanted_group {
-        Some(g) if !g.is_empty() => gid_of(g)?,
-        _ => {
-            // As `login` does, add every group that lists the user as a member. This is skipped if a group was given
-            // explicitly.
-            for f in group.lines().map(|l| l.split(':').collect::<Vec<_>>()) {
-                if f.len() >= 4
-                    && name.is_some_and(|n| f[3].split(',').any(|m| m == n))
-                    && let Some(g) = number(f[2])
-                {
-                    groups.push(g);
-                }
-            }
-            gid
-        }
-    };
-    groups.insert(0, gid);
-    for g in extra {
-        groups.push(gid_of(g)?);
+/// Resolves `user[:group]` and the `extra` groups, given the contents of `/etc/passwd` and `/etc/group`.
+fn lookup_user(passwd_file: &str, group_file: &str, spec: &str, extra: &[String]) -> Result<User> {
+    let (user, group) = spec.split_once(':').unwrap_or((spec, ""));
+    let account = find_account(passwd_file, if user.is_empty() { "0" } else { user })?;
+    let gid = if group.is_empty() { account.gid } else { find_gid(group_file, group)? };
+
+    // As `login` does, add every group that lists the user as a member, unless a group was given explicitly.
+    let mut groups = vec![gid];
+    if group.is_empty()
+        && let Some(name) = account.name
+    {
+        groups.extend(groups_with_member(group_file, name));
     }
+    for group in extra {
+        groups.push(find_gid(group_file, group)?);
+    }
+
     let mut seen = std::collections::BTreeSet::new();
-    groups.retain(|g| seen.insert(*g));
-    Ok(User { uid, gid, groups, home })
+    groups.retain(|gid| seen.insert(*gid));
+    Ok(User { uid: account.uid, gid, groups, home: account.home.to_owned() })
+}
+
+/// A line of `/etc/passwd`, or the defaults for a UID that has none.
+struct Account<'a> {
+    name: Option<&'a str>,
+    uid: u32,
+    gid: u32,
+    home: &'a str,
+}
+
+/// Finds a user by name or number.
+fn find_account<'a>(passwd_file: &'a str, user: &str) -> Result<Account<'a>> {
+    for fields in rows(passwd_file) {
+        let [name, _password, uid, gid, _comment, home, ..] = fields[..] else { continue };
+        if name == user || (uid == user && user.parse::<u32>().is_ok()) {
+            let uid = parse_id(uid).ok_or_else(|| Error::invalid(format!("/etc/passwd: bad uid for user {user}")))?;
+            return Ok(Account { name: Some(name), uid, gid: parse_id(gid).unwrap_or(0), home });
+        }
+    }
+
+    match parse_id(user) {
+        Some(uid) => Ok(Account { name: None, uid, gid: 0, home: "/" }),
+        None => Err(Error::invalid(format!("unable to find user {user}: no matching entries in passwd file"))),
+    }
+}
+
+/// Finds a group by name or number.
+fn find_gid(group_file: &str, group: &str) -> Result<u32> {
+    let listed = rows(group_file).find_map(|fields| match fields[..] {
+        [name, _password, gid, ..] if name == group => Some(gid),
+        _ => None,
+    });
+    let gid = listed.and_then(parse_id).or_else(|| parse_id(group));
+    gid.ok_or_else(|| Error::invalid(format!("unable to find group {group}: no matching entries in group file")))
+}
+
+fn groups_with_member(group_file: &str, user: &str) -> impl Iterator<Item = u32> {
+    rows(group_file).filter_map(move |fields| match fields[..] {
+        [_name, _password, gid, members, ..] if members.split(',').any(|member| member == user) => parse_id(gid),
+        _ => None,
+    })
+}
+
+/// Splits each line of `/etc/passwd` or `/etc/group` into its fields.
+fn rows(file: &str) -> impl Iterator<Item = Vec<&str>> {
+    file.lines().map(|line| line.split(':').collect())
+}
+
+fn parse_id(text: &str) -> Option<u32> {
+    text.parse().ok().filter(|id| *id < 1 << 31)
 }
 
 fn check_mapped(what: &str, id: u32, map: &str) -> Result<()> {
     let text = fs::read_to_string(map).context(|| format!("failed to read {map}"))?;
-    let inside = |l: &str| {
-        let mut n = l.split_whitespace().filter_map(|f| f.parse::<u64>().ok());
-        matches!((n.next(), n.next(), n.next()), (Some(start), Some(_), Some(len)) if (start..start + len).contains(&id.into()))
-    };
-    if text.lines().any(inside) {
+    if id_ranges(&text).any(|(first, count)| id >= first && id - first < count) {
         return Ok(());
     }
     Err(Error::new(
@@ -312,27 +340,29 @@ fn check_mapped(what: &str, id: u32, map: &str) -> Result<()> {
 
 /// Populates empty volumes from the image, as Docker does when a volume is first used. `dir` is the container's directory.
 pub(crate) fn fill_volumes(plan: &Plan, root: &Root, dir: &Path) -> Result<()> {
-    for m in &plan.mounts {
-        let MountSource::Volume { path, no_copy: false } = &m.source else {
+    for mount in &plan.mounts {
+        let MountSource::Volume { path, no_copy: false } = &mount.source else {
             continue;
         };
+
         // Another replica must not start on a half-filled volume. The lock isn't on the volume itself, because a
         // container's program may lock that.
-        let what = || format!("failed to lock the volume at {}", m.target);
+        let what = || format!("failed to lock the volume at {}", mount.target);
         let lock = File::open(dir.join("..")).context(what)?;
         lock.lock().context(what)?;
+
         let empty =
             fs::read_dir(path).context(|| format!("failed to read volume {}", path.display()))?.next().is_none();
         if !empty {
             continue;
         }
-        if let Ok(source) = root.open_at(&m.target, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
+        if let Ok(source) = root.open_at(&mount.target, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
             // Refer to the source directory by its open descriptor, so that its path isn't resolved again and no
             // symlink is followed.
             let from = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
             File::open(path)
                 .and_then(|to| copy_tree(&from, &to, 0))
-                .context(|| format!("failed to copy the image's files into the volume at {}", m.target))?;
+                .context(|| format!("failed to copy the image's files into the volume at {}", mount.target))?;
         }
     }
     Ok(())
@@ -346,10 +376,12 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
     }
     let directory = fs::metadata(from)?;
     copy_owner(&directory, to)?;
+
     let target_dir = PathBuf::from(format!("/proc/self/fd/{}", to.as_raw_fd()));
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (meta, target) = (entry.metadata()?, target_dir.join(entry.file_name()));
+        let meta = entry.metadata()?;
+        let target = target_dir.join(entry.file_name());
         if meta.is_dir() {
             fs::create_dir(&target)?;
             let flags = libc::O_NOFOLLOW | libc::O_DIRECTORY;

@@ -99,25 +99,30 @@ pub(crate) fn confine(caps: Caps) -> Result<(), Error> {
 }
 
 fn filters(caps: Caps) -> Result<Vec<BpfProgram>, Error> {
+    // A system call with no rules is refused whatever its arguments are.
     let always = |call: &c_long| (*call, Vec::new());
     let mut refused: BTreeMap<c_long, Vec<SeccompRule>> = ALWAYS_BLOCKED.iter().map(always).collect();
     for (_, calls) in BLOCKED_WITHOUT_CAP.iter().filter(|(capability, _)| !caps.has(capability)) {
         refused.extend(calls.iter().map(always));
     }
+
     let mut filters = Vec::new();
     if !caps.has("SYS_ADMIN") {
-        let rule = |flag: &i32| {
-            let flag = u64::from(flag.cast_unsigned());
-            let set = SeccompCondition::new(0, SeccompCmpArgLen::Qword, SeccompCmpOp::MaskedEq(flag), flag)?;
-            SeccompRule::new(vec![set])
-        };
-        refused.insert(libc::SYS_clone, NAMESPACES.iter().map(rule).collect::<Result<_, _>>()?);
+        let rules = NAMESPACES.into_iter().map(first_argument_has).collect::<Result<_, _>>()?;
+        refused.insert(libc::SYS_clone, rules);
         // `clone3` passes its flags in memory, which seccomp can't inspect. Make it fail with `ENOSYS`, so that C
         // libraries fall back to `clone`.
         filters.push(program(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)?);
     }
     filters.push(program(refused, libc::EPERM)?);
     Ok(filters)
+}
+
+/// Returns a rule that matches if `flag` is set in a system call's first argument.
+fn first_argument_has(flag: i32) -> Result<SeccompRule, Error> {
+    let flag = u64::from(flag.cast_unsigned());
+    let is_set = SeccompCondition::new(0, SeccompCmpArgLen::Qword, SeccompCmpOp::MaskedEq(flag), flag)?;
+    Ok(SeccompRule::new(vec![is_set])?)
 }
 
 fn program(refused: BTreeMap<c_long, Vec<SeccompRule>>, errno: i32) -> Result<BpfProgram, Error> {

@@ -66,6 +66,7 @@ pub(crate) async fn next<R: AsyncReadExt + Unpin>(stream: &mut R) -> Result<Opti
         }
         Err(e) => return Err(e).context(|| "failed to read from the container's shim".into()),
     }
+
     let (kind, len) = wire::header(&head)?;
     let mut payload = vec![0; len];
     match stream.read_exact(&mut payload).await {

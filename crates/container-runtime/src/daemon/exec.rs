@@ -85,6 +85,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         if config.args.is_empty() || config.args[0].is_empty() {
             return Err(Error::invalid("No exec command specified"));
         }
+
         let id = random_id()?;
         let command = config.args.join(" ");
         let exec = Exec {
@@ -93,6 +94,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             config,
             state: watch::Sender::new(Progress { claimed: false, pid: None, code: None, size: None }),
         };
+
         let mut execs = lock(&self.inner.execs);
         // Exec instances that have exited are kept for `inspect`, but only up to a limit.
         if execs.len() > 1000 {
@@ -100,6 +102,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         }
         execs.insert(id.clone(), Arc::new(exec));
         drop(execs);
+
         self.emit(&entry, durable::now_nanos(), EventKind::ExecCreated { exec: id.clone(), command });
         Ok(id)
     }
@@ -110,37 +113,32 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub async fn exec_start(&self, id: &str) -> Result<Attached> {
         let exec = self.exec(id)?;
         let entry = self.entry(&exec.container)?;
-        if !exec.state.send_if_modified(|p| !std::mem::replace(&mut p.claimed, true)) {
+        let is_first_start = exec.state.send_if_modified(|progress| !std::mem::replace(&mut progress.claimed, true));
+        if !is_first_start {
             return Err(Error::conflict(format!("Error: Exec command {id} is already running or has run")));
         }
-        let c = &exec.config;
+
+        let config = &exec.config;
         let spec = ExecSpec {
             id: exec.id.clone(),
-            args: c.args.clone(),
-            env: c.env.clone(),
-            cwd: c.working_dir.clone().filter(|d| !d.is_empty()),
-            user: c.user.clone().filter(|u| !u.is_empty()),
-            tty: c.tty,
-            stdin: c.stdin,
-            privileged: c.privileged,
+            args: config.args.clone(),
+            env: config.env.clone(),
+            cwd: config.working_dir.clone().filter(|d| !d.is_empty()),
+            user: config.user.clone().filter(|u| !u.is_empty()),
+            tty: config.tty,
+            stdin: config.stdin,
+            privileged: config.privileged,
             size: exec.state.borrow().size,
         };
-        match client::stream(&entry.dir, &Request::Exec(spec)).await {
-            Ok((stream, pid)) => {
-                let known_as = self.known_as(pid);
-                exec.state.send_modify(|p| p.pid = Some(known_as));
-                self.emit(
-                    &entry,
-                    durable::now_nanos(),
-                    EventKind::ExecStarted { exec: id.to_owned(), command: c.args.join(" ") },
-                );
-                Ok(attach(stream))
-            }
-            Err(e) => {
-                exec.died(e.exit_code());
-                Err(e)
-            }
-        }
+
+        let started = client::stream(&entry.dir, &Request::Exec(spec)).await;
+        let (stream, pid) = started.inspect_err(|error| exec.died(error.exit_code()))?;
+
+        let known_as = self.known_as(pid);
+        exec.state.send_modify(|progress| progress.pid = Some(known_as));
+        let event = EventKind::ExecStarted { exec: id.to_owned(), command: config.args.join(" ") };
+        self.emit(&entry, durable::now_nanos(), event);
+        Ok(attach(stream))
     }
 
     /// Sets the initial terminal size of an exec instance that hasn't started. To resize a running instance, use its
@@ -152,15 +150,15 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Returns the state of an exec instance.
     pub fn exec_inspect(&self, id: &str) -> Result<ExecState> {
-        let e = self.exec(id)?;
-        let p = *e.state.borrow();
+        let exec = self.exec(id)?;
+        let progress = *exec.state.borrow();
         Ok(ExecState {
-            id: e.id.clone(),
-            container: e.container.clone(),
-            config: e.config.clone(),
-            running: p.pid.is_some() && p.code.is_none(),
-            pid: p.pid,
-            exit_code: p.code,
+            id: exec.id.clone(),
+            container: exec.container.clone(),
+            config: exec.config.clone(),
+            running: progress.pid.is_some() && progress.code.is_none(),
+            pid: progress.pid,
+            exit_code: progress.code,
         })
     }
 

@@ -64,6 +64,7 @@ impl Health {
         if self.log.len() > MAX_PROBES {
             self.log.remove(0);
         }
+
         let before = self.status;
         if ok {
             self.failing_streak = 0;

@@ -34,6 +34,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         for id in self.inner.images.saving(&names)?.ids() {
             self.emit_image(id, EventKind::ImageSaved);
         }
+
         let (send, pieces) = mpsc::channel(4);
         let this = self.clone();
         tokio::task::spawn_blocking(move || {
@@ -52,12 +53,6 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.emit_image(image, if pushed { EventKind::ImagePushed } else { EventKind::ImagePulled });
     }
 
-    /// Deprecated alias for [`emit_transfer`](Self::emit_transfer).
-    #[deprecated(since = "0.2.0", note = "renamed to `emit_transfer`")]
-    pub fn tell_moved(&self, image: &str, pushed: bool) {
-        self.emit_transfer(image, pushed)
-    }
-
     /// Adds a tag to an image.
     pub fn tag_image(&self, source: &str, target: &str) -> Result<()> {
         self.inner.images.tag(source, target)?;
@@ -74,6 +69,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             .map(|r| (r.image_id.clone(), r.id.short().to_owned()))
             .collect();
         let removed = self.inner.images.remove(name, force, &used)?;
+
         for r in &removed {
             match r {
                 Removed::Untagged(t) => self.emit_image(t, EventKind::ImageUntagged),

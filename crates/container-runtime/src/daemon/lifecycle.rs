@@ -1,6 +1,6 @@
 //! The container lifecycle: create, start, stop and remove. Exits are detected in `monitor`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::net::IpAddr;
 use std::path::Path;
@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nix::libc::SIGKILL;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, Command};
 
@@ -52,37 +53,21 @@ impl<K: ContainerMetadata> Runtime<K> {
         metadata: Option<K>,
     ) -> Result<Inspect> {
         config.validate()?;
-        let binds = config.mounts.iter().filter_map(|m| match &m.source {
-            MountSource::Bind(path) => Some(path),
-            _ => None,
-        });
-        let binds: Vec<_> = binds.collect();
-        if !binds.is_empty()
-            && let Some(missing) = on_host(self.host(), || binds.iter().find(|path| !path.exists()))?
-        {
-            return Err(rootfs::no_such_source(missing));
-        }
+        self.check_bind_sources(&config)?;
         let image = self.inner.images.resolve(&config.image)?;
         let id = match &config.id {
             Some(id) => id.clone(),
             None => random_id()?,
         };
+
+        // The table stays locked until the container is in it, so that no other container can take its name.
         let entry = {
             let mut entries = self.entries();
-            let taken: BTreeSet<String> = entries.values().map(|e| e.record().name.clone()).collect();
-            let name = match &config.name {
-                Some(n) => n.strip_prefix('/').unwrap_or(n).to_owned(),
-                None => names::choose_name(&taken)?,
-            };
-            if let Some((other, _)) = entries.iter().find(|(i, e)| i.as_str() == id || e.record().name == name) {
-                return Err(Error::conflict(format!(
-                    "Conflict. The container name \"/{name}\" is already in use by container \"{other}\". You have to \
-                     remove (or rename) that container to be able to reuse that name."
-                )));
-            }
+            let name = available_name(&entries, config.name.as_deref(), &id)?;
             let record = Record { host_settings, ..Record::new(config, name, id.clone(), &image)? };
             let dir = self.inner.setup.containers_dir.join(&id);
             std::fs::create_dir(&dir).context(|| format!("failed to create {}", dir.display()))?;
+
             let entry = Entry::new(dir, record, metadata);
             if let Err(e) = entry.save() {
                 let _ = std::fs::remove_dir_all(&entry.dir);
@@ -91,9 +76,28 @@ impl<K: ContainerMetadata> Runtime<K> {
             entries.insert(ContainerId::new(id), entry.clone());
             entry
         };
+
         let created = entry.record().created_at;
         self.emit(&entry, created, EventKind::Created);
         Ok(super::inspect(&entry))
+    }
+
+    /// Checks that the source of every bind mount exists on the node.
+    fn check_bind_sources(&self, config: &ContainerConfig) -> Result<()> {
+        let mut sources = Vec::new();
+        for mount in &config.mounts {
+            if let MountSource::Bind(path) = &mount.source {
+                sources.push(path);
+            }
+        }
+        if sources.is_empty() {
+            return Ok(());
+        }
+
+        match on_host(self.host(), || sources.iter().find(|path| !path.exists()))? {
+            Some(missing) => Err(rootfs::no_such_source(missing)),
+            None => Ok(()),
+        }
     }
 
     /// Creates the container's namespaces and returns the PID of its init process, which waits for `start`.
@@ -113,54 +117,63 @@ impl<K: ContainerMetadata> Runtime<K> {
             }
             _ => {}
         }
+
         // The shim from the container's previous run may still be flushing its output.
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
+        self.write_shim_files(entry)?;
+        self.launch_shim(entry).await.inspect_err(|error| self.record_failure(entry, error))
+    }
+
+    /// Writes the plan and the `/etc` files for the container's next run, and deletes the state of its previous run.
+    fn write_shim_files(&self, entry: &Arc<Entry<K>>) -> Result<()> {
         let mut plan = entry.record().plan(&self.inner.setup)?;
+
+        // A container that joins the network namespace of another (the donor) also takes its hostname.
         let donor = match &plan.network {
             Network::Container(other) => Some(self.donor(entry, other)?),
             _ => None,
         };
         if let Some((donor, pid)) = &donor {
             plan.network_path = Some(format!("/proc/{}/ns/net", self.known_as(*pid)).into());
-            let (hostname_var, donor_hostname) = (format!("HOSTNAME={}", plan.hostname), donor.record().hostname());
-            if let Some(entry) = plan.env.iter_mut().find(|entry| **entry == hostname_var) {
-                *entry = format!("HOSTNAME={donor_hostname}");
+            let own_variable = format!("HOSTNAME={}", plan.hostname);
+            let donor_hostname = donor.record().hostname();
+            if let Some(variable) = plan.env.iter_mut().find(|variable| **variable == own_variable) {
+                *variable = format!("HOSTNAME={donor_hostname}");
             }
             plan.hostname = donor_hostname;
         }
+
         for old in [Paths::EXIT, Paths::RUN, Paths::SOCKET] {
             let _ = std::fs::remove_file(entry.dir.join(old));
         }
         write_etc(entry, donor.as_ref().map(|(donor, _)| &**donor))?;
         let text = serde_json::to_vec(&plan)
             .map_err(|e| Error::internal(format!("failed to encode the container's plan.json: {e}")))?;
-        std::fs::write(entry.dir.join(Paths::PLAN), text)
-            .context(|| "failed to write the container's plan.json".into())?;
-        let result = match spawn_shim(&self.inner.setup.exe, &entry.dir).await {
-            Ok((mut child, pid)) => match client::stream(&entry.dir, &Request::Watch).await {
-                Ok((stream, _)) => {
-                    entry.shim_gone.send_replace(false);
-                    let known_as = self.known_as(pid);
-                    entry.state.send_modify(|s| {
-                        s.status = Status::SetUp;
-                        (s.pid, s.known_as) = (Some(pid), Some(known_as));
-                        s.error = None;
-                        s.health = None;
-                    });
-                    self.monitor(entry.clone(), stream, Some(child), false);
-                    Ok(pid)
-                }
-                Err(e) => {
-                    let _ = child.kill().await;
-                    Err(e)
-                }
-            },
-            Err(e) => Err(e),
+        std::fs::write(entry.dir.join(Paths::PLAN), text).context(|| "failed to write the container's plan.json".into())
+    }
+
+    /// Spawns the container's shim and starts monitoring it. Returns the PID of the container's init process.
+    async fn launch_shim(&self, entry: &Arc<Entry<K>>) -> Result<i32> {
+        let (mut shim, pid) = spawn_shim(&self.inner.setup.exe, &entry.dir).await?;
+        let notices = match client::stream(&entry.dir, &Request::Watch).await {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                let _ = shim.kill().await;
+                return Err(error);
+            }
         };
-        if let Err(e) = &result {
-            self.record_failure(entry, e);
-        }
-        result
+
+        entry.shim_gone.send_replace(false);
+        let known_as = self.known_as(pid);
+        entry.state.send_modify(|state| {
+            state.status = Status::SetUp;
+            state.pid = Some(pid);
+            state.known_as = Some(known_as);
+            state.error = None;
+            state.health = None;
+        });
+        self.monitor(entry.clone(), notices, Some(shim), false);
+        Ok(pid)
     }
 
     /// Finds the container `name`, whose network namespace `entry` will join. Returns the container that was found and
@@ -188,7 +201,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let _ = entry.save();
         entry.state.send_modify(|s| {
             s.status = Status::Created;
-            (s.pid, s.known_as) = (None, None);
+            s.pid = None;
+            s.known_as = None;
             s.error = Some(e.message.clone());
             s.exit_code = e.exit_code();
         });
@@ -201,10 +215,12 @@ impl<K: ContainerMetadata> Runtime<K> {
         if entry.status() == Status::Running {
             return Ok(());
         }
+
         self.set_up_locked(&entry).await?;
         if entry.record().start_error.take().is_some() {
             entry.save()?;
         }
+
         let mut state = entry.state.subscribe();
         match client::call(&entry.dir, &Request::Start).await {
             Ok(_) => {
@@ -214,7 +230,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                 Ok(())
             }
             Err(e) => {
-                let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
+                let _ = client::call(&entry.dir, &Request::Signal { signal: SIGKILL }).await;
                 let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
                 let e = with_docker_context(e);
                 self.record_failure(&entry, &e);
@@ -250,27 +266,26 @@ impl<K: ContainerMetadata> Runtime<K> {
     /// container that is set up but not started returns to the created state.
     pub async fn stop(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<()> {
         let entry = self.entry(id)?;
-        let (own_signal, own_grace) = {
-            let r = entry.record();
-            (r.stop_signal, r.stop_grace)
-        };
+        let signal = signal.unwrap_or(entry.record().stop_signal);
+        let grace = grace.unwrap_or(entry.record().stop_grace);
+
         let mut state = entry.state.subscribe();
         match entry.status() {
             Status::Running => {}
             Status::SetUp => {
-                let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
+                let _ = client::call(&entry.dir, &Request::Signal { signal: SIGKILL }).await;
                 let _ = state.wait_for(|s| s.status != Status::SetUp).await;
                 return Ok(());
             }
             _ => return Ok(()),
         }
+
         let ended = |s: &State| s.status != Status::Running;
-        if self.kill(id, signal.unwrap_or(own_signal)).await.is_ok() {
-            let wait = state.wait_for(ended);
-            if tokio::time::timeout(grace.unwrap_or(own_grace), wait).await.is_ok() {
+        if self.kill(id, signal).await.is_ok() {
+            if tokio::time::timeout(grace, state.wait_for(ended)).await.is_ok() {
                 return Ok(());
             }
-            let _ = self.kill(id, 9).await;
+            let _ = self.kill(id, SIGKILL).await;
         }
         let _ = state.wait_for(ended).await;
         Ok(())
@@ -301,11 +316,13 @@ impl<K: ContainerMetadata> Runtime<K> {
                 entry.record().name
             )));
         }
+
         let _busy = entry.busy.lock().await;
         if matches!(entry.status(), Status::Running | Status::SetUp) {
-            let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
+            let _ = client::call(&entry.dir, &Request::Signal { signal: SIGKILL }).await;
         }
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
+
         // Rename the directory before deleting it. If the daemon crashes during the deletion, the new name tells the
         // restarted daemon that the directory is garbage and not a container.
         let trash = self.inner.setup.containers_dir.join(format!(".removed-{id}"));
@@ -314,9 +331,10 @@ impl<K: ContainerMetadata> Runtime<K> {
             return Err(Error::not_found(format!("No such container: {id}")));
         }
         crate::lock(&self.inner.execs).retain(|_, e| e.container != *id);
-        let swept = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(&trash)).await;
+
+        let deleted = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(&trash)).await;
         self.emit(&entry, durable::now_nanos(), EventKind::Removed);
-        match swept {
+        match deleted {
             Ok(r) => r.context(|| format!("failed to delete the files of container {id}")),
             Err(e) => Err(Error::internal(format!("failed to delete the files of container {id}: {e}"))),
         }
@@ -327,6 +345,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         let name = name.strip_prefix('/').unwrap_or(name);
         ContainerConfig { name: Some(name.to_owned()), ..Default::default() }.validate()?;
         let entry = self.entry(id)?;
+
         {
             let entries = self.entries();
             if entries.values().any(|e| e.record().name == name) {
@@ -362,10 +381,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         mut others: Vec<HostEntry>,
     ) -> Result<()> {
         let entry = self.entry(id)?;
-        let (hostname, domain) = {
-            let record = entry.record();
-            (record.hostname(), record.config.domainname.clone().unwrap_or_default())
-        };
+        let hostname = entry.record().hostname();
+        let domain = entry.record().config.domainname.clone().unwrap_or_default();
         others.extend(own_hosts(&hostname, &domain, addresses));
         self.set_hosts(id, &others)
     }
@@ -414,6 +431,31 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
+/// Returns the requested name for a new container, or a random one. Fails if the name or the ID is already in use.
+fn available_name<K: ContainerMetadata>(
+    entries: &BTreeMap<ContainerId, Arc<Entry<K>>>,
+    requested: Option<&str>,
+    id: &str,
+) -> Result<String> {
+    let name = match requested {
+        Some(name) => name.strip_prefix('/').unwrap_or(name).to_owned(),
+        None => {
+            let taken: BTreeSet<String> = entries.values().map(|entry| entry.record().name.clone()).collect();
+            names::choose_name(&taken)?
+        }
+    };
+
+    for (other, entry) in entries {
+        if other.as_str() == id || entry.record().name == name {
+            return Err(Error::conflict(format!(
+                "Conflict. The container name \"/{name}\" is already in use by container \"{other}\". You have to \
+                remove (or rename) that container to be able to reuse that name."
+            )));
+        }
+    }
+    Ok(name)
+}
+
 /// Adds Docker 28's message prefixes to a "command not found" or "not executable" error. Other errors are returned
 /// unchanged.
 fn with_docker_context(error: Error) -> Error {
@@ -439,17 +481,21 @@ fn overwrite(path: &Path, text: &str) -> Result<()> {
 fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> {
     let etc = entry.dir.join("etc");
     std::fs::create_dir_all(&etc).context(|| format!("failed to create {}", etc.display()))?;
+
     if let Some(donor) = donor {
         for name in ["hosts", "resolv.conf"] {
-            let (donor_file, link) = (donor.dir.join("etc").join(name), etc.join(name));
+            let donor_file = donor.dir.join("etc").join(name);
+            let link = etc.join(name);
             let _ = std::fs::remove_file(&link);
             std::fs::hard_link(&donor_file, &link).context(|| format!("failed to share {}", donor_file.display()))?;
         }
         return overwrite(&etc.join("hostname"), &format!("{}\n", donor.record().hostname()));
     }
+
     let record = entry.record();
     overwrite(&etc.join("hostname"), &format!("{}\n", record.hostname()))?;
     overwrite(&etc.join("hosts"), &hosts(&record, &[]))?;
+
     let service = match record.config.network {
         Network::Host => NameService::Machine,
         Network::New | Network::Container(_) => NameService::Direct { ipv6: false },
@@ -462,17 +508,16 @@ fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -
 /// as the base.
 fn hosts(record: &Record, entries: &[HostEntry]) -> String {
     const MAX_BYTES: u64 = 256 * 1024;
-    let nodes = || {
-        let mut text = String::new();
-        std::fs::File::open("/etc/hosts").ok()?.take(MAX_BYTES).read_to_string(&mut text).ok()?;
-        Some(text)
+    const DEFAULT: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\n\
+    ff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n";
+
+    let from_node = match record.config.network {
+        Network::Host => read_at_most("/etc/hosts", MAX_BYTES).and_then(|bytes| String::from_utf8(bytes).ok()),
+        Network::New | Network::Container(_) => None,
     };
-    let mut text = matches!(record.config.network, Network::Host).then(nodes).flatten().unwrap_or_else(|| String::from(
-        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\n\
-         ff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n",
-    ));
-    for h in record.config.extra_hosts.iter().chain(entries) {
-        text.push_str(&format!("{}\t{}\n", h.address, h.names.join(" ")));
+    let mut text = from_node.unwrap_or_else(|| DEFAULT.to_owned());
+    for host in record.config.extra_hosts.iter().chain(entries) {
+        text.push_str(&format!("{}\t{}\n", host.address, host.names.join(" ")));
     }
     text
 }
@@ -483,12 +528,8 @@ fn hosts(record: &Record, entries: &[HostEntry]) -> String {
 /// function does what Docker does: it reads the file in which systemd-resolved lists its upstream servers.
 fn host_resolv_conf(service: NameService) -> String {
     const MAX_BYTES: u64 = 64 * 1024;
-    let read = |path: &str| {
-        let mut text = Vec::new();
-        let file = std::fs::File::open(path).ok()?;
-        file.take(MAX_BYTES).read_to_end(&mut text).ok()?;
-        Some(String::from_utf8_lossy(&text).into_owned())
-    };
+    let read = |path| read_at_most(path, MAX_BYTES).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+
     let text = read("/etc/resolv.conf").unwrap_or_default();
     let mut servers = text.lines().filter_map(|line| line.strip_prefix("nameserver"));
     let only_local = servers.next().is_some_and(|first| first.trim() == "127.0.0.53") && servers.next().is_none();
@@ -498,6 +539,13 @@ fn host_resolv_conf(service: NameService) -> String {
     }
 }
 
+fn read_at_most(path: &str, max_bytes: u64) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path).ok()?.take(max_bytes).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
+}
+
+/// Spawns a shim for the container in `dir`. Returns the shim and the PID of the container's init process.
 async fn spawn_shim(exe: &Path, dir: &Path) -> Result<(Child, i32)> {
     let log = std::fs::File::options()
         .create(true)
@@ -514,6 +562,8 @@ async fn spawn_shim(exe: &Path, dir: &Path) -> Result<(Child, i32)> {
         .stderr(log)
         .spawn()
         .context(|| format!("failed to start the shim {}", exe.display()))?;
+
+    // The shim prints one line of JSON: the PID, or the reason why it couldn't set up the container.
     let mut line = Vec::new();
     if let Some(out) = child.stdout.take() {
         let _ = BufReader::new(out.take(1 << 20)).read_until(b'\n', &mut line).await;

@@ -33,6 +33,19 @@ impl Default for LogOptions {
     }
 }
 
+impl LogOptions {
+    /// Returns whether a line is from one of the selected streams and within the selected period.
+    fn selects(&self, line: &LogEntry) -> bool {
+        let stream_selected = match line.stream {
+            Stream::Stdout => self.stdout,
+            Stream::Stderr => self.stderr,
+        };
+        stream_selected
+            && self.since.is_none_or(|since| line.at >= since)
+            && self.until.is_none_or(|until| line.at <= until)
+    }
+}
+
 /// A line of output. Lines longer than 16 KiB are split, and all parts but the last are marked `partial`.
 pub type LogLine = LogEntry;
 
@@ -48,7 +61,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             false => None,
         };
         tokio::spawn(async move {
-            if let Err(e) = copy(dir, options, growth, &send).await {
+            if let Err(e) = send_lines(dir, options, growth, &send).await {
                 let _ = send.send(Err(e)).await;
             }
         });
@@ -56,33 +69,29 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-async fn copy(
+/// Sends the selected lines of the log. If the log is followed, the shim sends a frame on `growth` whenever it grows.
+async fn send_lines(
     dir: PathBuf,
-    o: LogOptions,
+    options: LogOptions,
     mut growth: Option<tokio::net::UnixStream>,
     send: &mpsc::Sender<Result<LogLine>>,
 ) -> Result<()> {
-    let keep = |e: &LogEntry| {
-        let stream = match e.stream {
-            Stream::Stdout => o.stdout,
-            Stream::Stderr => o.stderr,
-        };
-        stream && o.since.is_none_or(|s| e.at >= s) && o.until.is_none_or(|u| e.at <= u)
-    };
     let logs = dir.join(crate::plan::Paths::LOGS);
-    let mut reader = match o.tail {
-        Some(n) => LogReader::tail(&logs, n, keep)?,
+    let mut reader = match options.tail {
+        Some(count) => LogReader::tail(&logs, count, |line| options.selects(line))?,
         None => LogReader::open(&logs),
     };
+
     loop {
         while let Some(line) = reader.next()? {
-            if o.until.is_some_and(|u| line.at > u) {
+            if options.until.is_some_and(|u| line.at > u) {
                 return Ok(());
             }
-            if keep(&line) && send.send(Ok(line)).await.is_err() {
+            if options.selects(&line) && send.send(Ok(line)).await.is_err() {
                 return Ok(());
             }
         }
+
         let Some(stream) = &mut growth else {
             return Ok(());
         };

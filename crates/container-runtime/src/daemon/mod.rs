@@ -159,12 +159,14 @@ impl<K: ContainerMetadata> Runtime<K> {
         let privilege = Privilege::current();
         let exe = std::fs::canonicalize(&options.shim_exe)
             .context(|| format!("failed to find the shim executable {}", options.shim_exe.display()))?;
+
         let cgroup_parent = match options.cgroups {
             CgroupMode::Enforce { parent } => Some(format!("/{}", parent.trim_matches('/'))),
             CgroupMode::Ignore => None,
         };
         // Like Docker, run containers without their limits if this machine can't enforce them.
         let cgroup_parent = cgroup_parent.filter(|parent| crate::shim::cgroup::can_enforce(parent));
+
         let state_dir = std::path::absolute(state_dir).context(|| "failed to find the state directory".into())?;
         let setup = Setup {
             exe,
@@ -176,6 +178,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         };
         std::fs::create_dir_all(&setup.containers_dir)
             .context(|| format!("failed to create {}", setup.containers_dir.display()))?;
+
         let images = image::Store::open(&setup.images_dir, privilege)?;
         let inner = Inner {
             setup,
@@ -249,22 +252,10 @@ impl<K: ContainerMetadata> Runtime<K> {
         metadata.ok_or_else(|| Error::not_found(format!("No such container: {id}")))
     }
 
-    /// Deprecated alias for [`metadata`](Self::metadata).
-    #[deprecated(since = "0.2.0", note = "renamed to `metadata`")]
-    pub fn kept(&self, id: &ContainerId) -> Result<K> {
-        self.metadata(id)
-    }
-
     /// Returns the caller's metadata for every container that has any.
     pub fn all_metadata(&self) -> Vec<(ContainerId, K)> {
         let entries = lock(&self.inner.entries);
         entries.iter().filter_map(|(id, entry)| Some((id.clone(), entry.metadata.get()?.clone()))).collect()
-    }
-
-    /// Deprecated alias for [`all_metadata`](Self::all_metadata).
-    #[deprecated(since = "0.2.0", note = "renamed to `all_metadata`")]
-    pub fn all_kept(&self) -> Vec<(ContainerId, K)> {
-        self.all_metadata()
     }
 
     /// Returns the first container whose metadata satisfies `test`.
@@ -275,23 +266,11 @@ impl<K: ContainerMetadata> Runtime<K> {
         entries.iter().find(|entry| entry.metadata.get().is_some_and(&test)).map(|entry| entry.record().id.clone())
     }
 
-    /// Deprecated alias for [`find_by_metadata`](Self::find_by_metadata).
-    #[deprecated(since = "0.2.0", note = "renamed to `find_by_metadata`")]
-    pub fn find_kept(&self, test: impl Fn(&K) -> bool) -> Option<ContainerId> {
-        self.find_by_metadata(test)
-    }
-
     /// Stores metadata for a container that has none yet.
     pub fn set_metadata(&self, id: &ContainerId, metadata: K) -> Result<()> {
         let entry = self.entry(id)?;
         let _ = entry.metadata.set(metadata);
         entry.save()
-    }
-
-    /// Deprecated alias for [`set_metadata`](Self::set_metadata).
-    #[deprecated(since = "0.2.0", note = "renamed to `set_metadata`")]
-    pub fn keep(&self, id: &ContainerId, metadata: K) -> Result<()> {
-        self.set_metadata(id, metadata)
     }
 
     /// Writes a container's record and metadata to disk. Call this after changing the metadata.
@@ -306,6 +285,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         if name.is_empty() {
             return Err(missing());
         }
+
         let entries = lock(&self.inner.entries);
         if let Some(id) = entries.keys().find(|id| id.as_str() == name) {
             return Ok(id.clone());
@@ -313,6 +293,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         if let Some((id, _)) = entries.iter().find(|(_, e)| e.record().name == name) {
             return Ok(id.clone());
         }
+
         let mut hits = entries.keys().filter(|id| id.as_str().starts_with(name));
         match (hits.next(), hits.next()) {
             (Some(id), None) => Ok(id.clone()),
@@ -342,9 +323,15 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     pub(crate) fn emit(&self, entry: &Entry<K>, at: i64, kind: EventKind) {
         let event = {
-            let r = entry.record();
-            let (name, image) = (r.name.clone(), r.config.image.clone());
-            Event { at, container: r.id.clone(), name, image, labels: r.labels.clone(), kind }
+            let record = entry.record();
+            Event {
+                at,
+                container: record.id.clone(),
+                name: record.name.clone(),
+                image: record.config.image.clone(),
+                labels: record.labels.clone(),
+                kind,
+            }
         };
         (self.inner.listener)(event);
     }
@@ -362,23 +349,23 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-fn inspect<K: ContainerMetadata>(e: &Entry<K>) -> Inspect {
-    let state = e.state.borrow().clone();
-    let r = e.record();
+fn inspect<K: ContainerMetadata>(entry: &Entry<K>) -> Inspect {
+    let state = entry.state.borrow().clone();
+    let record = entry.record();
     Inspect {
-        id: r.id.clone(),
-        name: r.name.clone(),
-        created_at: r.created_at,
-        config: r.config.clone(),
-        image_id: r.image_id.clone(),
-        args: r.args.clone(),
-        env: r.env.clone(),
-        working_dir: r.cwd.clone(),
-        user: r.user.clone(),
-        labels: r.labels.clone(),
-        stop_signal: r.stop_signal,
-        stop_grace: r.stop_grace,
-        healthcheck: r.health.clone(),
+        id: record.id.clone(),
+        name: record.name.clone(),
+        created_at: record.created_at,
+        config: record.config.clone(),
+        image_id: record.image_id.clone(),
+        args: record.args.clone(),
+        env: record.env.clone(),
+        working_dir: record.cwd.clone(),
+        user: record.user.clone(),
+        labels: record.labels.clone(),
+        stop_signal: record.stop_signal,
+        stop_grace: record.stop_grace,
+        healthcheck: record.health.clone(),
         state,
     }
 }

@@ -12,9 +12,9 @@ use nix::unistd::Pid;
 use super::events::EventKind;
 use super::record::Status;
 use super::{ContainerMetadata, Entry, Runtime, top};
-use crate::config::Resources;
+use crate::config::{HostSettings, Resources};
 use crate::durable;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result};
 use crate::id::ContainerId;
 use crate::shim::cgroup;
 
@@ -32,10 +32,15 @@ impl<K: ContainerMetadata> Runtime<K> {
             _ => None,
         };
         let init = init.ok_or_else(|| Error::conflict(format!("Container {id} is not running")))?;
+
+        // Use the cgroup freezer if there is one, and signals otherwise.
         let group = self.inner.setup.cgroup(id);
-        if !group.is_some_and(|group| cgroup::freeze(&group, true)) {
+        let frozen = group.is_some_and(|group| cgroup::freeze(&group, true));
+        if !frozen {
             stop_all(init).await.inspect_err(|_| resume(init))?;
         }
+
+        // The container may have exited in the meantime.
         let now_paused = entry.state.send_if_modified(|state| {
             state.paused = state.status == Status::Running;
             state.paused
@@ -65,9 +70,10 @@ impl<K: ContainerMetadata> Runtime<K> {
         if !was_paused {
             return false;
         }
+
         let group = self.inner.setup.cgroup(&entry.record().id);
-        let frozen = group.is_some_and(|group| cgroup::freeze(&group, false));
-        if let (false, Some(init)) = (frozen, init) {
+        let thawed = group.is_some_and(|group| cgroup::freeze(&group, false));
+        if !thawed && let Some(init) = init {
             resume(init);
         }
         self.emit(entry, durable::now_nanos(), EventKind::Unpaused);
@@ -89,51 +95,64 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub async fn update_with_swap(&self, id: &ContainerId, change: Resources, total: Option<i64>) -> Result<()> {
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
-        let (before, old) = {
-            let record = entry.record();
-            (record.config.resources.clone(), record.host_settings.clone())
-        };
-        let failed =
-            |kind, why: &dyn std::fmt::Display| Error::new(kind, format!("Cannot update container {id}: {why}"));
-        let old_total = before
-            .memory
-            .zip(old.swap_bytes)
-            .map(|(memory, swap)| if swap < 0 { -1 } else { memory.saturating_add(swap) });
-        let mut settings = old.clone();
-        settings.swap_bytes = match (change.memory.or(before.memory), total.or(old_total)) {
+        let old_limits = entry.record().config.resources.clone();
+        let old_settings = entry.record().host_settings.clone();
+
+        let limits = merge_limits(&change, &old_limits);
+        let total = total.or(memory_and_swap(&old_limits, &old_settings));
+        let swap_bytes = match (limits.memory, total) {
             (_, None) => None,
             (_, Some(..0)) => Some(-1),
             (Some(memory), Some(total)) if total >= memory => Some(total - memory),
             _ => {
-                let why = "Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time";
-                return Err(failed(Kind::Conflict, &why));
+                return Err(Error::conflict(format!(
+                    "Cannot update container {id}: Memory limit should be smaller than already set memoryswap limit, \
+                    update the memoryswap at the same time"
+                )));
             }
         };
-        let limits = Resources {
-            memory: change.memory.or(before.memory),
-            memory_reservation: change.memory_reservation.or(before.memory_reservation),
-            nano_cpus: change.nano_cpus.or(before.nano_cpus),
-            cpu_shares: change.cpu_shares.or(before.cpu_shares),
-            cpuset: change.cpuset.clone().or(before.cpuset.clone()),
-            pids: change.pids.or(before.pids),
-        };
-        let group = self.inner.setup.cgroup(id).filter(|_| entry.status() == Status::Running);
-        let apply = |group: &str, change: &Resources, memory, settings| {
-            // In cgroup v1, the memory limit can never exceed the total, so a higher total has to come first.
-            let _ = cgroup::limit_swap(group, memory, settings);
-            cgroup::limit(group, change).and_then(|()| cgroup::limit_swap(group, memory, settings))
-        };
-        if let Some(group) = &group
-            && let Err(error) = apply(group, &change, limits.memory, &settings)
+        let settings = HostSettings { swap_bytes, ..old_settings.clone() };
+
+        if let Some(group) = self.inner.setup.cgroup(id)
+            && entry.status() == Status::Running
+            && let Err(error) = apply_limits(&group, &change, limits.memory, &settings)
         {
             // Roll back, because some of the new limits may already have been applied.
-            let _ = apply(group, &before, before.memory, &old);
-            return Err(failed(Kind::Internal, &error));
+            let _ = apply_limits(&group, &old_limits, old_limits.memory, &old_settings);
+            return Err(Error::internal(format!("Cannot update container {id}: {error}")));
         }
+
         entry.record().host_settings = settings;
         entry.record().config.resources = limits;
         entry.save()
     }
+}
+
+/// Returns `old`, overridden by the limits that are set in `change`.
+fn merge_limits(change: &Resources, old: &Resources) -> Resources {
+    Resources {
+        memory: change.memory.or(old.memory),
+        memory_reservation: change.memory_reservation.or(old.memory_reservation),
+        nano_cpus: change.nano_cpus.or(old.nano_cpus),
+        cpu_shares: change.cpu_shares.or(old.cpu_shares),
+        cpuset: change.cpuset.clone().or(old.cpuset.clone()),
+        pids: change.pids.or(old.pids),
+    }
+}
+
+/// Returns the limit on memory and swap together, or -1 if swap is unlimited.
+fn memory_and_swap(limits: &Resources, settings: &HostSettings) -> Option<i64> {
+    let memory = limits.memory?;
+    let swap = settings.swap_bytes?;
+    Some(if swap < 0 { -1 } else { memory.saturating_add(swap) })
+}
+
+/// Writes changed limits to a cgroup. `memory` is the memory limit after the change.
+fn apply_limits(group: &str, change: &Resources, memory: Option<i64>, settings: &HostSettings) -> Result<()> {
+    // In cgroup v1, the memory limit can never exceed the total, so a higher total has to come first.
+    let _ = cgroup::limit_swap(group, memory, settings);
+    cgroup::limit(group, change)?;
+    cgroup::limit_swap(group, memory, settings)
 }
 
 /// Returns the state letter from `/proc/PID/stat`, such as `T` for a stopped process.
@@ -148,9 +167,9 @@ fn state_of(pid: i32) -> Option<char> {
 async fn stop_all(init: i32) -> Result<()> {
     let deadline = Instant::now() + PAUSE_TIMEOUT;
     loop {
-        let running =
-            top::members(init).into_iter().filter(|pid| !matches!(state_of(*pid), Some('T' | 'Z' | 'X') | None));
-        let running: Vec<i32> = running.collect();
+        // Leave out processes that are stopped (T), zombies (Z), dead (X) or gone.
+        let mut running = top::members(init);
+        running.retain(|pid| !matches!(state_of(*pid), Some('T' | 'Z' | 'X') | None));
         if running.is_empty() {
             return Ok(());
         }
@@ -159,6 +178,7 @@ async fn stop_all(init: i32) -> Result<()> {
                 "timed out waiting for these container processes to pause: {running:?}"
             )));
         }
+
         for pid in running {
             let _ = kill(Pid::from_raw(pid), Signal::SIGSTOP);
         }

@@ -2,6 +2,7 @@
 //!
 //! Probes run one at a time, and the interval is measured from the end of one probe to the start of the next.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 use super::events::EventKind;
 use super::health::{Health, HealthStatus, Probe};
 use super::record::Status;
-use super::stream::{Input, Output, attach};
+use super::stream::{Attached, Input, Output, attach};
 use super::{ContainerMetadata, Entry, Runtime, client};
 use crate::config::Healthcheck;
 use crate::durable;
@@ -27,18 +28,21 @@ const MAX_OUTPUT: usize = 4096;
 pub(super) fn spawn<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Arc<Entry<K>>) -> Option<JoinHandle<()>> {
     let check = entry.record().health.clone()?;
     entry.state.send_modify(|s| s.health = Some(Health::new()));
-    let (runtime, entry) = (runtime.clone(), entry.clone());
+    let runtime = runtime.clone();
+    let entry = entry.clone();
     Some(tokio::spawn(async move { run(&runtime, &entry, &check).await }))
 }
 
+/// Probes the container repeatedly until it stops running.
 async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check: &Healthcheck) {
     let interval = check.interval.unwrap_or(Duration::from_secs(30));
     let timeout = check.timeout.unwrap_or(Duration::from_secs(30));
     let start_interval = check.start_interval.unwrap_or(Duration::from_secs(5));
-    let start_period = Instant::now() + check.start_period.unwrap_or(Duration::ZERO);
+    let start_period_end = Instant::now() + check.start_period.unwrap_or(Duration::ZERO);
     let retries = check.retries.unwrap_or(3);
+
     loop {
-        let starting = Instant::now() < start_period
+        let starting = Instant::now() < start_period_end
             && entry.state.borrow().health.as_ref().is_some_and(|h| h.status == HealthStatus::Starting);
         tokio::time::sleep(if starting { start_interval.min(interval) } else { interval }).await;
         if entry.status() != Status::Running {
@@ -47,11 +51,13 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
         if entry.state.borrow().paused {
             continue;
         }
-        let in_start_period = Instant::now() < start_period;
+
+        let in_start_period = Instant::now() < start_period_end;
         let probe = probe(runtime, entry, check, timeout).await;
         let [all, failed] = &runtime.inner.probes;
         all.fetch_add(1, Ordering::Relaxed);
         failed.fetch_add(u64::from(probe.exit_code != 0), Ordering::Relaxed);
+
         let at = probe.end;
         let mut changed = None;
         entry.state.send_if_modified(|s| {
@@ -67,6 +73,7 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
     }
 }
 
+/// Runs the health check once.
 async fn probe<K: ContainerMetadata>(
     runtime: &Runtime<K>,
     entry: &Entry<K>,
@@ -81,41 +88,47 @@ async fn probe<K: ContainerMetadata>(
         }
         _ => check.test.clone(),
     };
-    let (mut exit_code, mut output) = (-1, Vec::new());
+
     // As in Docker, a probe has the same events as `docker exec`.
-    let (exec, command) = (random_id().unwrap_or_default(), args.join(" "));
+    let exec = random_id().unwrap_or_default();
+    let command = args.join(" ");
     runtime.emit(entry, start, EventKind::ExecCreated { exec: exec.clone(), command: command.clone() });
     runtime.emit(entry, start, EventKind::ExecStarted { exec: exec.clone(), command });
-    let spec = ExecSpec { id: "health".into(), args, ..Default::default() };
-    match client::stream(&entry.dir, &Request::Exec(spec)).await {
-        Err(e) => output = e.message.into_bytes(),
-        Ok((stream, _)) => {
-            let mut streams = attach(stream);
-            let read = async {
-                while let Some(o) = streams.output.recv().await {
-                    match o {
-                        Output::Stdout(b) | Output::Stderr(b) => {
-                            let room = MAX_OUTPUT.saturating_sub(output.len());
-                            output.extend_from_slice(&b[..room.min(b.len())]);
-                        }
-                        Output::Exit(code) => return code,
-                    }
-                }
-                -1
-            };
-            match tokio::time::timeout(timeout, read).await {
-                Ok(code) => exit_code = code,
-                Err(_) => {
-                    let _ = streams.input.send(Input::Signal(9)).await;
-                    // The signal that kills the probe is sent over this connection, so keep the connection open until
-                    // the probe exits.
-                    while streams.output.recv().await.is_some_and(|o| !matches!(o, Output::Exit(_))) {}
-                    output = format!("Health check exceeded timeout ({timeout:?})").into_bytes();
-                }
-            }
-        }
-    }
+    let (exit_code, output) = run_command(&entry.dir, args, timeout).await;
     let end = durable::now_nanos();
     runtime.emit(entry, end, EventKind::ExecDied { exec, code: exit_code });
     Probe { start, end, exit_code, output: String::from_utf8_lossy(&output).into_owned() }
+}
+
+/// Runs a command in the container in `dir`, and returns its exit code and output. If it can't run or times out, the
+/// exit code is -1 and the output says why.
+async fn run_command(dir: &Path, args: Vec<String>, timeout: Duration) -> (i32, Vec<u8>) {
+    let spec = ExecSpec { id: "health".into(), args, ..Default::default() };
+    let mut streams = match client::stream(dir, &Request::Exec(spec)).await {
+        Ok((stream, _)) => attach(stream),
+        Err(error) => return (-1, error.message.into_bytes()),
+    };
+    if let Ok(finished) = tokio::time::timeout(timeout, read_until_exit(&mut streams)).await {
+        return finished;
+    }
+
+    // The signal that kills the probe is sent over this connection, so keep it open until the probe exits.
+    let _ = streams.input.send(Input::Signal(nix::libc::SIGKILL)).await;
+    read_until_exit(&mut streams).await;
+    (-1, format!("Health check exceeded timeout ({timeout:?})").into_bytes())
+}
+
+/// Returns a process's exit code, or -1 if the connection is lost, and the first [`MAX_OUTPUT`] bytes of its output.
+async fn read_until_exit(streams: &mut Attached) -> (i32, Vec<u8>) {
+    let mut output = Vec::new();
+    while let Some(message) = streams.output.recv().await {
+        match message {
+            Output::Stdout(bytes) | Output::Stderr(bytes) => {
+                let room = MAX_OUTPUT.saturating_sub(output.len());
+                output.extend_from_slice(&bytes[..room.min(bytes.len())]);
+            }
+            Output::Exit(code) => return (code, output),
+        }
+    }
+    (-1, output)
 }

@@ -158,28 +158,34 @@ fn init(binary: Vec<String>, args: &[String]) -> Vec<String> {
 }
 
 impl Record {
+    /// Creates a record by merging the requested configuration with the image's defaults.
     pub(crate) fn new(config: ContainerConfig, name: String, id: String, image: &Image) -> Result<Record> {
-        let ic = &image.config;
+        let defaults = &image.config;
+
         // As in Docker, overriding the entrypoint also discards the image's command.
-        let entrypoint = config.entrypoint.clone().unwrap_or_else(|| ic.entrypoint.clone());
+        let entrypoint = config.entrypoint.clone().unwrap_or_else(|| defaults.entrypoint.clone());
         let command = match &config.cmd {
             Some(cmd) if !cmd.is_empty() => cmd.clone(),
             _ if config.entrypoint.is_some() => Vec::new(),
-            _ => ic.cmd.clone(),
+            _ => defaults.cmd.clone(),
         };
         let args: Vec<String> = entrypoint.into_iter().filter(|a| !a.is_empty()).chain(command).collect();
         if args.is_empty() {
             return Err(Error::invalid("no command specified"));
         }
-        let mut env = ic.env.clone();
+
+        let mut env = defaults.env.clone();
         environment::merge(&mut env, &config.env);
-        let mut labels = ic.labels.clone();
+        let mut labels = defaults.labels.clone();
         // An image that was committed from a task's container has that task's labels, by which clients recognize tasks.
         labels.retain(|name, _| !name.starts_with("com.docker.swarm."));
         labels.extend(config.labels.clone());
-        let or = |a: &Option<String>, b: &str| a.clone().filter(|s| !s.is_empty()).unwrap_or_else(|| b.to_owned());
-        let stop = or(&config.stop_signal, &ic.stop_signal);
+
+        let default_cwd = if defaults.working_dir.is_empty() { "/" } else { &defaults.working_dir };
+        let stop_signal = non_empty_or(&config.stop_signal, &defaults.stop_signal);
+        // Reject unknown capabilities now, instead of when the container starts.
         caps::resolve(&config.cap_add, &config.cap_drop, config.privileged)?;
+
         Ok(Record {
             created_at: durable::now_nanos(),
             image_id: image.id.clone(),
@@ -187,12 +193,12 @@ impl Record {
             machine_userland: image.machine_userland,
             args,
             env,
-            cwd: or(&config.working_dir, if ic.working_dir.is_empty() { "/" } else { &ic.working_dir }),
-            user: or(&config.user, &ic.user),
+            cwd: non_empty_or(&config.working_dir, default_cwd),
+            user: non_empty_or(&config.user, &defaults.user),
             labels,
-            stop_signal: if stop.is_empty() { 15 } else { signal::parse(&stop)? },
+            stop_signal: if stop_signal.is_empty() { nix::libc::SIGTERM } else { signal::parse(&stop_signal)? },
             stop_grace: config.stop_grace.unwrap_or(Duration::from_secs(10)),
-            health: merge_health(config.healthcheck.as_ref(), ic.healthcheck.as_ref()),
+            health: merge_health(config.healthcheck.as_ref(), defaults.healthcheck.as_ref()),
             start_error: None,
             host_settings: HostSettings::default(),
             id: ContainerId::new(id),
@@ -201,65 +207,79 @@ impl Record {
         })
     }
 
+    /// Returns everything that a shim needs to know to run the container.
     pub(crate) fn plan(&self, setup: &super::Setup) -> Result<Plan> {
-        let c = &self.config;
-        let needs_exe = self.machine_userland || c.init;
+        let config = &self.config;
+        let needs_exe = self.machine_userland || config.init;
+
         // An image may repeat a layer, but overlayfs refuses to. The topmost copy, which comes first, hides the others.
         let mut seen = BTreeSet::new();
         let mut layers: Vec<String> = self.layers.iter().filter(|layer| seen.insert(*layer)).cloned().collect();
         // Overlayfs needs at least one lower layer, even for an image that has none.
         layers.push(crate::image::EMPTY_LAYER.into());
+
         Ok(Plan {
             id: self.id.to_string(),
             layers_dir: setup.images_dir.join("layers"),
             layers,
-            args: match (c.init, self.machine_userland) {
-                (false, _) => self.args.clone(),
-                (true, true) => init(vec![builtin::EXE.to_owned()], &self.args),
-                (true, false) => init(builtin::loader::command(), &self.args),
-            },
-            env: {
-                let mut env = self.env.clone();
-                if !env.iter().any(|e| e.starts_with("HOSTNAME=")) {
-                    env.insert(0, format!("HOSTNAME={}", self.hostname()));
-                }
-                env
-            },
+            args: self.args_with_init(),
+            env: self.env_with_hostname(),
             cwd: self.cwd.clone(),
             user: self.user.clone(),
-            groups: c.groups.clone(),
+            groups: config.groups.clone(),
             hostname: self.hostname(),
-            domainname: c.domainname.clone(),
-            mounts: c.mounts.clone(),
+            domainname: config.domainname.clone(),
+            mounts: config.mounts.clone(),
             machine_userland: self.machine_userland,
             exe: needs_exe.then(|| setup.exe.clone()),
-            tty: c.tty,
-            console_size: c.console_size,
-            open_stdin: c.open_stdin,
-            stdin_once: c.stdin_once,
-            caps: caps::resolve(&c.cap_add, &c.cap_drop, c.privileged)?,
-            privileged: c.privileged,
-            seccomp_unconfined: c.seccomp_unconfined,
-            no_new_privileges: c.no_new_privileges.unwrap_or(self.machine_userland && !c.privileged),
-            read_only: c.read_only,
-            sysctls: sysctls(c, setup.privilege),
-            ulimits: c.ulimits.clone(),
-            resources: c.resources.clone(),
+            tty: config.tty,
+            console_size: config.console_size,
+            open_stdin: config.open_stdin,
+            stdin_once: config.stdin_once,
+            caps: caps::resolve(&config.cap_add, &config.cap_drop, config.privileged)?,
+            privileged: config.privileged,
+            seccomp_unconfined: config.seccomp_unconfined,
+            no_new_privileges: config.no_new_privileges.unwrap_or(self.machine_userland && !config.privileged),
+            read_only: config.read_only,
+            sysctls: sysctls(config, setup.privilege),
+            ulimits: config.ulimits.clone(),
+            resources: config.resources.clone(),
             cgroup: setup.cgroup(&self.id),
-            oom_score_adj: c.oom_score_adj,
-            network: c.network.clone(),
+            oom_score_adj: config.oom_score_adj,
+            network: config.network.clone(),
             network_path: None,
             privilege: setup.privilege,
             host: setup.host,
             host_settings: self.host_settings.clone(),
-            log: c.log.clone(),
-            shm_size: c.shm_size.unwrap_or(64 << 20),
+            log: config.log.clone(),
+            shm_size: config.shm_size.unwrap_or(64 << 20),
         })
     }
 
-    pub(crate) fn hostname(&self) -> String {
-        self.config.hostname.clone().filter(|h| !h.is_empty()).unwrap_or_else(|| self.id.short().to_owned())
+    /// Returns the command, under the built-in init process if the container asks for it.
+    fn args_with_init(&self) -> Vec<String> {
+        if !self.config.init {
+            return self.args.clone();
+        }
+        let binary = if self.machine_userland { vec![builtin::EXE.to_owned()] } else { builtin::loader::command() };
+        init(binary, &self.args)
     }
+
+    fn env_with_hostname(&self) -> Vec<String> {
+        let mut env = self.env.clone();
+        if !env.iter().any(|variable| variable.starts_with("HOSTNAME=")) {
+            env.insert(0, format!("HOSTNAME={}", self.hostname()));
+        }
+        env
+    }
+
+    pub(crate) fn hostname(&self) -> String {
+        non_empty_or(&self.config.hostname, self.id.short())
+    }
+}
+
+fn non_empty_or(value: &Option<String>, default: &str) -> String {
+    value.as_deref().filter(|value| !value.is_empty()).unwrap_or(default).to_owned()
 }
 
 // Returns the container's sysctls, including Docker's defaults. The defaults let unprivileged processes bind ports
@@ -281,22 +301,25 @@ fn sysctls(config: &ContainerConfig, privilege: Privilege) -> BTreeMap<String, S
 // the image.
 fn merge_health(container: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<Healthcheck> {
     let mut merged = match (container, image) {
-        (Some(o), Some(i)) => Healthcheck {
-            test: if o.test.is_empty() { i.test.clone() } else { o.test.clone() },
-            interval: o.interval.or(i.interval),
-            timeout: o.timeout.or(i.timeout),
-            retries: o.retries.or(i.retries),
-            start_period: o.start_period.or(i.start_period),
-            start_interval: o.start_interval.or(i.start_interval),
+        (Some(own), Some(image)) => Healthcheck {
+            test: if own.test.is_empty() { image.test.clone() } else { own.test.clone() },
+            interval: own.interval.or(image.interval),
+            timeout: own.timeout.or(image.timeout),
+            retries: own.retries.or(image.retries),
+            start_period: own.start_period.or(image.start_period),
+            start_interval: own.start_interval.or(image.start_interval),
         },
         (Some(h), None) | (None, Some(h)) => h.clone(),
         (None, None) => return None,
     };
+
     if merged.test.is_empty() || merged.test[0] == "NONE" {
         return None;
     }
-    for d in [&mut merged.interval, &mut merged.timeout, &mut merged.start_period, &mut merged.start_interval] {
-        *d = d.filter(|d| !d.is_zero());
+
+    // Zero selects the default.
+    for duration in [&mut merged.interval, &mut merged.timeout, &mut merged.start_period, &mut merged.start_interval] {
+        *duration = duration.filter(|duration| !duration.is_zero());
     }
     merged.retries = merged.retries.filter(|r| *r > 0);
     Some(merged)

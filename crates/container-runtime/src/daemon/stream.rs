@@ -1,7 +1,7 @@
 //! Exposes the standard streams of a container or exec instance as channels.
 
 use bytes::Bytes;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 
@@ -52,55 +52,57 @@ pub struct Attached {
 
 /// Connects a shim stream to a pair of channels. The shim's acknowledgement must already have been read.
 pub(crate) fn attach(stream: UnixStream) -> Attached {
-    let (input, mut from_client) = mpsc::channel(16);
+    let (input, from_client) = mpsc::channel(16);
     let (to_client, output) = mpsc::channel(16);
-    let (mut reader, mut writer) = tokio::io::split(stream);
-    let send = async move {
-        while let Some(i) = from_client.recv().await {
-            let mut bytes = Vec::new();
-            match i {
-                Input::Data(d) => {
-                    for part in d.chunks(wire::MAX_FRAME) {
-                        wire::frame(Kind::Data, part, &mut bytes);
-                    }
-                }
-                Input::Eof => wire::frame(Kind::Eof, &[], &mut bytes),
-                Input::Resize { height, width } => wire::json(&Request::Resize { height, width }, &mut bytes),
-                Input::Signal(signal) => wire::json(&Request::Signal { signal }, &mut bytes),
-            }
-            if writer.write_all(&bytes).await.is_err() {
-                break;
-            }
-        }
-        std::future::pending::<()>().await;
-    };
-    let unread = to_client.clone();
-    let receive = async move {
-        while let Ok(Some((kind, bytes))) = client::next(&mut reader).await {
-            let out = match kind {
-                Kind::Data => Output::Stdout(bytes.into()),
-                Kind::Err => Output::Stderr(bytes.into()),
-                Kind::Eof => continue,
-                Kind::Json => match client::reply(&bytes) {
-                    Ok(Reply::Notice(Notice::Exited { code, .. } | Notice::ExecDied { code, .. })) => {
-                        Output::Exit(code)
-                    }
-                    _ => continue,
-                },
-            };
-            if to_client.send(out).await.is_err() {
-                break;
-            }
-        }
-    };
+    let (reader, writer) = tokio::io::split(stream);
+
     // One Tokio task handles both input and output. It closes the connection when the output ends or the receiver is
     // dropped.
     tokio::spawn(async move {
         tokio::select! {
-            () = send => {}
-            () = receive => {}
-            () = unread.closed() => {}
+            () = forward_input(from_client, writer) => {}
+            () = forward_output(reader, &to_client) => {}
+            () = to_client.closed() => {}
         }
     });
     Attached { input, output }
+}
+
+/// Sends a client's input to the shim. It never returns, because the output continues after the input ends.
+async fn forward_input(mut from_client: mpsc::Receiver<Input>, mut writer: WriteHalf<UnixStream>) {
+    while let Some(input) = from_client.recv().await {
+        let mut bytes = Vec::new();
+        match input {
+            Input::Data(data) => {
+                for part in data.chunks(wire::MAX_FRAME) {
+                    wire::frame(Kind::Data, part, &mut bytes);
+                }
+            }
+            Input::Eof => wire::frame(Kind::Eof, &[], &mut bytes),
+            Input::Resize { height, width } => wire::json(&Request::Resize { height, width }, &mut bytes),
+            Input::Signal(signal) => wire::json(&Request::Signal { signal }, &mut bytes),
+        }
+        if writer.write_all(&bytes).await.is_err() {
+            break;
+        }
+    }
+    std::future::pending::<()>().await;
+}
+
+/// Sends a process's output to the client, until the shim or the client disconnects.
+async fn forward_output(mut reader: ReadHalf<UnixStream>, to_client: &mpsc::Sender<Output>) {
+    while let Ok(Some((kind, bytes))) = client::next(&mut reader).await {
+        let out = match kind {
+            Kind::Data => Output::Stdout(bytes.into()),
+            Kind::Err => Output::Stderr(bytes.into()),
+            Kind::Eof => continue,
+            Kind::Json => match client::reply(&bytes) {
+                Ok(Reply::Notice(Notice::Exited { code, .. } | Notice::ExecDied { code, .. })) => Output::Exit(code),
+                _ => continue,
+            },
+        };
+        if to_client.send(out).await.is_err() {
+            break;
+        }
+    }
 }

@@ -74,7 +74,7 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub fn top(&self, id: &ContainerId) -> Result<Vec<Process>> {
         let entry = self.entry(id)?;
         let state = entry.state.borrow().clone();
-        let (Some(init), Status::Running) = (state.pid, state.status) else {
+        let Some(init) = state.pid.filter(|_| state.status == Status::Running) else {
             return Err(Error::conflict(format!("container {id} is not running")));
         };
         let all: Vec<Process> = members(init).into_iter().filter_map(read).collect();
@@ -124,11 +124,13 @@ fn traffic(pid: i32) -> BTreeMap<String, Traffic> {
 fn interface(line: &str) -> Option<(String, Traffic)> {
     let (name, numbers) = line.split_once(':')?;
     let numbers: Vec<u64> = numbers.split_whitespace().filter_map(|number| number.parse().ok()).collect();
-    let counts = |from: usize| match numbers.get(from..from + 4) {
-        Some(&[bytes, packets, errors, dropped]) => Some(Counts { bytes, packets, errors, dropped }),
-        _ => None,
-    };
-    Some((name.trim().to_owned(), Traffic { received: counts(0)?, sent: counts(8)? }))
+    let traffic = Traffic { received: counts(&numbers)?, sent: counts(numbers.get(8..)?)? };
+    Some((name.trim().to_owned(), traffic))
+}
+
+fn counts(numbers: &[u64]) -> Option<Counts> {
+    let &[bytes, packets, errors, dropped] = numbers.first_chunk()?;
+    Some(Counts { bytes, packets, errors, dropped })
 }
 
 /// Returns the bytes that a process has read from and written to disk.
@@ -138,13 +140,18 @@ fn disk(pid: i32) -> (u64, u64) {
     (of("read_bytes:"), of("write_bytes:"))
 }
 
+/// Reads a process from `/proc`. Returns `None` if it has exited.
 fn read(pid: i32) -> Option<Process> {
+    // The format is `PID (NAME) FIELDS...`, and the name may itself contain parentheses. See proc_pid_stat(5).
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let (open, close) = (stat.find('(')?, stat.rfind(')')?);
-    let f: Vec<&str> = stat.get(close + 2..)?.split(' ').collect();
-    let number = |i: usize| f.get(i).and_then(|s| s.parse::<u64>().ok());
+    let open = stat.find('(')?;
+    let close = stat.rfind(')')?;
+    let fields: Vec<&str> = stat.get(close + 2..)?.split(' ').collect();
+    let number = |i: usize| fields.get(i).and_then(|s| s.parse::<u64>().ok());
+
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let uid = status.lines().find_map(|l| l.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()?;
+
     let raw = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let words: Vec<_> = raw.split(|b| *b == 0).filter(|w| !w.is_empty()).map(String::from_utf8_lossy).collect();
     Some(Process {

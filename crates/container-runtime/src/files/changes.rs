@@ -55,15 +55,18 @@ pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Pack
         let path = path.ok_or_else(|| {
             Error::invalid(format!("cannot add a file with a non-UTF-8 name to a layer: {}", change.path.display()))
         })?;
+
+        // A layer records a deletion as an empty file with the prefix `.wh.` (a whiteout).
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         if change.kind == ChangeKind::Deleted {
             let slash = if parent.is_empty() { "" } else { "/" };
             packer.mark(format!("{parent}{slash}.wh.{name}").as_bytes())?;
             continue;
         }
+
         let folder = upper.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| reading(&change.path))?;
         let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).context(|| reading(&change.path))?;
-        packer.one(&folder, OsStr::new(name), path.as_bytes(), &stat)?;
+        packer.add_entry(&folder, OsStr::new(name), path.as_bytes(), &stat)?;
         if kind(&stat) == SFlag::S_IFDIR {
             let folder = enter(&folder, OsStr::new(name)).context(|| reading(&change.path))?;
             if change.kind == ChangeKind::Modified && is_opaque(&folder) {
@@ -97,55 +100,63 @@ struct Content {
 }
 
 impl Comparison<'_> {
+    /// Records the changes in one directory of the writable layer, recursively.
     fn folder(&mut self, folder: &OwnedFd, path: &Path, depth: usize) -> Result<Content> {
         if depth > MAX_DEPTH {
             return Err(Error::invalid(format!(
                 "the container's directories are nested more than {MAX_DEPTH} levels deep"
             )));
         }
+
         let mut content = Content::default();
         for name in names(folder)? {
             let path = path.join(&name);
             let Ok(stat) = fstatat(folder, name.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW) else { continue };
-            let before = self.before(&path);
-            if kind(&stat) == SFlag::S_IFCHR && stat.st_rdev == 0 {
+            let before = self.stat_in_image(&path);
+
+            let is_whiteout = kind(&stat) == SFlag::S_IFCHR && stat.st_rdev == 0;
+            if is_whiteout {
                 if before.is_some() {
                     content.changed = true;
                     self.changes.push(Change { path, kind: ChangeKind::Deleted });
                 }
                 continue;
             }
+
             let is_dir = kind(&stat) == SFlag::S_IFDIR;
             if before.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0) {
                 content.has_mount_point = true;
                 continue;
             }
+
             // Add the directory to the list now, so that it comes before its contents. The code below removes that
             // entry if the directory turns out to be unchanged.
             let at = self.changes.len();
             let changed_as = if before.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
-            let mut counts = true;
-            if is_dir {
-                let Ok(inner) = enter(folder, &name) else { continue };
-                let inside = self.folder(&inner, &path, depth + 1)?;
-                counts = inside.changed
-                    || match before {
-                        Some(before) => differs(&before, &stat) || is_opaque(&inner),
-                        None => !inside.has_mount_point,
-                    };
-                content.has_mount_point |= !counts;
+            if !is_dir {
+                content.changed = true;
+                continue;
             }
-            if counts {
+
+            let Ok(inner) = enter(folder, &name) else { continue };
+            let inside = self.folder(&inner, &path, depth + 1)?;
+            let changed = match before {
+                Some(before) => inside.changed || differs(&before, &stat) || is_opaque(&inner),
+                // A new directory isn't a change if the engine only created it to hold a mount point.
+                None => inside.changed || !inside.has_mount_point,
+            };
+            if changed {
                 content.changed = true;
             } else {
+                content.has_mount_point = true;
                 self.changes.remove(at);
             }
         }
         Ok(content)
     }
 
-    fn before(&self, path: &Path) -> Option<FileStat> {
+    fn stat_in_image(&self, path: &Path) -> Option<FileStat> {
         // Opening `parent` fails if the image has no directory at that path.
         let parent = path.parent()?.to_str()?;
         let folder = self.below.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).ok()?;

@@ -18,7 +18,8 @@ use crate::confined;
 use crate::daemon::{ContainerMetadata, Runtime};
 use crate::error::{Context, Error, Kind, Result};
 use crate::id::ContainerId;
-use crate::image::{ExtractOptions, Limits, decompress, unpack_files};
+use crate::image::{ExtractOptions, Limits, Subject, decompress, unpack_files};
+use crate::privilege::Privilege;
 use crate::rootfs::{self, Root};
 
 /// Where files are copied from.
@@ -47,6 +48,18 @@ pub struct Copying {
     pub unpacks: bool,
 }
 
+/// Why the sources of a `COPY` or `ADD` can't be used.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SourcesError {
+    /// There are several sources, but the destination isn't written as a directory.
+    #[error("When using COPY with more than one source file, the destination must be a directory and end with a /")]
+    NeedsDirectory,
+    /// A source is missing, forbidden or unreadable.
+    #[error(transparent)]
+    Read(#[from] Error),
+}
+
 /// A file or directory to copy. For a directory, only its contents are copied. A file may get a new name at the
 /// destination.
 struct Item {
@@ -62,96 +75,26 @@ impl<K: ContainerMetadata> Runtime<K> {
     ///
     /// # Errors
     /// Fails if a source is missing, or if there are several sources and the destination doesn't end with `/`.
-    pub async fn digest_files(&self, from: &Source, copying: &Copying) -> Result<String> {
+    pub async fn digest_sources(&self, from: &Source, copying: &Copying) -> std::result::Result<String, SourcesError> {
         let copying = copying.clone();
-        let digest = move |root: &Root| {
-            let items = choose(root, &copying.sources)?;
-            if items.len() > 1 && !copying.to.ends_with('/') {
-                return Err(Error::invalid(
-                    "When using COPY with more than one source file, the destination must be a directory and end with a /",
-                ));
-            }
-            let mut packer = Packer::new(Hasher(Sha256::new()));
-            packer.latest = Some(0);
-            for item in &items {
-                pack(root, item, &item.name, &mut packer)?;
-            }
-            let what = match items.as_slice() {
-                [one] if one.is_dir => "dir",
-                [_] => "file",
-                _ => "multi",
-            };
-            Ok(format!("{what}:{}", crate::id::hex(&packer.finish()?.0.finalize())))
-        };
-        self.with_source(from, digest).await
+        self.with_source(from, move |root| Ok(digest(root, &copying))).await?
     }
 
     /// Copies files into a container that isn't running. Returns their newest mtime, in seconds since the Unix epoch.
     pub async fn copy_files(&self, from: &Source, copying: &Copying, to: &ContainerId) -> Result<i64> {
         // The names of the copied files depend on whether the destination is an existing directory.
-        let wanted = copying.to.clone();
-        let dir_exists = move |_: &_, root: &Root| {
-            let folder = root.open_at(&paths::follow(root, &wanted)?, OFlag::O_PATH | OFlag::O_DIRECTORY);
-            Ok(folder.is_ok())
-        };
-        let dir_exists = self.with_files(to, Scope::Layers, dir_exists).await?;
-        let is_dir = dir_exists || copying.to.ends_with('/');
-        let (ours, folder) = (copying.clone(), self.inner.setup.containers_dir.clone());
-        let gather = move |root: &Root| {
-            let items = choose(root, &ours.sources)?;
-            let mut packer = Packer::new(BufWriter::new(scratch(&folder)?));
-            let mut archives = Vec::new();
-            for item in &items {
-                if ours.unpacks
-                    && !item.is_dir
-                    && let Some(archive) = archive(root, item)?
-                {
-                    archives.push(archive);
-                    continue;
-                }
-                let name = if is_dir || item.is_dir { &item.name } else { last(&ours.to) };
-                pack(root, item, name, &mut packer)?;
-            }
-            let newest = packer.newest;
-            let packed = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
-            let one_file = matches!(items.as_slice(), [item] if !item.is_dir) && archives.is_empty();
-            archives.push(packed.context(|| "failed to write the files to a temporary archive".into())?);
-            Ok((archives, newest, one_file && !is_dir))
-        };
-        let (archives, newest, is_file) = self.with_source(from, gather).await?;
-        let (copying, privilege) = (copying.clone(), self.inner.setup.privilege);
-        let put = move |_: &_, root: &Root| {
-            let owner = match copying.owner.as_str() {
-                // If the user namespace maps only one user, the root user owns every file, regardless of the requested
-                // owner.
-                owner if owner.is_empty() || !privilege.has_users() => (0, 0),
-                owner => {
-                    let user = rootfs::resolve_user(root, owner, &[], privilege)?;
-                    // As in Docker, a bare number is used as both the UID and the GID.
-                    let gid = if owner.bytes().all(|byte| byte.is_ascii_digit()) { user.uid } else { user.gid };
-                    (user.uid, gid)
-                }
-            };
-            let to = if is_file { copying.to.rsplit_once('/').map_or("/", |(parent, _)| parent) } else { &copying.to };
-            let below = paths::follow(root, to)?;
-            root.mkdir_all(&below, 0o755)?;
-            for mut archive in archives {
-                archive.rewind().context(|| "failed to rewind the temporary archive".into())?;
-                let top = root
-                    .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
-                    .context(|| "failed to open the container's root".into())?;
-                let options = ExtractOptions {
-                    below: below.clone(),
-                    owner: Some(owner),
-                    mode: copying.mode,
-                    same_kind: true,
-                    no_devices: false,
-                };
-                unpack_files(decompress(archive)?, top, options, privilege, &Limits::default())?;
-            }
-            Ok(())
-        };
-        self.with_files(to, Scope::Layers, put).await?;
+        let destination = copying.to.clone();
+        let dir_exists = self.with_files(to, Scope::Layers, move |_, root| is_directory(root, &destination)).await?;
+        let into_dir = dir_exists || copying.to.ends_with('/');
+
+        let request = copying.clone();
+        let scratch_dir = self.inner.setup.containers_dir.clone();
+        let gathered = self.with_source(from, move |root| gather(root, &request, into_dir, &scratch_dir)).await?;
+        let newest = gathered.newest_mtime;
+
+        let request = copying.clone();
+        let privilege = self.inner.setup.privilege;
+        self.with_files(to, Scope::Layers, move |_, root| extract(root, &request, gathered, privilege)).await?;
         Ok(newest)
     }
 
@@ -160,17 +103,10 @@ impl<K: ContainerMetadata> Runtime<K> {
         let what = || format!("failed to create {}", folder.display());
         std::fs::create_dir(folder).context(what)?;
         let top = File::open(folder).context(what)?;
-        let limits = Limits::default();
-        let unpacked = unpack_files(
-            decompress(archive)?,
-            top.into(),
-            ExtractOptions { no_devices: true, ..ExtractOptions::default() },
-            self.inner.setup.privilege,
-            &limits,
-        );
-        unpacked.map(drop).map_err(|error| {
-            Error::new(error.kind, error.message.replacen("invalid layer", "invalid build context", 1))
-        })
+
+        let options = ExtractOptions { no_devices: true, subject: Subject::BuildContext, ..ExtractOptions::default() };
+        unpack_files(decompress(archive)?, top.into(), options, self.inner.setup.privilege, &Limits::default())?;
+        Ok(())
     }
 
     /// Reads a text file from an extracted build context.
@@ -184,6 +120,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         if !file.metadata().is_ok_and(|file| file.is_file()) {
             return Err(missing());
         }
+
         let mut text = Vec::new();
         file.take(max_bytes as u64 + 1).read_to_end(&mut text).context(|| format!("failed to read {path}"))?;
         if text.len() > max_bytes {
@@ -204,6 +141,107 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
+fn digest(root: &Root, copying: &Copying) -> std::result::Result<String, SourcesError> {
+    let items = choose(root, &copying.sources)?;
+    if items.len() > 1 && !copying.to.ends_with('/') {
+        return Err(SourcesError::NeedsDirectory);
+    }
+
+    // Hash an archive of the files, with all timestamps set to zero.
+    let mut packer = Packer::new(Hasher(Sha256::new()));
+    packer.latest = Some(0);
+    for item in &items {
+        pack(root, item, &item.name, &mut packer)?;
+    }
+    let Hasher(hash) = packer.finish()?;
+
+    let prefix = match items.as_slice() {
+        [item] if item.is_dir => "dir",
+        [_] => "file",
+        _ => "multi",
+    };
+    Ok(format!("{prefix}:{}", crate::id::hex(&hash.finalize())))
+}
+
+fn is_directory(root: &Root, path: &str) -> Result<bool> {
+    let resolved = paths::follow(root, path)?;
+    Ok(root.open_at(&resolved, OFlag::O_PATH | OFlag::O_DIRECTORY).is_ok())
+}
+
+/// The sources of a copy, as tar archives.
+struct Gathered {
+    archives: Vec<File>,
+    newest_mtime: i64,
+    /// Whether the destination is the path of the only copied file, instead of a directory.
+    destination_is_file: bool,
+}
+
+/// Packs the sources of a copy into a temporary archive. Sources that `ADD` extracts are archives already, and are
+/// returned as they are.
+fn gather(root: &Root, copying: &Copying, into_dir: bool, scratch_dir: &Path) -> Result<Gathered> {
+    let items = choose(root, &copying.sources)?;
+    let mut packer = Packer::new(BufWriter::new(scratch(scratch_dir)?));
+    let mut archives = Vec::new();
+    for item in &items {
+        if copying.unpacks
+            && !item.is_dir
+            && let Some(archive) = open_if_archive(root, item)?
+        {
+            archives.push(archive);
+            continue;
+        }
+        let name = if into_dir || item.is_dir { &item.name } else { last_component(&copying.to) };
+        pack(root, item, name, &mut packer)?;
+    }
+
+    let is_one_file = matches!(items.as_slice(), [item] if !item.is_dir) && archives.is_empty();
+    let newest_mtime = packer.newest;
+    let packed = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
+    archives.push(packed.context(|| "failed to write the files to a temporary archive".into())?);
+    Ok(Gathered { archives, newest_mtime, destination_is_file: is_one_file && !into_dir })
+}
+
+/// Extracts the sources of a copy at its destination.
+fn extract(root: &Root, copying: &Copying, gathered: Gathered, privilege: Privilege) -> Result<()> {
+    let owner = resolve_owner(root, &copying.owner, privilege)?;
+    let dir = if gathered.destination_is_file {
+        copying.to.rsplit_once('/').map_or("/", |(parent, _)| parent)
+    } else {
+        &copying.to
+    };
+    let below = paths::follow(root, dir)?;
+    root.mkdir_all(&below, 0o755)?;
+
+    for mut archive in gathered.archives {
+        archive.rewind().context(|| "failed to rewind the temporary archive".into())?;
+        let top = root
+            .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
+            .context(|| "failed to open the container's root".into())?;
+        let options = ExtractOptions {
+            below: below.clone(),
+            owner: Some(owner),
+            mode: copying.mode,
+            same_kind: true,
+            ..ExtractOptions::default()
+        };
+        unpack_files(decompress(archive)?, top, options, privilege, &Limits::default())?;
+    }
+    Ok(())
+}
+
+/// Converts the value of `--chown` to a UID and a GID.
+fn resolve_owner(root: &Root, owner: &str, privilege: Privilege) -> Result<(u32, u32)> {
+    // If the user namespace maps only one user, the root user owns every file, regardless of the requested owner.
+    if owner.is_empty() || !privilege.has_users() {
+        return Ok((0, 0));
+    }
+
+    let user = rootfs::resolve_user(root, owner, &[], privilege)?;
+    // As in Docker, a bare number is used as both the UID and the GID.
+    let gid = if owner.bytes().all(|byte| byte.is_ascii_digit()) { user.uid } else { user.gid };
+    Ok((user.uid, gid))
+}
+
 struct Hasher(Sha256);
 
 impl Write for Hasher {
@@ -217,7 +255,7 @@ impl Write for Hasher {
     }
 }
 
-fn last(path: &str) -> &str {
+fn last_component(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or_default()
 }
 
@@ -225,34 +263,41 @@ fn pack<W: Write>(root: &Root, item: &Item, name: &str, packer: &mut Packer<W>) 
     let what = || format!("failed to read {}", item.name);
     let parent = root.open_at(&item.parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(what)?;
     match item.is_dir {
-        true => packer.below(&enter(&parent, item.name.as_ref()).context(what)?, b"", 0),
-        false => packer.all(&parent, item.name.as_ref(), name.as_bytes(), 0),
+        true => packer.add_contents(&enter(&parent, item.name.as_ref()).context(what)?, b"", 0),
+        false => packer.add_tree(&parent, item.name.as_ref(), name.as_bytes(), 0),
     }
 }
 
 /// Opens the file if it is a tar archive that can be extracted.
-fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
+fn open_if_archive(root: &Root, item: &Item) -> Result<Option<File>> {
     let path = format!("{}/{}", item.parent, item.name);
     let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
     let file =
         confined::open(root, path.as_str(), flags, Mode::empty()).map_err(|error| paths::missing(&path, error))?;
     let mut file = File::from(file);
-    let begins = |file: &File| -> Option<bool> {
-        let mut block = [0; 512];
-        decompress(file).ok()?.read_exact(&mut block).ok()?;
-        let header = tar::Header::from_byte_slice(&block);
-        // Require a valid checksum, and reject an all-zero block. Such a block is valid in an empty tar archive, but
-        // many other kinds of file also start with zeros.
-        let sum: u32 = block
-            .iter()
-            .enumerate()
-            .map(|(at, byte)| if (148..156).contains(&at) { 32 } else { u32::from(*byte) })
-            .sum();
-        Some(block.iter().any(|byte| *byte != 0) && header.cksum().is_ok_and(|stored| stored == sum))
-    };
-    let is_archive = begins(&file) == Some(true);
+
+    let is_archive = starts_with_tar_header(&file);
     file.rewind().context(|| format!("failed to read {path}"))?;
     Ok(is_archive.then_some(file))
+}
+
+fn starts_with_tar_header(file: &File) -> bool {
+    const CHECKSUM_FIELD: std::ops::Range<usize> = 148..156;
+
+    let Ok(mut content) = decompress(file) else { return false };
+    let mut block = [0; 512];
+    if content.read_exact(&mut block).is_err() {
+        return false;
+    }
+    // An all-zero block is valid in an empty tar archive, but many other kinds of file also start with zeros.
+    if block.iter().all(|byte| *byte == 0) {
+        return false;
+    }
+
+    // The checksum is the sum of the header's bytes, with spaces in place of the checksum itself.
+    let Ok(stored) = tar::Header::from_byte_slice(&block).cksum() else { return false };
+    block[CHECKSUM_FIELD].fill(b' ');
+    stored == block.iter().copied().map(u32::from).sum::<u32>()
 }
 
 /// Expands the source patterns into the list of files to copy, in order. Symlinks in a source path are followed.
@@ -260,34 +305,13 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
 fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
     let mut items = Vec::new();
     for source in sources {
-        let mut depth = 0;
-        for part in source.split('/').filter(|part| !part.is_empty() && *part != ".") {
-            depth += if part == ".." { -1 } else { 1 };
-            if depth < 0 {
-                return Err(Error::invalid(format!("forbidden path outside the build context: {source} ()")));
-            }
-        }
-        let mut found = vec![String::new()];
-        for part in source.split('/').filter(|part| !part.is_empty() && *part != ".") {
-            let mut next = Vec::new();
-            for parent in found {
-                if part == ".." {
-                    next.push(parent.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned());
-                } else if part.contains(['*', '?', '[']) {
-                    let folder = root.open_at(&paths::follow(root, &parent)?, OFlag::O_RDONLY | OFlag::O_DIRECTORY);
-                    let names = folder.map_or(Ok(Vec::new()), names)?;
-                    let fits = |name: &&std::ffi::OsString| matches(part.as_bytes(), name.as_bytes());
-                    next.extend(names.iter().filter(fits).map(|name| format!("{parent}/{}", name.to_string_lossy())));
-                } else {
-                    next.push(format!("{parent}/{part}"));
-                }
-            }
-            found = next;
-        }
+        check_stays_inside(source)?;
+        let found = expand(root, source)?;
         let missing = || Error::new(Kind::NotFound, format!("stat {source}: file does not exist"));
         if found.is_empty() {
             return Err(missing());
         }
+
         for path in found {
             let full = paths::follow(root, &path)?;
             let (parent, name) = full.rsplit_once('/').unwrap_or(("", &full));
@@ -301,30 +325,77 @@ fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
     Ok(items)
 }
 
+fn components(path: &str) -> impl Iterator<Item = &str> {
+    path.split('/').filter(|part| !part.is_empty() && *part != ".")
+}
+
+/// Checks that no `..` in a source path leads above the top directory.
+fn check_stays_inside(source: &str) -> Result<()> {
+    let mut depth = 0;
+    for part in components(source) {
+        depth += if part == ".." { -1 } else { 1 };
+        if depth < 0 {
+            return Err(Error::invalid(format!("forbidden path outside the build context: {source} ()")));
+        }
+    }
+    Ok(())
+}
+
+/// Expands the wildcards in a path, one component at a time.
+fn expand(root: &Root, pattern: &str) -> Result<Vec<String>> {
+    let mut found = vec![String::new()];
+    for part in components(pattern) {
+        let mut next = Vec::new();
+        for parent in found {
+            if part == ".." {
+                next.push(parent.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned());
+            } else if part.contains(['*', '?', '[']) {
+                next.extend(matching_children(root, &parent, part)?);
+            } else {
+                next.push(format!("{parent}/{part}"));
+            }
+        }
+        found = next;
+    }
+    Ok(found)
+}
+
+/// Returns the paths of the entries of `parent` whose names match `pattern`.
+fn matching_children(root: &Root, parent: &str, pattern: &str) -> Result<Vec<String>> {
+    let Ok(folder) = root.open_at(&paths::follow(root, parent)?, OFlag::O_RDONLY | OFlag::O_DIRECTORY) else {
+        return Ok(Vec::new());
+    };
+    let matching = names(folder)?.into_iter().filter(|name| matches(pattern.as_bytes(), name.as_bytes()));
+    Ok(matching.map(|name| format!("{parent}/{}", name.to_string_lossy())).collect())
+}
+
 /// Returns whether a name matches a pattern, like Go's `filepath.Match`.
 fn matches(pattern: &[u8], name: &[u8]) -> bool {
-    let (mut at, mut from) = (0, 0);
+    let mut pattern_at = 0;
+    let mut name_at = 0;
     // The backtracking point: if the text after the last `*` doesn't match, the `*` consumes one more byte.
     let mut star = None;
-    while from < name.len() {
-        if pattern.get(at) == Some(&b'*') {
-            at += 1;
-            star = Some((at, from));
-        } else if let Some(length) = one(&pattern[at..], name[from]) {
-            at += length;
-            from += 1;
-        } else if let Some((after, taken)) = star {
-            (at, from) = (after, taken + 1);
-            star = Some((after, taken + 1));
+
+    while name_at < name.len() {
+        if pattern.get(pattern_at) == Some(&b'*') {
+            pattern_at += 1;
+            star = Some((pattern_at, name_at));
+        } else if let Some(length) = match_element(&pattern[pattern_at..], name[name_at]) {
+            pattern_at += length;
+            name_at += 1;
+        } else if let Some((after_star, consumed)) = star {
+            pattern_at = after_star;
+            name_at = consumed + 1;
+            star = Some((pattern_at, name_at));
         } else {
             return false;
         }
     }
-    pattern[at..].iter().all(|byte| *byte == b'*')
+    pattern[pattern_at..].iter().all(|byte| *byte == b'*')
 }
 
 /// If the first element of `pattern` matches `byte`, returns the length of that element.
-fn one(pattern: &[u8], byte: u8) -> Option<usize> {
+fn match_element(pattern: &[u8], byte: u8) -> Option<usize> {
     let (fits, length) = match pattern {
         [b'?', ..] => (true, 1),
         [b'[', rest @ ..] => {
@@ -334,7 +405,8 @@ fn one(pattern: &[u8], byte: u8) -> Option<usize> {
                 set => (false, set),
             };
             let in_range = |range: &[u8]| range[1] == b'-' && (range[0]..=range[2]).contains(&byte);
-            ((set.contains(&byte) || set.windows(3).any(in_range)) != negated, end + 2)
+            let in_set = set.contains(&byte) || set.windows(3).any(in_range);
+            (in_set != negated, end + 2)
         }
         [b'\\', escaped, ..] => (*escaped == byte, 2),
         [literal, ..] => (*literal == byte, 1),

@@ -27,11 +27,12 @@ use crate::daemon::{ContainerMetadata, Entry, Runtime};
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::id::ContainerId;
-use crate::image::{ExtractOptions, Limits, unpack_files};
+use crate::image::{ExtractOptions, Limits, Subject, unpack_files};
 use crate::plan::{Paths, RunState};
+use crate::privilege::Privilege;
 use crate::rootfs::{self, Root};
 pub use changes::{Change, ChangeKind};
-pub use copy::{Copying, Source};
+pub use copy::{Copying, Source, SourcesError};
 use pack::Packer;
 pub use paths::PathStat;
 use tree::Scope;
@@ -64,37 +65,20 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Archives a path in a container recursively. The top-level entry is named after the path's last component.
     pub async fn read_path(&self, id: &ContainerId, path: &str) -> Result<(PathStat, Pieces)> {
-        let (found, first) = oneshot::channel();
-        let (sender, pieces) = mpsc::channel(4);
-        let (this, id, path) = (self.clone(), id.clone(), path.to_owned());
-        tokio::spawn(async move {
-            let mut pipe = Pipe::new(sender.clone());
-            let done = this.with_files(&id, Scope::Mounted, move |_, root| {
-                let stat = match paths::stat(root, &path) {
-                    Ok(stat) => stat,
-                    Err(error) => {
-                        let _ = found.send(Err(error));
-                        return Ok(());
-                    }
-                };
-                let _ = found.send(Ok(stat));
-                let mut packer = Packer::new(&mut pipe);
-                paths::pack(root, &path, &mut packer)?;
-                packer.finish().map(drop)
-            });
-            if let Err(error) = done.await {
-                // If the path's metadata hasn't been sent yet, `read_path` receives this error below and returns it.
-                // Otherwise, the error ends the archive stream.
-                let _ = sender.send(Err(error)).await;
-            }
+        let (send_stat, receive_stat) = oneshot::channel();
+        let path = path.to_owned();
+        let mut pieces = self.stream_archive(id, Scope::Mounted, move |root, packer| {
+            let _ = send_stat.send(paths::stat(root, &path)?);
+            paths::pack(root, &path, packer)
         });
-        let mut pieces = pieces;
-        match first.await {
-            Ok(stat) => Ok((stat?, pieces)),
-            Err(_) => Err(match pieces.recv().await {
-                Some(Err(error)) => error,
-                _ => Error::internal("the background job that reads the container's files stopped unexpectedly"),
-            }),
+        if let Ok(stat) = receive_stat.await {
+            return Ok((stat, pieces));
+        }
+
+        // The job failed before it found the path, so its error is the first item of the stream.
+        match pieces.recv().await {
+            Some(Err(error)) => Err(error),
+            _ => Err(Error::internal("the background job that reads the container's files stopped unexpectedly")),
         }
     }
 
@@ -106,59 +90,43 @@ impl<K: ContainerMetadata> Runtime<K> {
         unpacking: Unpacking,
         archive: impl Read + Send + 'static,
     ) -> Result<()> {
-        let (path, privilege) = (path.to_owned(), self.inner.setup.privilege);
-        let write = move |entry: &Entry<K>, root: &Root| {
-            let below = paths::follow(root, &path)?;
-            let folder = match root.open_at(&below, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
-                Err(Errno::ENOTDIR) => return Err(Error::invalid("extraction point is not a directory")),
-                folder => folder.map_err(|error| paths::missing(&path, error))?,
-            };
-            if !confined::has_data(&folder) {
-                return Err(Error::invalid(format!("cannot write to {path}: it is on a kernel pseudo-filesystem")));
-            }
-            if fstatvfs(&folder).is_ok_and(|all| all.flags().contains(FsFlags::ST_RDONLY)) {
-                let is_root = paths::same_mount(root, &folder);
-                let what = if is_root { "container rootfs" } else { "mounted volume" };
-                return Err(Error::new(Kind::Forbidden, format!("{what} is marked read-only")));
-            }
-            let owner = match unpacking.users {
-                true if privilege.has_users() => {
-                    let user = entry.record().user.clone();
-                    let user = rootfs::resolve_user(root, &user, &[], privilege)?;
-                    Some((user.uid, user.gid))
-                }
-                _ => None,
-            };
-            let options =
-                ExtractOptions { below, owner, mode: None, same_kind: unpacking.same_kind, no_devices: false };
-            let top = root
-                .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
-                .context(|| "failed to open the container's root".into())?;
-            let archive = crate::image::decompress(archive)?;
-            unpack_files(archive, top, options, privilege, &Limits::default())
-                .map(drop)
-                .map_err(|error| Error::new(error.kind, error.message.replacen("invalid layer", "invalid archive", 1)))
-        };
-        self.with_files(id, Scope::Mounted, write).await
+        let path = path.to_owned();
+        let privilege = self.inner.setup.privilege;
+        self.with_files(id, Scope::Mounted, move |entry, root| {
+            let user = entry.record().user.clone();
+            extract_archive(root, &path, archive, unpacking, &user, privilege)
+        })
+        .await
     }
 
     /// Archives a container's root filesystem: the image plus the writable layer.
     pub fn export(&self, id: &ContainerId) -> Result<Pieces> {
         self.entry(id)?;
+        Ok(self.stream_archive(id, Scope::Layers, paths::pack_root))
+    }
+
+    /// Streams an archive that `pack` fills in the background. An error becomes the last item of the stream.
+    fn stream_archive(
+        &self,
+        id: &ContainerId,
+        scope: Scope,
+        pack: impl FnOnce(&Root, &mut Packer<Pipe>) -> Result<()> + Send + 'static,
+    ) -> Pieces {
         let (sender, pieces) = mpsc::channel(4);
-        let (this, id) = (self.clone(), id.clone());
+        let this = self.clone();
+        let id = id.clone();
+
         tokio::spawn(async move {
-            let mut pipe = Pipe::new(sender.clone());
-            let done = this.with_files(&id, Scope::Layers, move |_, root| {
-                let mut packer = Packer::new(&mut pipe);
-                paths::pack_root(root, &mut packer)?;
+            let mut packer = Packer::new(Pipe::new(sender.clone()));
+            let done = this.with_files(&id, scope, move |_, root| {
+                pack(root, &mut packer)?;
                 packer.finish().map(drop)
             });
             if let Err(error) = done.await {
                 let _ = sender.send(Err(error)).await;
             }
         });
-        Ok(pieces)
+        pieces
     }
 
     /// Lists the paths that differ between a container and its image.
@@ -172,18 +140,21 @@ impl<K: ContainerMetadata> Runtime<K> {
         id: &ContainerId,
         work: impl FnOnce(&Root, Vec<Change>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (this, entry) = (self.clone(), self.entry(id)?);
-        let task = move || {
+        let this = self.clone();
+        let entry = self.entry(id)?;
+        blocking(move || {
             let _busy = entry.busy.blocking_lock();
             let plan = entry.record().plan(&this.inner.setup)?;
+
             let upper = entry.dir.join("upper");
             // The writable layer doesn't exist until the container is first started.
             std::fs::create_dir_all(&upper).context(|| format!("failed to create {}", upper.display()))?;
             let upper = Root::open(&upper)?;
+
             let changes = changes::compare(&upper, &tree::below(&plan)?)?;
             work(&upper, changes)
-        };
-        blocking(task).await
+        })
+        .await
     }
 
     /// Calls `work` with a container's filesystem on a blocking thread.
@@ -193,34 +164,89 @@ impl<K: ContainerMetadata> Runtime<K> {
         scope: Scope,
         work: impl FnOnce(&Entry<K>, &Root) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (this, entry) = (self.clone(), self.entry(id)?);
-        let task = move || {
+        let this = self.clone();
+        let entry = self.entry(id)?;
+        blocking(move || {
             let _busy = entry.busy.blocking_lock();
             let root = this.open_files(&entry, scope)?;
             work(&entry, &root)
-        };
-        blocking(task).await
+        })
+        .await
     }
 
     /// Opens a container's filesystem. The caller must hold `entry.busy`, so that the container can't start meanwhile.
     fn open_files(&self, entry: &Arc<Entry<K>>, scope: Scope) -> Result<Root> {
+        // Fail if the container was removed while the caller waited for the lock.
         self.entry(&entry.record().id)?;
         let plan = entry.record().plan(&self.inner.setup)?;
+
         if !*entry.shim_gone.borrow() {
             let run = durable::read::<RunState>(&entry.dir.join(Paths::RUN)).ok().flatten();
-            let shown = run.map(|run| tree::open(&plan, &entry.dir, Some(run.shim.pid), scope));
-            if let Some(Ok(root)) = shown {
+            let through_shim = run.map(|run| tree::open(&plan, &entry.dir, Some(run.shim.pid), scope));
+            if let Some(Ok(root)) = through_shim {
                 return Ok(root);
             }
+
             // The container may be in the middle of exiting.
             let mut gone = entry.shim_gone.subscribe();
-            let ended = Handle::current().block_on(tokio::time::timeout(EXIT_TIMEOUT, gone.wait_for(|gone| *gone)));
-            if let (Err(_), Some(Err(error))) = (ended, shown) {
+            let timed_out =
+                Handle::current().block_on(tokio::time::timeout(EXIT_TIMEOUT, gone.wait_for(|gone| *gone))).is_err();
+            if timed_out && let Some(Err(error)) = through_shim {
                 return Err(error);
             }
         }
         tree::open(&plan, &entry.dir, None, scope)
     }
+}
+
+/// Extracts an archive into the directory at `path`. `user` is the user that the container runs as.
+fn extract_archive(
+    root: &Root,
+    path: &str,
+    archive: impl Read,
+    unpacking: Unpacking,
+    user: &str,
+    privilege: Privilege,
+) -> Result<()> {
+    let below = resolve_writable_dir(root, path)?;
+    let owner = if unpacking.users && privilege.has_users() {
+        let user = rootfs::resolve_user(root, user, &[], privilege)?;
+        Some((user.uid, user.gid))
+    } else {
+        None
+    };
+
+    let options = ExtractOptions {
+        below,
+        owner,
+        same_kind: unpacking.same_kind,
+        subject: Subject::Archive,
+        ..ExtractOptions::default()
+    };
+    let top = root
+        .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
+        .context(|| "failed to open the container's root".into())?;
+    let archive = crate::image::decompress(archive)?;
+    unpack_files(archive, top, options, privilege, &Limits::default()).map(drop)
+}
+
+/// Resolves the symlinks in `path`, and checks that it's a directory that files can be copied into.
+fn resolve_writable_dir(root: &Root, path: &str) -> Result<String> {
+    let resolved = paths::follow(root, path)?;
+    let folder = match root.open_at(&resolved, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
+        Ok(folder) => folder,
+        Err(Errno::ENOTDIR) => return Err(Error::invalid("extraction point is not a directory")),
+        Err(error) => return Err(paths::missing(path, error)),
+    };
+
+    if !confined::has_data(&folder) {
+        return Err(Error::invalid(format!("cannot write to {path}: it is on a kernel pseudo-filesystem")));
+    }
+    if fstatvfs(&folder).is_ok_and(|stat| stat.flags().contains(FsFlags::ST_RDONLY)) {
+        let what = if paths::same_mount(root, &folder) { "container rootfs" } else { "mounted volume" };
+        return Err(Error::new(Kind::Forbidden, format!("{what} is marked read-only")));
+    }
+    Ok(resolved)
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {

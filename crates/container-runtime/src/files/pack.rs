@@ -78,25 +78,31 @@ impl<W: Write> Packer<W> {
     }
 
     /// Recursively archives the entry `name` in `folder`. Inside the archive, its path is `archive_path`.
-    pub(super) fn all(&mut self, folder: impl AsFd, name: &OsStr, archive_path: &[u8], depth: usize) -> Result<()> {
+    pub(super) fn add_tree(
+        &mut self,
+        folder: impl AsFd,
+        name: &OsStr,
+        archive_path: &[u8],
+        depth: usize,
+    ) -> Result<()> {
         let stat = match fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
             // The entry was deleted after its directory was listed.
             Err(Errno::ENOENT) if depth > 0 => return Ok(()),
             stat => stat.context(|| reading(archive_path))?,
         };
-        self.one(&folder, name, archive_path, &stat)?;
+        self.add_entry(&folder, name, archive_path, &stat)?;
         if kind(&stat) != SFlag::S_IFDIR {
             return Ok(());
         }
         match enter(&folder, name) {
-            Ok(folder) => self.below(&folder, archive_path, depth + 1),
+            Ok(folder) => self.add_contents(&folder, archive_path, depth + 1),
             Err(Errno::ENOENT | Errno::ENOTDIR | Errno::ELOOP) if depth > 0 => Ok(()),
             Err(error) => Err(error).context(|| reading(archive_path)),
         }
     }
 
     /// Archives the contents of a directory under the path prefix `archive_path`.
-    pub(super) fn below(&mut self, folder: &OwnedFd, archive_path: &[u8], depth: usize) -> Result<()> {
+    pub(super) fn add_contents(&mut self, folder: &OwnedFd, archive_path: &[u8], depth: usize) -> Result<()> {
         if depth > MAX_DEPTH {
             return Err(Error::invalid(format!(
                 "the container's directories are nested more than {MAX_DEPTH} levels deep"
@@ -108,31 +114,33 @@ impl<W: Write> Packer<W> {
                 path.push(b'/');
             }
             path.extend_from_slice(name.as_bytes());
-            self.all(folder, &name, &path, depth)?;
+            self.add_tree(folder, &name, &path, depth)?;
         }
         Ok(())
     }
 
     /// Archives a single file, directory, link or device without recursing. Sockets are skipped.
-    pub(super) fn one(&mut self, folder: impl AsFd, name: &OsStr, archive_path: &[u8], stat: &FileStat) -> Result<()> {
-        let mut header = tar::Header::new_gnu();
-        header.set_mode(stat.st_mode & 0o7777);
-        header.set_uid(stat.st_uid.into());
-        header.set_gid(stat.st_gid.into());
-        let changed = modified(stat).0;
-        self.newest = self.newest.max(changed);
-        let changed = self.latest.map_or(changed, |latest| changed.min(latest));
-        header.set_mtime(u64::try_from(changed).unwrap_or(0));
-        header.set_size(0);
+    pub(super) fn add_entry(
+        &mut self,
+        folder: impl AsFd,
+        name: &OsStr,
+        archive_path: &[u8],
+        stat: &FileStat,
+    ) -> Result<()> {
+        self.newest = self.newest.max(modified(stat).0);
+        let mut header = self.header_for(stat);
         let kind = kind(stat);
+
+        // Only the first name of a hard-linked file has the content. Later names link to it.
         if kind != SFlag::S_IFDIR && stat.st_nlink > 1 {
-            let number = (stat.st_dev, stat.st_ino);
-            if let Some(first) = self.linked.get(&number).cloned() {
+            let inode = (stat.st_dev, stat.st_ino);
+            if let Some(first) = self.linked.get(&inode).cloned() {
                 header.set_entry_type(tar::EntryType::Link);
                 return self.write(header, archive_path, &first, None);
             }
-            self.linked.insert(number, archive_path.to_owned());
+            self.linked.insert(inode, archive_path.to_owned());
         }
+
         match kind {
             SFlag::S_IFDIR => {
                 header.set_entry_type(tar::EntryType::Directory);
@@ -162,15 +170,28 @@ impl<W: Write> Packer<W> {
                 self.write(header, archive_path, b"", None)
             }
             SFlag::S_IFCHR | SFlag::S_IFBLK => {
-                let char = kind == SFlag::S_IFCHR;
-                header.set_entry_type(if char { tar::EntryType::Char } else { tar::EntryType::Block });
-                let numbers = (libc::major(stat.st_rdev), libc::minor(stat.st_rdev));
-                let set = header.set_device_major(numbers.0).and_then(|()| header.set_device_minor(numbers.1));
-                set.context(|| reading(archive_path))?;
+                let is_char = kind == SFlag::S_IFCHR;
+                header.set_entry_type(if is_char { tar::EntryType::Char } else { tar::EntryType::Block });
+                header.set_device_major(libc::major(stat.st_rdev)).context(|| reading(archive_path))?;
+                header.set_device_minor(libc::minor(stat.st_rdev)).context(|| reading(archive_path))?;
                 self.write(header, archive_path, b"", None)
             }
             _ => Ok(()),
         }
+    }
+
+    /// Returns a header with a file's mode, owner and clamped mtime, and a size of zero.
+    fn header_for(&self, stat: &FileStat) -> tar::Header {
+        let (mtime, _) = modified(stat);
+        let mtime = self.latest.map_or(mtime, |latest| mtime.min(latest));
+
+        let mut header = tar::Header::new_gnu();
+        header.set_mode(stat.st_mode & 0o7777);
+        header.set_uid(stat.st_uid.into());
+        header.set_gid(stat.st_gid.into());
+        header.set_mtime(u64::try_from(mtime).unwrap_or(0));
+        header.set_size(0);
+        header
     }
 
     /// Adds an empty marker file, such as a whiteout.
@@ -188,6 +209,7 @@ impl<W: Write> Packer<W> {
         Ok(self.out)
     }
 
+    /// Writes one entry. `link` is the target of a link, and `content` is a regular file and its size.
     fn write(
         &mut self,
         mut header: tar::Header,
@@ -199,17 +221,21 @@ impl<W: Write> Packer<W> {
         if self.entries > MAX_ENTRIES {
             return Err(Error::invalid(format!("the container has more than {MAX_ENTRIES} files")));
         }
-        for (kind, text) in [(b'K', link), (b'L', path)] {
+
+        // A name that doesn't fit gets an entry of its own, and is truncated in the header.
+        for (kind, text) in [(tar::EntryType::GNULongLink, link), (tar::EntryType::GNULongName, path)] {
             if text.len() > MAX_HEADER_NAME_LEN {
-                self.long(kind, text)?;
+                self.write_long_name(kind, text)?;
             }
         }
         let gnu = header.as_old_mut();
-        let (path, link) = (&path[..path.len().min(MAX_HEADER_NAME_LEN)], &link[..link.len().min(MAX_HEADER_NAME_LEN)]);
+        let path = &path[..path.len().min(MAX_HEADER_NAME_LEN)];
+        let link = &link[..link.len().min(MAX_HEADER_NAME_LEN)];
         gnu.name[..path.len()].copy_from_slice(path);
         gnu.linkname[..link.len()].copy_from_slice(link);
         header.set_cksum();
         self.put(header.as_bytes())?;
+
         let Some((file, size)) = content else { return Ok(()) };
         // The file's size may change while it is read. The size in the tar header is already fixed, so truncate or
         // zero-pad the content to match it.
@@ -218,10 +244,10 @@ impl<W: Write> Packer<W> {
     }
 
     /// Writes a GNU long-name entry, which precedes a header whose path or link target doesn't fit.
-    fn long(&mut self, kind: u8, text: &[u8]) -> Result<()> {
+    fn write_long_name(&mut self, kind: tar::EntryType, text: &[u8]) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.as_old_mut().name[..13].copy_from_slice(b"././@LongLink");
-        header.set_entry_type(tar::EntryType::new(kind));
+        header.set_entry_type(kind);
         header.set_mode(0o644);
         header.set_uid(0);
         header.set_gid(0);
@@ -229,6 +255,7 @@ impl<W: Write> Packer<W> {
         header.set_size(text.len() as u64 + 1);
         header.set_cksum();
         self.put(header.as_bytes())?;
+
         let mut text = text.to_owned();
         text.push(0);
         text.resize(text.len().next_multiple_of(512), 0);

@@ -6,7 +6,6 @@ use std::os::fd::AsFd;
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, readlinkat};
-use nix::libc;
 use nix::sys::stat::{FileStat, SFlag, fstat, fstatat};
 
 use super::pack::{Packer, enter, kind, modified};
@@ -48,33 +47,39 @@ fn parts(path: &str) -> Vec<&str> {
 /// Resolves all symlinks in `path`, and returns the result relative to the container's root directory. Components that
 /// don't exist are kept unchanged.
 pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
+    // A stack, with the next component on top.
     let mut remaining: Vec<String> = parts(path).into_iter().rev().map(str::to_owned).collect();
-    let (mut done, mut links) = (Vec::new(), 0);
+    let mut resolved = Vec::new();
+    let mut links = 0;
+
     while let Some(part) = remaining.pop() {
         match part.as_str() {
             "" | "." => continue,
             ".." => {
-                done.pop();
+                resolved.pop();
                 continue;
             }
             _ => {}
         }
-        let folder = root.open_at(&done.join("/"), OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW);
+
+        let folder = root.open_at(&resolved.join("/"), OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW);
         let Ok(target) = folder.and_then(|folder| readlinkat(&folder, part.as_str())) else {
-            done.push(part);
+            resolved.push(part);
             continue;
         };
+
+        // The component is a symlink, so continue with the components of its target.
         links += 1;
         if links > MAX_SYMLINKS {
             return Err(Error::invalid(format!("too many links in {path}")));
         }
         let target = target.to_string_lossy();
         if target.starts_with('/') {
-            done.clear();
+            resolved.clear();
         }
         remaining.extend(target.split('/').rev().map(str::to_owned));
     }
-    Ok(done.join("/"))
+    Ok(resolved.join("/"))
 }
 
 /// A resolved path.
@@ -93,10 +98,12 @@ fn find(root: &Root, path: &str) -> Result<Found> {
         Some((last, parent)) if !follows => format!("{}/{last}", follow(root, &parent.join("/"))?),
         _ => follow(root, path)?,
     };
+
     let (parent, name) = full.rsplit_once('/').unwrap_or(("", &full));
     let name = if name.is_empty() { "." } else { name };
     let folder = root.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
     let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(|error| missing(path, error))?;
+
     if !confined::has_data(&folder) {
         return Err(missing(path, Errno::ENOENT));
     }
@@ -135,13 +142,13 @@ pub(super) fn stat(root: &Root, path: &str) -> Result<PathStat> {
 pub(super) fn pack<W: Write>(root: &Root, path: &str, packer: &mut Packer<W>) -> Result<()> {
     let Found { parent, name, .. } = find(root, path)?;
     let folder = root.open_at(&parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
-    packer.all(&folder, OsStr::new(&name), last(path).as_bytes(), 0)
+    packer.add_tree(&folder, OsStr::new(&name), last(path).as_bytes(), 0)
 }
 
 /// Archives the entire filesystem, without an entry for the root directory itself.
 pub(super) fn pack_root<W: Write>(root: &Root, packer: &mut Packer<W>) -> Result<()> {
     let top = enter(root, OsStr::new(".")).context(|| "failed to open the container's root".into())?;
-    packer.below(&top, b"", 0)
+    packer.add_contents(&top, b"", 0)
 }
 
 /// Converts a failed lookup into an error. The caller adds the container's name.
@@ -156,8 +163,8 @@ pub(super) fn missing(path: &str, error: Errno) -> Error {
 
 /// Returns whether a directory is on the same filesystem as the container's root directory.
 pub(super) fn same_mount(root: &Root, folder: impl AsFd) -> bool {
-    let device = |file: &dyn Fn() -> nix::Result<libc::stat>| file().map(|stat| stat.st_dev).ok();
-    device(&|| fstat(root)) == device(&|| fstat(&folder))
+    let device = |stat: FileStat| stat.st_dev;
+    fstat(root).map(device).ok() == fstat(folder).map(device).ok()
 }
 
 #[cfg(test)]
@@ -182,11 +189,13 @@ mod tests {
         link("/etc/passwd", "absolute");
         link("round", "round");
         let root = Root::open(dir.path()).unwrap();
+
         assert_eq!(follow(&root, "/up/passwd").unwrap(), "etc/passwd");
         assert_eq!(follow(&root, "/../../up/../x").unwrap(), "x");
         assert_eq!(stat(&root, "absolute").unwrap().link_target, "/etc/passwd");
         assert_eq!(stat(&root, "up/passwd").unwrap().size, 6);
         assert!(follow(&root, "round").unwrap_err().message.contains("too many links"));
+
         let mut packer = Packer::new(Vec::new());
         pack(&root, "/up/", &mut packer).unwrap();
         let archive = packer.finish().unwrap();

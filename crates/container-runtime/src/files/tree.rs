@@ -49,27 +49,34 @@ pub(crate) fn below(plan: &Plan) -> Result<Root> {
         // Without an upper layer, overlayfs needs at least two lower layers.
         return Root::open(&plan.layers_dir.join(only));
     }
-    let what = || "failed to mount the image's files".to_owned();
-    let stack = || -> Result<Tree> {
-        unshare(CloneFlags::CLONE_NEWNS).context(what)?;
-        let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
-        mount(None::<&str>, "/", None::<&str>, private, None::<&str>).context(what)?;
-        std::env::set_current_dir(&plan.layers_dir).context(what)?;
-        let options = format!("lowerdir={}", plan.layers.join(":"));
-        // The empty base layer has no contents of its own, so it can serve as the mount point.
-        let mount_point = Path::new(EMPTY_LAYER);
-        mount(Some("overlay"), mount_point, Some("overlay"), MsFlags::MS_RDONLY, Some(options.as_str()))
-            .context(what)?;
-        let tree = Tree::copy(mount_point);
-        let _ = umount2(mount_point, MntFlags::MNT_DETACH);
-        tree.context(what)
-    };
-    let result = std::thread::scope(|threads| threads.spawn(stack).join());
-    result
-        .map_err(|_| Error::internal("the thread mounting the image's files panicked"))?
-        .map(|tree| Root::at(OwnedFd::from(tree)))
+
+    let result = std::thread::scope(|threads| threads.spawn(|| mount_image_layers(plan)).join());
+    let tree = result.map_err(|_| Error::internal("the thread mounting the image's files panicked"))??;
+    Ok(Root::at(OwnedFd::from(tree)))
 }
 
+/// Mounts the image layers. This moves the calling thread to a new mount namespace.
+fn mount_image_layers(plan: &Plan) -> Result<Tree> {
+    let what = || "failed to mount the image's files".to_owned();
+    enter_private_mount_namespace().context(what)?;
+
+    std::env::set_current_dir(&plan.layers_dir).context(what)?;
+    let options = format!("lowerdir={}", plan.layers.join(":"));
+    // The empty base layer has no contents of its own, so it can serve as the mount point.
+    let mount_point = Path::new(EMPTY_LAYER);
+    mount(Some("overlay"), mount_point, Some("overlay"), MsFlags::MS_RDONLY, Some(options.as_str())).context(what)?;
+
+    let tree = Tree::copy(mount_point);
+    let _ = umount2(mount_point, MntFlags::MNT_DETACH);
+    tree.context(what)
+}
+
+fn enter_private_mount_namespace() -> nix::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
+}
+
+/// Does the work of [`open`]. This moves the calling thread to a new mount namespace.
 fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, Tree)>) -> Result<Root> {
     let what = || "failed to mount the container's files".to_owned();
     let mount_point = match shim {
@@ -78,12 +85,11 @@ fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, 
             let shim_namespace = File::open(format!("/proc/{shim}/ns/mnt")).context(what)?;
             unshare(CloneFlags::CLONE_FS).context(what)?;
             setns(shim_namespace, CloneFlags::CLONE_NEWNS).context(what)?;
-            unshare(CloneFlags::CLONE_NEWNS).context(what)?;
-            let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
-            mount(None::<&str>, "/", None::<&str>, private, None::<&str>).context(what)?;
+            enter_private_mount_namespace().context(what)?;
             dir.join(Paths::ROOTFS)
         }
     };
+
     let tree = attach_submounts(&mount_point, &submounts, plan.read_only);
     // Unmount the overlay now instead of when the thread exits. The returned tree is then the only reference that this
     // function leaves, so closing the tree releases the overlay.
@@ -98,6 +104,7 @@ fn attach_submounts(mount_point: &Path, submounts: &[(String, Tree)], read_only:
         let what = || format!("failed to mount {target} in the container");
         tree.attach(root.mount_point(target, tree.is_dir().context(what)?)?).context(what)?;
     }
+
     let tree = Tree::copy(mount_point).context(|| "failed to mount the container's files".into())?;
     if read_only {
         restrict(&tree, MOUNT_ATTR_RDONLY, Reach::Here).context(|| "failed to mount the container's files".into())?;
@@ -109,31 +116,41 @@ fn attach_submounts(mount_point: &Path, submounts: &[(String, Tree)], read_only:
 
 /// Returns the mounts that go on top of the layers, in mount order.
 fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
-    let bind_tree = |path: &Path, read_only: bool| -> Result<Tree> {
-        let what = || format!("bind-mounting {}", path.display());
-        let tree = Tree::copy(path).context(what)?;
-        if read_only {
-            restrict(&tree, MOUNT_ATTR_RDONLY, Reach::Below).context(what)?;
-        }
-        Ok(tree)
-    };
     let mut all = Vec::new();
     if plan.machine_userland {
         for path in builtin::machine_binds() {
             all.push((path.to_owned(), bind_tree(Path::new(path), true)?));
         }
     }
-    let mut configured: Vec<_> = plan.mounts.iter().collect();
-    configured.sort_by_key(|mount| mount.target.split('/').filter(|part| !part.is_empty()).count());
-    let shown = configured.iter().filter_map(|mount| match &mount.source {
-        MountSource::Bind(path) | MountSource::Volume { path, .. } => Some((*mount, path)),
-        MountSource::Own(_) | MountSource::Tmpfs { .. } => None,
-    });
-    let shown: Vec<_> = shown.collect();
+    all.extend(binds_and_volumes(plan)?);
+
+    for name in ["hosts", "hostname", "resolv.conf"] {
+        let target = format!("/etc/{name}");
+        let file = dir.join("etc").join(name);
+        // The generated `/etc` files don't exist until the container is first started.
+        if file.exists() && plan.mounts.iter().all(|mount| mount.target != target) {
+            all.push((target, bind_tree(&file, plan.read_only)?));
+        }
+    }
+    Ok(all)
+}
+
+/// Returns the targets and trees of the container's bind mounts and volumes, outermost first.
+fn binds_and_volumes(plan: &Plan) -> Result<Vec<(String, Tree)>> {
+    let mut sources = Vec::new();
+    for mount in &plan.mounts {
+        if let MountSource::Bind(path) | MountSource::Volume { path, .. } = &mount.source {
+            sources.push((mount, path));
+        }
+    }
+    sources.sort_by_key(|(mount, _)| mount.target.split('/').filter(|part| !part.is_empty()).count());
+
     // The copies are made private, so that mounting one inside another doesn't propagate to the node.
-    let copy = |path| Tree::copy(path).and_then(|tree| restrict(&tree, 0, Reach::Below).map(|()| tree));
-    let trees = on_host(plan.host, || shown.iter().map(|(_, path)| copy(path)).collect::<Vec<_>>())?;
-    for ((mount, path), tree) in shown.into_iter().zip(trees) {
+    let copy = |path| Tree::copy_restricted(path, 0, Reach::Below);
+    let trees = on_host(plan.host, || sources.iter().map(|(_, path)| copy(path)).collect::<Vec<_>>())?;
+
+    let mut all = Vec::new();
+    for ((mount, path), tree) in sources.into_iter().zip(trees) {
         let what = || format!("bind-mounting {}", path.display());
         let tree = match tree {
             Err(nix::errno::Errno::ENOENT) => return Err(no_such_source(path)),
@@ -144,12 +161,15 @@ fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
         }
         all.push((mount.target.clone(), tree));
     }
-    for name in ["hosts", "hostname", "resolv.conf"] {
-        let (target, file) = (format!("/etc/{name}"), dir.join("etc").join(name));
-        // The generated `/etc` files don't exist until the container is first started.
-        if file.exists() && plan.mounts.iter().all(|mount| mount.target != target) {
-            all.push((target, bind_tree(&file, plan.read_only)?));
-        }
-    }
+
     Ok(all)
+}
+
+fn bind_tree(path: &Path, read_only: bool) -> Result<Tree> {
+    let what = || format!("bind-mounting {}", path.display());
+    let tree = Tree::copy(path).context(what)?;
+    if read_only {
+        restrict(&tree, MOUNT_ATTR_RDONLY, Reach::Below).context(what)?;
+    }
+    Ok(tree)
 }

@@ -32,14 +32,15 @@ impl<K: ContainerMetadata> Runtime<K> {
             if changes.is_empty() {
                 return Ok((import, None));
             }
+
             let mut packer = Packer::new(BufWriter::new(scratch(import.dir())?));
             packer.latest = latest;
             changes::pack(upper, &changes, &mut packer)?;
-            let mut file = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
-            if let Ok(file) = &mut file {
-                file.rewind().context(|| "failed to rewind the layer archive".into())?;
-            }
-            let layer = import.layer(file.context(|| "failed to write the layer".into())?)?;
+            let flushed = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
+            let mut file = flushed.context(|| "failed to write the layer".into())?;
+
+            file.rewind().context(|| "failed to rewind the layer archive".into())?;
+            let layer = import.layer(file)?;
             Ok((import, Some(layer)))
         })
         .await

@@ -48,59 +48,49 @@ pub(super) struct Contents {
 impl Contents {
     /// Extracts the archive into `dir`.
     pub(super) fn unpack(input: impl Read, dir: &Path, limits: &Limits) -> Result<Contents> {
-        let mut c = Contents { files: BTreeMap::new(), links: BTreeMap::new(), max_json: limits.json_bytes };
-        let mut left = limits.archive_bytes;
+        let mut contents = Contents { files: BTreeMap::new(), links: BTreeMap::new(), max_json: limits.json_bytes };
+        let mut bytes_left = limits.archive_bytes;
         let plain = decompress(input)?;
         let mut tar = tar::Archive::new(plain);
-        let bad = |e: std::io::Error| Error::invalid(format!("invalid tar archive: {e}"));
-        for (n, entry) in tar.entries().map_err(bad)?.enumerate() {
-            let mut entry = entry.map_err(|error| match (n, error.kind()) {
-                (0, std::io::ErrorKind::Other) => {
-                    Error::invalid("invalid tar archive: expected a file from `docker save` or `swarmlab image save`")
+
+        for (index, entry) in tar.entries().map_err(invalid_tar)?.enumerate() {
+            let mut entry = match entry {
+                Ok(entry) => entry,
+                // If even the first header is malformed, the input isn't a tar archive at all.
+                Err(error) if index == 0 && error.kind() == std::io::ErrorKind::Other => {
+                    return Err(Error::invalid(
+                        "invalid tar archive: expected a file from `docker save` or `swarmlab image save`",
+                    ));
                 }
-                _ => bad(error),
-            })?;
-            if n >= limits.archive_entries {
+                Err(error) => return Err(invalid_tar(error)),
+            };
+            if index >= limits.archive_entries {
                 return Err(Error::invalid(format!("the archive has more than {} entries", limits.archive_entries)));
             }
-            let path = entry.path().map_err(bad)?;
+
+            let path = entry.path().map_err(invalid_tar)?;
             let Some(name) = normal(&path) else {
                 return Err(Error::invalid(format!("the archive contains an unsafe path: {}", path.display())));
             };
+
             match entry.header().entry_type() {
                 tar::EntryType::Regular | tar::EntryType::Continuous => {
-                    let size = entry.size();
-                    left = left.checked_sub(size).ok_or_else(|| {
+                    bytes_left = bytes_left.checked_sub(entry.size()).ok_or_else(|| {
                         Error::invalid(format!("the archive is larger than {} bytes", limits.archive_bytes))
                     })?;
-                    let to = dir.join(format!("f{n}"));
-                    let mut file = File::create(&to).context(|| format!("failed to write {}", to.display()))?;
-                    let copied = copy(&mut entry, &mut file)?;
-                    if copied != size {
-                        return Err(Error::invalid("unexpected EOF: the archive ends in the middle of a file"));
-                    }
-                    c.files.insert(name, to);
+                    let to = dir.join(format!("f{index}"));
+                    extract_file(&mut entry, &to)?;
+                    contents.files.insert(name, to);
                 }
                 // Older versions of `docker save` store a duplicate layer as a link.
                 tar::EntryType::Symlink | tar::EntryType::Link => {
-                    let target = entry.link_name().map_err(bad)?.unwrap_or_default().into_owned();
-                    let base = if entry.header().entry_type() == tar::EntryType::Symlink {
-                        Path::new(&name).parent().unwrap_or(Path::new("")).join(&target)
-                    } else {
-                        target.clone()
-                    };
-                    let Some(to) = collapse(&base) else {
-                        return Err(Error::invalid(format!(
-                            "the archive contains an unsafe link: {name} -> {}",
-                            target.display()
-                        )));
-                    };
-                    c.links.insert(name, to);
+                    let target = link_target(&entry, &name)?;
+                    contents.links.insert(name, target);
                 }
                 _ => {}
             }
         }
-        Ok(c)
+        Ok(contents)
     }
 
     fn path(&self, name: &str) -> Option<&Path> {
@@ -142,6 +132,30 @@ impl Contents {
     }
 }
 
+fn invalid_tar(error: std::io::Error) -> Error {
+    Error::invalid(format!("invalid tar archive: {error}"))
+}
+
+fn extract_file(entry: &mut tar::Entry<'_, impl Read>, to: &Path) -> Result<()> {
+    let mut file = File::create(to).context(|| format!("failed to write {}", to.display()))?;
+    if copy(entry, &mut file)? != entry.size() {
+        return Err(Error::invalid("unexpected EOF: the archive ends in the middle of a file"));
+    }
+    Ok(())
+}
+
+/// Returns the normalised name of the entry that the link `name` points to.
+fn link_target(entry: &tar::Entry<'_, impl Read>, name: &str) -> Result<String> {
+    let target = entry.link_name().map_err(invalid_tar)?.unwrap_or_default();
+    // A symlink is relative to its own directory, and a hard link to the top of the archive.
+    let from_top = match entry.header().entry_type() {
+        tar::EntryType::Symlink => Path::new(name).parent().unwrap_or(Path::new("")).join(&target),
+        _ => target.to_path_buf(),
+    };
+    collapse(&from_top)
+        .ok_or_else(|| Error::invalid(format!("the archive contains an unsafe link: {name} -> {}", target.display())))
+}
+
 // Copies all data from `from` to `to`. Unlike `io::copy`, this distinguishes read errors (a bad archive) from write
 // errors (an internal failure).
 fn copy(from: &mut impl Read, to: &mut impl Write) -> Result<u64> {
@@ -168,6 +182,7 @@ pub(crate) fn decompress<'a>(input: impl Read + 'a) -> Result<Box<dyn Read + 'a>
         .take(6)
         .read_to_end(&mut head)
         .map_err(|e| Error::invalid(format!("failed to read the archive: {e}")))?;
+
     let whole = std::io::Cursor::new(head.clone()).chain(input);
     Ok(match head.as_slice() {
         [0x1f, 0x8b, ..] => Box::new(flate2::read::MultiGzDecoder::new(whole)),

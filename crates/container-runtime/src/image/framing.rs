@@ -66,12 +66,14 @@ impl Recorder {
         if self.whole.get() {
             return Ok(copy());
         }
+
         let mut out = self.out.borrow_mut();
         out.write_all(&[FILE])?;
         out.write_all(&length.to_le_bytes())?;
         out.write_all(&(path.len() as u32).to_le_bytes())?;
         out.write_all(path.as_bytes())?;
         drop(out);
+
         self.content.set(true);
         let copied = copy();
         self.content.set(false);
@@ -85,9 +87,11 @@ impl Recorder {
         if self.whole.replace(true) {
             return Ok(());
         }
+
         let full_path = self.path.with_extension("whole");
         let before = std::mem::replace(&mut *self.out.borrow_mut(), create(&full_path)?);
         before.finish()?.flush()?;
+
         let mut so_far = Archive::open(&self.path, layer.try_clone()?, None)?;
         let mut buffer = vec![0; 64 << 10];
         loop {
@@ -155,21 +159,26 @@ impl RecordReader {
         if self.0.read(&mut kind)? == 0 {
             return Ok(None);
         }
-        let (mut long, mut short) = ([0; 8], [0; 4]);
+
+        // Only a file record has a file size. Both kinds continue with the length of the rest of the record.
+        let mut file_size = [0; 8];
         if kind == [FILE] {
-            self.0.read_exact(&mut long)?;
+            self.0.read_exact(&mut file_size)?;
         }
-        self.0.read_exact(&mut short)?;
-        let length = u32::from_le_bytes(short);
+        let mut length = [0; 4];
+        self.0.read_exact(&mut length)?;
+        let length = u32::from_le_bytes(length);
         if length > MAX_RECORD_LEN || kind[0] > FILE {
             return Err(invalid_record());
         }
+
         if kind == [BYTES] {
             return Ok(Some(Record::Bytes(length.into())));
         }
         let mut path = vec![0; length as usize];
         self.0.read_exact(&mut path)?;
-        Ok(Some(Record::File(String::from_utf8(path).map_err(|_| invalid_record())?, u64::from_le_bytes(long))))
+        let path = String::from_utf8(path).map_err(|_| invalid_record())?;
+        Ok(Some(Record::File(path, u64::from_le_bytes(file_size))))
     }
 }
 
@@ -189,13 +198,16 @@ pub struct Archive {
 impl Archive {
     /// Opens an archive. If `expected` is given, the data is verified against this hexadecimal digest.
     pub(super) fn open(framing: &Path, layer: OwnedFd, expected: Option<&str>) -> io::Result<Archive> {
-        let (mut all, mut length) = (RecordReader::open(framing)?, 0);
-        while let Some(record) = all.next()? {
+        // Go through the records once to add up the archive's length.
+        let mut records = RecordReader::open(framing)?;
+        let mut length = 0;
+        while let Some(record) = records.next()? {
             length += match record {
-                Record::Bytes(bytes) => io::copy(&mut (&mut all.0).take(bytes), &mut io::sink())?,
+                Record::Bytes(bytes) => io::copy(&mut (&mut records.0).take(bytes), &mut io::sink())?,
                 Record::File(_, bytes) => bytes,
             };
         }
+
         Ok(Archive {
             framing: RecordReader::open(framing)?,
             length,
@@ -212,7 +224,7 @@ impl Archive {
     }
 
     /// Advances to the next record. Returns `false` at the end.
-    fn next(&mut self) -> io::Result<bool> {
+    fn next_record(&mut self) -> io::Result<bool> {
         self.left = match self.framing.next()? {
             None => return Ok(false),
             Some(Record::Bytes(length)) => length,
@@ -226,7 +238,7 @@ impl Archive {
         Ok(true)
     }
 
-    fn check(&mut self) -> io::Result<()> {
+    fn verify_digest(&mut self) -> io::Result<()> {
         let Some((expected, hash)) = self.expected.take() else { return Ok(()) };
         match crate::id::hex(&hash.finalize()) == expected {
             true => Ok(()),
@@ -239,10 +251,11 @@ impl Read for Archive {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.left == 0 {
             self.file = None;
-            if !self.next()? {
-                return self.check().map(|()| 0);
+            if !self.next_record()? {
+                return self.verify_digest().map(|()| 0);
             }
         }
+
         let limit = buffer.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
         let count = match &mut self.file {
             Some(file) => file.read(&mut buffer[..limit])?,
@@ -251,6 +264,7 @@ impl Read for Archive {
         if count == 0 && limit > 0 {
             return Err(damaged("one of its files is shorter than expected"));
         }
+
         self.left -= count as u64;
         if let Some((_, hash)) = &mut self.expected {
             hash.update(&buffer[..count]);
@@ -291,11 +305,13 @@ mod tests {
             header.set_gid(0);
             header.set_size(*length as u64);
             header.set_cksum();
+
             tar.extend_from_slice(header.as_bytes());
             tar.extend((0..*length).map(|n| (n * 7 + kind + name) as u8));
             // Tar padding is usually zeros but doesn't have to be, so test other values too.
             tar.resize(tar.len().next_multiple_of(512), *name as u8);
         }
+
         tar.resize(tar.len() + 1024, 0);
         tar.resize(tar.len() + end, 9);
         tar
@@ -303,11 +319,13 @@ mod tests {
 
     fn round_trip(tar: &[u8]) -> Option<Vec<u8>> {
         let dir = tempfile::tempdir().unwrap();
-        let (files, framing) = (dir.path().join("files"), dir.path().join("notes"));
+        let files = dir.path().join("files");
+        let framing = dir.path().join("notes");
         std::fs::create_dir(&files).unwrap();
         let recorder = Recorder::create(&framing).unwrap();
         layer::unpack(tar, &files, &recorder, Privilege::current(), &Limits::default()).ok()?;
         recorder.finish().unwrap();
+
         let mut back = Vec::new();
         let expected = crate::id::hex(&Sha256::digest(tar));
         let mut archive = Archive::open(&framing, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
@@ -337,12 +355,14 @@ mod tests {
     #[test]
     fn layer_modified_on_disk_fails_verification() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, framing) = (dir.path().join("files"), dir.path().join("notes"));
+        let files = dir.path().join("files");
+        let framing = dir.path().join("notes");
         std::fs::create_dir(&files).unwrap();
         let tar = tar(&[(0, 0, 0, 700)], 0);
         let recorder = Recorder::create(&framing).unwrap();
         layer::unpack(tar.as_slice(), &files, &recorder, Privilege::current(), &Limits::default()).unwrap();
         recorder.finish().unwrap();
+
         let read = || {
             let expected = crate::id::hex(&Sha256::digest(&tar));
             let mut archive = Archive::open(&framing, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
@@ -353,6 +373,7 @@ mod tests {
             Archive::open(&framing, File::open(&files).unwrap().into(), None).unwrap().length(),
             tar.len() as u64
         );
+
         File::options().write(true).open(files.join("a")).unwrap().write_all(b"x").unwrap();
         assert!(read().unwrap_err().contains("no longer"), "{:?}", read());
         File::options().write(true).open(files.join("a")).unwrap().set_len(3).unwrap();

@@ -91,45 +91,53 @@ struct Health {
     retries: i64,
 }
 
+impl Health {
+    /// Converts the file's numbers, in which zero means that a setting is absent.
+    fn into_healthcheck(self) -> Healthcheck {
+        let duration = |nanos: i64| (nanos > 0).then(|| Duration::from_nanos(nanos as u64));
+        Healthcheck {
+            test: self.test.unwrap_or_default(),
+            interval: duration(self.interval),
+            timeout: duration(self.timeout),
+            retries: u32::try_from(self.retries).ok().filter(|retries| *retries > 0),
+            start_period: duration(self.start_period),
+            start_interval: duration(self.start_interval),
+        }
+    }
+}
+
 impl ImageConfig {
     /// Parses an image's configuration file.
     ///
     /// # Errors
     /// Fails if the configuration is invalid or is for another operating system.
     pub fn parse(text: &[u8]) -> Result<ImageConfig> {
-        let f: File =
+        let file: File =
             serde_json::from_slice(text).map_err(|e| Error::invalid(format!("invalid image configuration: {e}")))?;
-        let c = f.config.unwrap_or_default();
+        let config = file.config.unwrap_or_default();
         let keys = |m: Option<BTreeMap<String, serde_json::Value>>| m.unwrap_or_default().into_keys().collect();
-        let os = f.os.unwrap_or_default();
+        let os = file.os.unwrap_or_default();
         if !os.is_empty() && os != "linux" {
             return Err(Error::invalid(format!("the image is for {os}, not for linux")));
         }
-        let time = |n: i64| (n > 0).then(|| Duration::from_nanos(n as u64));
+
         Ok(ImageConfig {
-            created: f.created.unwrap_or_default(),
-            architecture: f.architecture.unwrap_or_default(),
+            created: file.created.unwrap_or_default(),
+            architecture: file.architecture.unwrap_or_default(),
             os,
-            author: f.author.unwrap_or_default(),
-            entrypoint: c.entrypoint.unwrap_or_default(),
-            cmd: c.cmd.unwrap_or_default(),
-            env: c.env.unwrap_or_default(),
-            user: c.user.unwrap_or_default(),
-            working_dir: c.working_dir.unwrap_or_default(),
-            stop_signal: c.stop_signal.unwrap_or_default(),
-            exposed_ports: keys(c.exposed_ports),
-            volumes: keys(c.volumes),
-            labels: c.labels.unwrap_or_default(),
-            healthcheck: c.healthcheck.map(|h| Healthcheck {
-                test: h.test.unwrap_or_default(),
-                interval: time(h.interval),
-                timeout: time(h.timeout),
-                retries: u32::try_from(h.retries).ok().filter(|r| *r > 0),
-                start_period: time(h.start_period),
-                start_interval: time(h.start_interval),
-            }),
-            diff_ids: f.rootfs.diff_ids.unwrap_or_default(),
-            history: f.history.unwrap_or_default(),
+            author: file.author.unwrap_or_default(),
+            entrypoint: config.entrypoint.unwrap_or_default(),
+            cmd: config.cmd.unwrap_or_default(),
+            env: config.env.unwrap_or_default(),
+            user: config.user.unwrap_or_default(),
+            working_dir: config.working_dir.unwrap_or_default(),
+            stop_signal: config.stop_signal.unwrap_or_default(),
+            exposed_ports: keys(config.exposed_ports),
+            volumes: keys(config.volumes),
+            labels: config.labels.unwrap_or_default(),
+            healthcheck: config.healthcheck.map(Health::into_healthcheck),
+            diff_ids: file.rootfs.diff_ids.unwrap_or_default(),
+            history: file.history.unwrap_or_default(),
         })
     }
 }

@@ -79,10 +79,12 @@ impl ImageImport {
     /// Fails if the archive is corrupt, is too large or escapes its directory, or if the disk is full.
     pub fn layer(&mut self, archive: impl Read) -> Result<Layer> {
         let number = self.layers.len();
-        let (files, framing) = (self.dir.join(format!("layer{number}")), self.dir.join(format!("layer{number}.gz")));
+        let files = self.dir.join(format!("layer{number}"));
+        let framing = self.dir.join(format!("layer{number}.gz"));
         let _ = std::fs::remove_dir_all(&files);
         std::fs::create_dir(&files).context(|| format!("failed to create {}", files.display()))?;
         let recorder = Recorder::create(&framing).context(|| format!("failed to write {}", framing.display()))?;
+
         // Some builders write an empty layer as zero bytes.
         let mut archive = BufReader::new(archive);
         let is_empty = archive.fill_buf().context(|| "failed to read the archive".into())?.is_empty();
@@ -90,9 +92,10 @@ impl ImageImport {
         let mut plain = Hashing::new(plain, self.limits.layer_bytes);
         let size = layer::unpack(&mut plain, &files, &recorder, self.privilege, &self.limits)?;
         recorder.finish().context(|| format!("failed to write {}", framing.display()))?;
+
         let diff_id = plain.digest();
         let layer = Layer { dir: layer_dir(&diff_id)?, diff_id, size };
-        if !self.layers.iter().any(|new| new.layer.diff_id == layer.diff_id) {
+        if !self.has(&layer.diff_id) {
             self.layers.push(StagedLayer { layer: layer.clone(), files, framing });
         }
         Ok(layer)
@@ -131,6 +134,7 @@ impl ImageImport {
                 self.limits.layers
             )));
         }
+
         let id = format!("sha256:{}", crate::id::hex(&Sha256::digest(&config_json)));
         let text =
             String::from_utf8(config_json).map_err(|_| Error::invalid("the image configuration is not UTF-8"))?;
@@ -145,6 +149,7 @@ impl ImageImport {
             digests,
             loaded_at: durable::now_nanos() / 1_000_000_000,
         };
+
         let names = names.iter().filter(|name| name.tag.is_some());
         let names = names.map(|name| ImageReference { digest: None, ..name.clone() }.to_string()).collect();
         self.images.push((image, names));
@@ -157,12 +162,6 @@ impl Store {
     /// store.
     pub fn begin_import(&self) -> Result<ImageImport> {
         ImageImport::new(&self.dir.join("tmp"), self.privilege, self.limits.clone())
-    }
-
-    /// Deprecated alias for [`begin_import`](Self::begin_import).
-    #[deprecated(since = "0.2.0", note = "renamed to `begin_import`")]
-    pub fn parcel(&self) -> Result<ImageImport> {
-        self.begin_import()
     }
 
     /// Stages the base layer of the built-in images, unless the store already has it.
@@ -187,39 +186,58 @@ impl Store {
     pub fn add(&self, mut import: ImageImport) -> Result<Vec<Loaded>> {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);
+
         let mut next = index.clone();
         let mut loaded = Vec::new();
         for (mut image, names) in std::mem::take(&mut import.images) {
-            for diff_id in &image.config.diff_ids {
-                let new = import.layers.iter().map(|new| &new.layer).find(|layer| layer.diff_id == *diff_id).cloned();
-                let layer = new.or_else(|| self.layer_of(&index, diff_id)).ok_or_else(|| {
-                    Error::conflict(format!("layer {diff_id} of the image is no longer on this node: try again"))
-                })?;
-                image.layers.push(layer);
-            }
+            image.layers = self.find_layers(&image, &import, &index)?;
             for name in &names {
                 next.tags.insert(name.clone(), image.id.clone());
             }
             loaded.push(Loaded { id: image.id.clone(), names: names.iter().map(|n| familiar(n)).collect() });
+
+            // If the store already has the image, it only gains the new digests.
             let existing = next.images.entry(image.id.clone()).or_insert_with(|| Arc::new(image.clone()));
             if !image.digests.is_subset(&existing.digests) {
                 Arc::make_mut(existing).digests.extend(image.digests);
             }
         }
+
         // Store the layers before the index, so that a crash in between only leaves unreferenced files.
         for new in &import.layers {
-            let what = || format!("failed to store layer {}", new.layer.diff_id);
-            std::fs::rename(&new.framing, self.framing_path(&new.layer.dir)).context(what)?;
-            let to = self.dir.join("layers").join(&new.layer.dir);
-            if !to.exists() {
-                // This may be a link to a shared layer that has been deleted.
-                let _ = std::fs::remove_file(&to);
-                std::fs::rename(&new.files, &to).context(what)?;
-            }
+            self.store_layer(new).context(|| format!("failed to store layer {}", new.layer.diff_id))?;
         }
         self.save(&next)?;
         *index = next;
         Ok(loaded)
+    }
+
+    /// Finds each layer of a staged image, either in its import or in the store.
+    fn find_layers(&self, image: &Image, import: &ImageImport, index: &super::Index) -> Result<Vec<Layer>> {
+        let mut layers = Vec::new();
+        for diff_id in &image.config.diff_ids {
+            if let Some(staged) = import.layers.iter().find(|staged| staged.layer.diff_id == *diff_id) {
+                layers.push(staged.layer.clone());
+            } else if let Some(stored) = self.layer_of(index, diff_id) {
+                layers.push(stored);
+            } else {
+                return Err(Error::conflict(format!(
+                    "layer {diff_id} of the image is no longer on this node: try again"
+                )));
+            }
+        }
+        Ok(layers)
+    }
+
+    fn store_layer(&self, staged: &StagedLayer) -> std::io::Result<()> {
+        std::fs::rename(&staged.framing, self.framing_path(&staged.layer.dir))?;
+        let to = self.dir.join("layers").join(&staged.layer.dir);
+        if !to.exists() {
+            // This may be a link to a shared layer that has been deleted.
+            let _ = std::fs::remove_file(&to);
+            std::fs::rename(&staged.files, &to)?;
+        }
+        Ok(())
     }
 
     /// Returns whether the store has this layer, in which case it doesn't need to be transferred.

@@ -15,6 +15,7 @@ use nix::libc;
 use nix::sys::stat::{FchmodatFlags, Mode, SFlag, UtimensatFlags, fchmodat, fstatat, mkdirat, mknodat, utimensat};
 use nix::sys::time::TimeSpec;
 use nix::unistd::{Gid, Uid, UnlinkatFlags, fchownat, linkat, symlinkat, unlinkat};
+use tar::{Entry, EntryType, Header};
 
 use super::archive::Limits;
 use super::framing::Recorder;
@@ -40,6 +41,36 @@ pub(crate) struct ExtractOptions {
     pub same_kind: bool,
     /// Fail on device nodes instead of skipping them.
     pub no_devices: bool,
+    /// What error messages call the archive.
+    pub subject: Subject,
+}
+
+/// What error messages call an archive.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum Subject {
+    #[default]
+    Layer,
+    BuildContext,
+    Archive,
+}
+
+/// Where an entry is extracted.
+struct Destination<'a> {
+    /// The path, relative to the directory that is treated as `/`.
+    path: &'a str,
+    parent: OwnedFd,
+    /// The last component of the path.
+    name: &'a str,
+}
+
+impl Destination<'_> {
+    fn is_directory(&self) -> bool {
+        open(&self.parent, self.name, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).is_ok()
+    }
+
+    fn unpack_failed(&self) -> String {
+        format!("failed to unpack {}", self.path)
+    }
 }
 
 /// How an archive is interpreted.
@@ -60,7 +91,7 @@ pub(super) fn unpack(
     limits: &Limits,
 ) -> Result<u64> {
     let root = File::open(to).context(|| format!("failed to open {}", to.display()))?;
-    Unpacker::new(root.into(), Purpose::Layer(recorder), privilege, limits).all(recorder.reading(tar), limits)
+    Unpacker::new(root.into(), Purpose::Layer(recorder), privilege, limits).extract_all(recorder.reading(tar), limits)
 }
 
 /// Extracts files under an open directory, resolving symlinks as if it were `/`. Returns the total size of the files.
@@ -71,7 +102,7 @@ pub(crate) fn unpack_files(
     privilege: Privilege,
     limits: &Limits,
 ) -> Result<u64> {
-    Unpacker::new(root, Purpose::Files(options), privilege, limits).all(tar, limits)
+    Unpacker::new(root, Purpose::Files(options), privilege, limits).extract_all(tar, limits)
 }
 
 struct Unpacker<'a> {
@@ -102,28 +133,28 @@ impl<'a> Unpacker<'a> {
         }
     }
 
-    fn all(mut self, tar: impl Read, limits: &Limits) -> Result<u64> {
-        let bad = |e: std::io::Error| Error::invalid(format!("invalid layer: {e}"));
+    fn extract_all(mut self, tar: impl Read, limits: &Limits) -> Result<u64> {
         let gap = Gap::default();
         let mut archive = tar::Archive::new(gap.filling(tar));
         let mut absent_bytes = 0_u64;
 
-        for (n, entry) in archive.entries().map_err(bad)?.enumerate() {
+        for (n, entry) in archive.entries().map_err(|error| self.invalid(error))?.enumerate() {
             if n >= limits.layer_entries {
                 return Err(Error::invalid(format!("a layer has more than {} entries", limits.layer_entries)));
             }
-            let mut entry = entry.map_err(bad)?;
-            self.entry(&mut entry)?;
+            let mut entry = entry.map_err(|error| self.invalid(error))?;
+            self.extract(&mut entry)?;
 
+            // An entry may state a size without having content. Skipping it still takes time, so limit the total.
             absent_bytes = absent_bytes.saturating_add(gap.after(&entry));
             if absent_bytes > self.max_bytes {
                 return Err(Error::invalid(format!("the entries of a layer claim more than {} bytes", self.max_bytes)));
             }
         }
 
-        self.directory_times();
+        self.set_directory_times();
         // Consume the trailing padding, which is part of the archive but not of any entry.
-        std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(bad)?;
+        std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(|error| self.invalid(error))?;
         Ok(self.bytes)
     }
 
@@ -134,13 +165,38 @@ impl<'a> Unpacker<'a> {
         }
     }
 
-    fn path(&self, raw: &[u8]) -> Result<String> {
-        match self.purpose {
-            Purpose::Layer(_) => clean(&lenient::collapse(raw)),
-            Purpose::Files(_) => clean(raw),
-        }
+    fn is_layer(&self) -> bool {
+        matches!(self.purpose, Purpose::Layer(_))
     }
 
+    /// Returns the error for a malformed archive.
+    fn invalid(&self, why: impl std::fmt::Display) -> Error {
+        let subject = match self.options().map_or(Subject::Layer, |options| options.subject) {
+            Subject::Layer => "layer",
+            Subject::BuildContext => "build context",
+            Subject::Archive => "archive",
+        };
+        Error::invalid(format!("invalid {subject}: {why}"))
+    }
+
+    /// Normalizes a path by removing `.` and repeated slashes. Rejects `..`, invalid UTF-8 and overly long paths.
+    fn clean_path(&self, raw: &[u8]) -> Result<String> {
+        let raw: &[u8] = if self.is_layer() { &lenient::collapse(raw) } else { raw };
+        let text = std::str::from_utf8(raw).map_err(|_| {
+            Error::invalid(format!("the path {:?} is not UTF-8; rename the file", String::from_utf8_lossy(raw)))
+        })?;
+
+        let parts: Vec<&str> = text.split('/').filter(|part| !part.is_empty() && *part != ".").collect();
+        if parts.contains(&"..") || text.contains('\0') {
+            return Err(self.invalid(format!("unsafe path {text:?}")));
+        }
+        if text.len() > 4096 || parts.len() > 256 || parts.iter().any(|part| part.len() > 255) {
+            return Err(self.invalid(format!("path too long ({} bytes, {} components)", text.len(), parts.len())));
+        }
+        Ok(parts.join("/"))
+    }
+
+    /// Prefixes a path from the archive with the destination directory.
     fn placed(&self, path: String) -> String {
         match self.options().map_or("", |options| &options.below) {
             "" => path,
@@ -158,161 +214,186 @@ impl<'a> Unpacker<'a> {
         }
     }
 
-    fn entry<R: Read>(&mut self, e: &mut tar::Entry<'_, R>) -> Result<()> {
-        let bad = |err: std::io::Error| Error::invalid(format!("invalid layer: {err}"));
-        let kind = lenient::kind(e);
-        if kind == tar::EntryType::XGlobalHeader {
+    fn extract(&mut self, entry: &mut Entry<'_, impl Read>) -> Result<()> {
+        let kind = lenient::kind(entry);
+        if kind == EntryType::XGlobalHeader {
             return Ok(());
         }
 
-        let path = self.path(&e.path_bytes())?;
+        // An entry for the top directory only carries its attributes.
+        let path = self.clean_path(&entry.path_bytes())?;
         let is_root_entry = path.is_empty();
         let path = self.placed(path);
         if is_root_entry {
-            return self.attributes(if path.is_empty() { "." } else { &path }, e, true);
+            return self.set_attributes(if path.is_empty() { "." } else { &path }, entry.header(), true);
         }
-        let (dir, name) = path.rsplit_once('/').unwrap_or((".", &path));
-        let parent = self.parent(dir)?;
-        let is_layer = self.options().is_none();
-        if !is_layer && !confined::has_data(&parent) {
+
+        let (dir, name) = split(&path);
+        let to = Destination { path: &path, parent: self.open_or_create_dir(dir)?, name };
+        if !self.is_layer() && !confined::has_data(&to.parent) {
             return Err(Error::invalid(format!("cannot write to /{path}: it is on a kernel pseudo-filesystem")));
         }
-        if name == OPAQUE && is_layer {
-            // Mark the directory as opaque. The name of the extended attribute for this depends on whether overlayfs is
-            // mounted in a user namespace.
-            return self.opaque(&parent);
+        if self.is_layer()
+            && let Some(hidden) = name.strip_prefix(WHITEOUT)
+        {
+            return self.create_whiteout(&to, hidden);
         }
-        if let Some(hidden) = name.strip_prefix(WHITEOUT).filter(|_| is_layer) {
-            if hidden.starts_with(".wh.") {
-                return Ok(()); // internal aufs metadata
-            }
-            if matches!(hidden, "" | "." | "..") {
-                return Err(Error::invalid(format!(
-                    "invalid layer: a whiteout (deletion marker) has the invalid target {hidden:?}"
-                )));
-            }
-            self.clear(&parent, hidden)?;
-            return mknodat(parent.as_fd(), hidden, SFlag::S_IFCHR, Mode::empty(), 0)
-                .context(|| format!("failed to create the whiteout {path}"));
+
+        let header = entry.header();
+        let mode = lenient::number(&header.as_old().mode, header.mode()).map_err(|error| self.invalid(error))?;
+        if kind == EntryType::Directory {
+            self.create_directory(&to)?;
+            return self.set_attributes(&path, header, true);
         }
-        let mode = lenient::number(&e.header().as_old().mode, e.header().mode()).map_err(bad)?;
-        let mode = Mode::from_bits_truncate(mode & 0o7777);
-        if kind == tar::EntryType::Directory {
+        self.create_non_directory(&to, entry, Mode::from_bits_truncate(mode & 0o7777))
+    }
+
+    /// Converts Docker's deletion marker for the file `hidden` to that of overlayfs.
+    fn create_whiteout(&self, to: &Destination<'_>, hidden: &str) -> Result<()> {
+        if to.name == OPAQUE {
+            return self.mark_opaque(&to.parent);
+        }
+        if hidden.starts_with(WHITEOUT) {
+            return Ok(()); // internal aufs metadata
+        }
+        if matches!(hidden, "" | "." | "..") {
+            return Err(self.invalid(format!("a whiteout (deletion marker) has the invalid target {hidden:?}")));
+        }
+
+        self.remove_existing(&to.parent, hidden)?;
+        mknodat(&to.parent, hidden, SFlag::S_IFCHR, Mode::empty(), 0)
+            .context(|| format!("failed to create the whiteout {}", to.path))
+    }
+
+    fn create_directory(&self, to: &Destination<'_>) -> Result<()> {
+        let what = || format!("failed to create {}", to.path);
+        match mkdirat(&to.parent, to.name, Mode::S_IRWXU) {
             // A directory may appear twice, or after its contents. Any other kind of file at its path is replaced.
-            match mkdirat(parent.as_fd(), name, Mode::S_IRWXU) {
-                Ok(()) => {}
-                Err(Errno::EEXIST) => {
-                    if open(&parent, name, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).is_err() {
-                        self.may_replace(&path, "non-directory", "directory")?;
-                        self.clear(&parent, name)?;
-                        mkdirat(parent.as_fd(), name, Mode::S_IRWXU).context(|| format!("failed to create {path}"))?;
-                    }
-                }
-                Err(err) => return Err(err).context(|| format!("failed to create {path}")),
+            Err(Errno::EEXIST) if to.is_directory() => Ok(()),
+            Err(Errno::EEXIST) => {
+                self.may_replace(to.path, "non-directory", "directory")?;
+                self.remove_existing(&to.parent, to.name)?;
+                mkdirat(&to.parent, to.name, Mode::S_IRWXU).context(what)
             }
-            return self.attributes(&path, e, true);
+            result => result.context(what),
         }
-        if open(&parent, name, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).is_ok() {
-            self.may_replace(&path, "directory", "non-directory")?;
+    }
+
+    /// Creates a file, link, FIFO or device, replacing whatever is at its path.
+    fn create_non_directory(
+        &mut self,
+        to: &Destination<'_>,
+        entry: &mut Entry<'_, impl Read>,
+        mode: Mode,
+    ) -> Result<()> {
+        if to.is_directory() {
+            self.may_replace(to.path, "directory", "non-directory")?;
         }
-        self.clear(&parent, name)?;
-        let what = || format!("failed to unpack {path}");
-        match kind {
-            tar::EntryType::Regular | tar::EntryType::Continuous | tar::EntryType::GNUSparse => {
-                let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW;
-                let mode = Mode::S_IRUSR | Mode::S_IWUSR;
-                let mut file = File::from(confined::open(&parent, name, flags, mode).context(what)?);
-                let size = e.size();
-                if self.bytes.saturating_add(size) > self.max_bytes {
-                    return Err(Error::invalid(format!(
-                        "the files of a layer total more than {} bytes",
-                        self.max_bytes
-                    )));
-                }
-                // A tar archive stores a sparse file without its holes, so the archived bytes differ from the extracted
-                // file. To reconstruct the archive later, those bytes must be recorded in full, not as a reference to
-                // the file.
-                let n = match &self.purpose {
-                    Purpose::Layer(recorder) if kind != tar::EntryType::GNUSparse => {
-                        recorder.file(&path, size, || std::io::copy(e, &mut file)).context(what)?
-                    }
-                    _ => std::io::copy(e, &mut file),
-                };
-                let n = match n {
-                    Err(error) if error.raw_os_error().is_some() => Err(error).context(what),
-                    n => n.map_err(bad),
-                }?;
-                if n != size {
-                    return Err(Error::invalid(format!("invalid layer: the archive ends in the middle of {path}")));
-                }
-                self.bytes += n;
+        self.remove_existing(&to.parent, to.name)?;
+
+        let what = || to.unpack_failed();
+        match entry.header().entry_type() {
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => self.extract_file(to, entry)?,
+            EntryType::Symlink => {
+                let target = entry.link_name_bytes().unwrap_or_default().into_owned();
+                let target =
+                    CString::new(target).map_err(|_| self.invalid("a symlink's target contains a NUL byte"))?;
+                symlinkat(target.as_c_str(), &to.parent, to.name).context(what)?;
             }
-            tar::EntryType::Symlink => {
-                let target = e.link_name_bytes().unwrap_or_default().into_owned();
-                let target = CString::new(target)
-                    .map_err(|_| Error::invalid("invalid layer: a symlink's target contains a NUL byte"))?;
-                symlinkat(target.as_c_str(), parent.as_fd(), name).context(what)?;
-            }
-            tar::EntryType::Link => {
-                let target = self.placed(self.path(&e.link_name_bytes().unwrap_or_default())?);
-                let (tdir, tname) = target.rsplit_once('/').unwrap_or((".", &target));
-                let from = self.at(tdir, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|err| {
-                    Error::invalid(format!("invalid layer: cannot hard-link {path} to {target}: {err}"))
-                })?;
-                return linkat(from.as_fd(), tname, parent.as_fd(), name, AtFlags::empty()).map_err(|err| {
-                    Error::invalid(format!("invalid layer: cannot hard-link {path} to {target}: {err}"))
-                });
-            }
-            tar::EntryType::Fifo => mknodat(parent.as_fd(), name, SFlag::S_IFIFO, mode, 0).context(what)?,
-            tar::EntryType::Char | tar::EntryType::Block => {
+            // A hard link shares the attributes of its target.
+            EntryType::Link => return self.create_hard_link(to, &entry.link_name_bytes().unwrap_or_default()),
+            EntryType::Fifo => mknodat(&to.parent, to.name, SFlag::S_IFIFO, mode, 0).context(what)?,
+            EntryType::Char | EntryType::Block => {
                 if self.options().is_some_and(|options| options.no_devices) {
-                    return Err(Error::invalid(format!(
-                        "invalid layer: {path} is a device file, which is not allowed"
-                    )));
+                    return Err(self.invalid(format!("{} is a device file, which is not allowed", to.path)));
                 }
-                if self.privilege.is_confined() || !is_layer {
+                if self.privilege.is_confined() || !self.is_layer() {
                     return Ok(()); // Device nodes need real root, and each container gets a fresh /dev anyway.
                 }
-                let number = |r: std::io::Result<Option<u32>>| r.ok().flatten().unwrap_or(0);
-                let device = libc::makedev(number(e.header().device_major()), number(e.header().device_minor()));
-                let t = if kind == tar::EntryType::Char { SFlag::S_IFCHR } else { SFlag::S_IFBLK };
-                mknodat(parent.as_fd(), name, t, mode, device).context(what)?;
+                create_device(to, entry.header(), mode).context(what)?;
             }
             _ => return Ok(()),
         }
-        self.attributes(&path, e, false)
+        self.set_attributes(to.path, entry.header(), false)
+    }
+
+    fn extract_file(&mut self, to: &Destination<'_>, entry: &mut Entry<'_, impl Read>) -> Result<()> {
+        let size = entry.size();
+        let mut file = self.create_file(to, size)?;
+
+        // A tar archive stores a sparse file without its holes, so the archived bytes differ from the extracted file.
+        // To reconstruct the archive later, those bytes must be recorded in full, not as a reference to the file.
+        let copied = match &self.purpose {
+            Purpose::Layer(recorder) if entry.header().entry_type() != EntryType::GNUSparse => {
+                recorder.file(to.path, size, || std::io::copy(entry, &mut file)).context(|| to.unpack_failed())?
+            }
+            _ => std::io::copy(entry, &mut file),
+        };
+        self.check_copy(to, copied, size)
+    }
+
+    /// Creates an empty file, and counts the `size` that it will have towards the limit.
+    fn create_file(&mut self, to: &Destination<'_>, size: u64) -> Result<File> {
+        let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW;
+        let mode = Mode::S_IRUSR | Mode::S_IWUSR;
+        let file = confined::open(&to.parent, to.name, flags, mode).context(|| to.unpack_failed())?;
+
+        self.bytes = self.bytes.saturating_add(size);
+        if self.bytes > self.max_bytes {
+            return Err(Error::invalid(format!("the files of a layer total more than {} bytes", self.max_bytes)));
+        }
+        Ok(file.into())
+    }
+
+    /// Checks that `expected` bytes were copied. Any error that isn't from the operating system is the archive's fault.
+    fn check_copy(&self, to: &Destination<'_>, copied: std::io::Result<u64>, expected: u64) -> Result<()> {
+        match copied {
+            Ok(count) if count == expected => Ok(()),
+            Ok(_) => Err(self.invalid(format!("the archive ends in the middle of {}", to.path))),
+            Err(error) if error.raw_os_error().is_some() => Err(error).context(|| to.unpack_failed()),
+            Err(error) => Err(self.invalid(error)),
+        }
+    }
+
+    fn create_hard_link(&self, to: &Destination<'_>, target: &[u8]) -> Result<()> {
+        let target = self.placed(self.clean_path(target)?);
+        let failed = |errno: Errno| self.invalid(format!("cannot hard-link {} to {target}: {errno}", to.path));
+
+        let (target_dir, target_name) = split(&target);
+        let target_dir = self.at(target_dir, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(failed)?;
+        linkat(&target_dir, target_name, &to.parent, to.name, AtFlags::empty()).map_err(failed)
     }
 
     fn at(&self, path: &str, flags: OFlag) -> nix::Result<OwnedFd> {
         open(&self.root, path, flags)
     }
 
-    fn parent(&self, dir: &str) -> Result<OwnedFd> {
-        match self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
-            Ok(fd) => Ok(fd),
-            Err(Errno::ENOENT) => {
-                let (up, name) = dir.rsplit_once('/').unwrap_or((".", dir));
-                let parent = self.parent(up)?;
-                match mkdirat(parent.as_fd(), name, Mode::from_bits_truncate(0o755)) {
-                    Ok(()) | Err(Errno::EEXIST) => {}
-                    Err(e) => return Err(e).context(|| format!("failed to create {dir}")),
-                }
-                // Opening the directory can still fail, for example if its path is a dangling symlink. Report the error
-                // instead of retrying.
-                self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY)
-                    .map_err(|e| Error::invalid(format!("invalid layer: {dir} is not a directory: {e}")))
-            }
-            Err(e) => Err(Error::invalid(format!("invalid layer: {dir} is not a directory: {e}"))),
+    fn open_or_create_dir(&self, dir: &str) -> Result<OwnedFd> {
+        let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY;
+        let not_a_directory = |errno: Errno| self.invalid(format!("{dir} is not a directory: {errno}"));
+        match self.at(dir, flags) {
+            Err(Errno::ENOENT) => {}
+            result => return result.map_err(not_a_directory),
         }
+
+        let (parent, name) = split(dir);
+        match mkdirat(self.open_or_create_dir(parent)?, name, Mode::from_bits_truncate(0o755)) {
+            Ok(()) | Err(Errno::EEXIST) => {}
+            Err(errno) => return Err(errno).context(|| format!("failed to create {dir}")),
+        }
+        // Opening the directory can still fail, for example if its path is a dangling symlink. Report the error instead
+        // of retrying.
+        self.at(dir, flags).map_err(not_a_directory)
     }
 
-    fn clear(&self, parent: &OwnedFd, name: &str) -> Result<()> {
+    fn remove_existing(&self, parent: &OwnedFd, name: &str) -> Result<()> {
         if fstatat(parent, name, AtFlags::AT_SYMLINK_NOFOLLOW).is_err() {
             return Ok(());
         }
         if let Purpose::Layer(recorder) = &self.purpose {
             recorder.keep_contents(&self.root).context(|| format!("failed to replace {name}"))?;
         }
+
         match unlinkat(parent.as_fd(), name, UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(Errno::EISDIR) => {
@@ -323,43 +404,39 @@ impl<'a> Unpacker<'a> {
         }
     }
 
-    fn attributes<R: Read>(&mut self, path: &str, e: &tar::Entry<'_, R>, directory: bool) -> Result<()> {
-        let h = e.header();
-        let (dir, name) = path.rsplit_once('/').unwrap_or((".", path));
+    /// Sets the owner, mode and mtime of an extracted entry.
+    fn set_attributes(&mut self, path: &str, header: &Header, directory: bool) -> Result<()> {
+        let (dir, name) = split(path);
         let parent = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| format!("failed to enter {dir}"))?;
         let what = || format!("failed to set the attributes of {path}");
+
         if self.privilege.has_users() {
-            let id = |field: &[u8], parsed: std::io::Result<u64>| {
-                lenient::number(field, parsed).map_err(|e| Error::invalid(format!("invalid layer: {e}")))
-            };
-            let (uid, gid) = match self.options().and_then(|options| options.owner) {
-                Some(owner) => owner,
-                None => (id(&h.as_old().uid, h.uid())? as u32, id(&h.as_old().gid, h.gid())? as u32),
-            };
-            fchownat(
-                parent.as_fd(),
+            let (uid, gid) = self.owner(header).map_err(|error| self.invalid(error))?;
+            let changed = fchownat(
+                &parent,
                 name,
                 Some(Uid::from_raw(uid)),
                 Some(Gid::from_raw(gid)),
                 AtFlags::AT_SYMLINK_NOFOLLOW,
-            )
-            .or_else(|errno| match errno {
-                Errno::EINVAL => Err(Error::invalid(format!(
+            );
+            if changed == Err(Errno::EINVAL) {
+                return Err(Error::invalid(format!(
                     "{path} belongs to {uid}:{gid}, but a lab has only the IDs up to 65535; change the file's owner"
-                ))),
-                _ => Err(errno).context(what),
-            })?;
+                )));
+            }
+            changed.context(what)?;
         }
-        let link = h.entry_type() == tar::EntryType::Symlink;
-        if !link {
-            let mode = self.options().and_then(|options| options.mode).or(h.mode().ok()).unwrap_or(0o644);
+
+        if header.entry_type() != EntryType::Symlink {
+            let mode = self.options().and_then(|options| options.mode).or(header.mode().ok()).unwrap_or(0o644);
             let mut mode = Mode::from_bits_truncate(mode & 0o7777);
             if self.needs_owner_access {
                 mode |= if directory { Mode::S_IRWXU } else { Mode::S_IRUSR };
             }
             fchmodat(parent.as_fd(), name, mode, FchmodatFlags::FollowSymlink).context(what)?;
         }
-        let mtime = h.mtime().unwrap_or(0).min(i64::MAX as u64);
+
+        let mtime = header.mtime().unwrap_or(0).min(i64::MAX as u64);
         if directory {
             self.times.insert(path.to_owned(), mtime);
         } else {
@@ -368,24 +445,32 @@ impl<'a> Unpacker<'a> {
         Ok(())
     }
 
-    fn directory_times(&self) {
+    /// Returns the UID and GID that an entry gets.
+    fn owner(&self, header: &Header) -> std::io::Result<(u32, u32)> {
+        if let Some(owner) = self.options().and_then(|options| options.owner) {
+            return Ok(owner);
+        }
+        let uid = lenient::number(&header.as_old().uid, header.uid())?;
+        let gid = lenient::number(&header.as_old().gid, header.gid())?;
+        Ok((uid as u32, gid as u32))
+    }
+
+    fn set_directory_times(&self) {
         for (path, mtime) in &self.times {
-            let (dir, name) = path.rsplit_once('/').unwrap_or((".", path));
+            let (dir, name) = split(path);
             if let Ok(parent) = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
                 set_time(&parent, name, *mtime);
             }
         }
     }
 
-    fn opaque(&self, dir: &OwnedFd) -> Result<()> {
-        let set = |name: &std::ffi::CStr| {
-            // SAFETY: the name is NUL-terminated, the value has the given length, and the descriptor is open.
-            let r = unsafe { libc::fsetxattr(dir.as_raw_fd(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) };
-            Errno::result(r).map(drop)
-        };
-        let needed =
-            if self.privilege.is_confined() { set(c"user.overlay.opaque") } else { set(c"trusted.overlay.opaque") };
-        needed.context(|| {
+    /// Marks a directory as opaque, so that overlayfs hides its contents in lower layers.
+    fn mark_opaque(&self, dir: &OwnedFd) -> Result<()> {
+        // The name of the extended attribute depends on whether overlayfs is mounted in a user namespace.
+        let name = if self.privilege.is_confined() { c"user.overlay.opaque" } else { c"trusted.overlay.opaque" };
+        // SAFETY: the name is NUL-terminated, the value has the given length, and the descriptor is open.
+        let result = unsafe { libc::fsetxattr(dir.as_raw_fd(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) };
+        Errno::result(result).map(drop).context(|| {
             "failed to mark a directory as opaque (the state directory's filesystem must support extended attributes)".into()
         })
     }
@@ -401,23 +486,16 @@ fn open(dir: &OwnedFd, path: &str, flags: OFlag) -> nix::Result<OwnedFd> {
     confined::open(dir, path, flags, Mode::empty())
 }
 
-/// Normalizes a path by removing `.` and repeated slashes. Rejects `..`, invalid UTF-8 and overly long paths.
-fn clean(raw: &[u8]) -> Result<String> {
-    let text = std::str::from_utf8(raw).map_err(|_| {
-        Error::invalid(format!("the path {:?} is not UTF-8; rename the file", String::from_utf8_lossy(raw)))
-    })?;
-    let parts: Vec<&str> = text.split('/').filter(|p| !p.is_empty() && *p != ".").collect();
-    if parts.contains(&"..") || text.contains('\0') {
-        return Err(Error::invalid(format!("invalid layer: unsafe path {text:?}")));
-    }
-    if text.len() > 4096 || parts.len() > 256 || parts.iter().any(|p| p.len() > 255) {
-        return Err(Error::invalid(format!(
-            "invalid layer: path too long ({} bytes, {} components)",
-            text.len(),
-            parts.len()
-        )));
-    }
-    Ok(parts.join("/"))
+fn create_device(to: &Destination<'_>, header: &Header, mode: Mode) -> nix::Result<()> {
+    let major = header.device_major().ok().flatten().unwrap_or(0);
+    let minor = header.device_minor().ok().flatten().unwrap_or(0);
+    let kind = if header.entry_type() == EntryType::Char { SFlag::S_IFCHR } else { SFlag::S_IFBLK };
+    mknodat(&to.parent, to.name, kind, mode, libc::makedev(major, minor))
+}
+
+/// Splits a path into its directory and its last component.
+fn split(path: &str) -> (&str, &str) {
+    path.rsplit_once('/').unwrap_or((".", path))
 }
 
 #[cfg(test)]
@@ -437,6 +515,7 @@ mod tests {
         gnu.sparse[0].offset[..11].copy_from_slice(b"77777777777");
         gnu.sparse[0].numbytes[..11].copy_from_slice(b"00000000000");
         header.set_cksum();
+
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits { layer_bytes: 1 << 20, ..Limits::default() };
         let recorder = Recorder::create(&dir.path().join("notes")).unwrap();

@@ -66,15 +66,23 @@ pub(super) fn read(
     let blobs = import.dir().join("blobs");
     std::fs::create_dir(&blobs).context(|| format!("failed to create {}", blobs.display()))?;
     let contents = Contents::unpack(archive, &blobs, limits)?;
+
     let mut loader = Loader { contents, import, known };
     if loader.contents.has("manifest.json") {
-        loader.docker()
+        loader.load_docker_format()
     } else if loader.contents.has("index.json") {
-        loader.oci()
+        loader.load_oci_layout()
     } else {
         Err(Error::invalid("invalid archive: it has neither manifest.json (docker save) nor index.json (OCI layout)"))
     }?;
     Ok(loader.contents)
+}
+
+/// A layer's file in the archive.
+struct LayerFile {
+    name: String,
+    /// The file's digest and size. Only an OCI layout lists them.
+    descriptor: Option<Descriptor>,
 }
 
 struct Loader<'a> {
@@ -84,43 +92,46 @@ struct Loader<'a> {
 }
 
 impl Loader<'_> {
-    fn docker(&mut self) -> Result<()> {
+    fn load_docker_format(&mut self) -> Result<()> {
         let manifests: Vec<DockerManifest> = parse("manifest.json", &self.contents.json("manifest.json")?)?;
         if manifests.is_empty() {
             return Err(Error::invalid("invalid manifest.json: it lists no image"));
         }
-        for m in manifests {
-            let config = self.contents.json(&m.config)?;
+
+        for manifest in manifests {
+            let config = self.contents.json(&manifest.config)?;
             // If the configuration file is named after a digest, verify its content against that digest to detect
             // corruption or tampering.
-            let stem = m.config.rsplit('/').next().unwrap_or("").trim_end_matches(".json");
+            let stem = manifest.config.rsplit('/').next().unwrap_or("").trim_end_matches(".json");
             if stem.len() == 64 {
-                verify(&m.config, &format!("sha256:{stem}"), &config)?;
+                verify(&manifest.config, &format!("sha256:{stem}"), &config)?;
             }
-            let names = m.repo_tags.unwrap_or_default();
+
+            let names = manifest.repo_tags.unwrap_or_default();
             let names = names.iter().map(|t| Ok(ImageReference::tagged(t)?)).collect::<Result<Vec<_>>>()?;
-            let sources = m.layers.into_iter().map(|name| (name, None)).collect();
-            self.image(config, sources, &names, BTreeSet::new())?;
+            let layers = manifest.layers.into_iter().map(|name| LayerFile { name, descriptor: None }).collect();
+            self.load_image(config, layers, &names, BTreeSet::new())?;
         }
         Ok(())
     }
 
-    fn oci(&mut self) -> Result<()> {
+    fn load_oci_layout(&mut self) -> Result<()> {
         let index: OciIndex = parse("index.json", &self.contents.json("index.json")?)?;
         let mut found = 0;
-        for d in index.manifests {
-            let name = d
+        for descriptor in index.manifests {
+            let name = descriptor
                 .annotations
                 .get("io.containerd.image.name")
-                .or(d.annotations.get("org.opencontainers.image.ref.name"));
+                .or(descriptor.annotations.get("org.opencontainers.image.ref.name"));
             let names = match name {
                 // The `skopeo` tool writes a bare tag, such as `latest`, in this annotation. Ignore such a value,
                 // because an image name needs a repository.
-                Some(n) if n.contains('/') || n.contains(':') => vec![ImageReference::tagged(n)?],
+                Some(name) if name.contains('/') || name.contains(':') => vec![ImageReference::tagged(name)?],
                 _ => Vec::new(),
             };
-            found += self.descriptor(&d, &names, 0)?;
+            found += self.load_descriptor(&descriptor, &names, 0)?;
         }
+
         if found == 0 {
             return Err(Error::invalid(format!("the archive contains no image for linux/{}", architecture())));
         }
@@ -128,77 +139,81 @@ impl Loader<'_> {
     }
 
     /// Loads the images that a descriptor refers to, and returns how many there were.
-    fn descriptor(&mut self, d: &Descriptor, names: &[ImageReference], depth: u32) -> Result<usize> {
+    fn load_descriptor(&mut self, descriptor: &Descriptor, names: &[ImageReference], depth: u32) -> Result<usize> {
         if depth > 4 {
             return Err(Error::invalid("the archive's image indexes are nested too deeply"));
         }
-        let (bytes, _) = self.blob_json(d)?;
-        if d.media_type.contains("index") || d.media_type.contains("manifest.list") {
-            let index: OciIndex = parse(&d.digest, &bytes)?;
+        let bytes = self.blob_json(descriptor)?;
+
+        if descriptor.media_type.contains("index") || descriptor.media_type.contains("manifest.list") {
+            let index: OciIndex = parse(&descriptor.digest, &bytes)?;
             let mut found = 0;
             for inner in &index.manifests {
                 // Skip build attestations, which have the platform `unknown/unknown`.
                 if inner.platform.as_ref().is_none_or(|p| p.os == "linux" && p.architecture == architecture()) {
-                    found += self.descriptor(inner, names, depth + 1)?;
+                    found += self.load_descriptor(inner, names, depth + 1)?;
                 }
             }
             return Ok(found);
         }
-        let manifest: OciManifest = parse(&d.digest, &bytes)?;
-        let (config, _) = self.blob_json(&manifest.config)?;
-        let sources = manifest
-            .layers
-            .into_iter()
-            .map(|l| Ok((blob(&l.digest)?, Some((l.digest, l.size)))))
-            .collect::<Result<Vec<_>>>()?;
-        let digests = names.iter().map(|r| format!("{}@{}", r.repository(), d.digest)).collect();
-        self.image(config, sources, names, digests)?;
+
+        let manifest: OciManifest = parse(&descriptor.digest, &bytes)?;
+        let config = self.blob_json(&manifest.config)?;
+        let mut layers = Vec::new();
+        for layer in manifest.layers {
+            layers.push(LayerFile { name: blob(&layer.digest)?, descriptor: Some(layer) });
+        }
+        let digests = names.iter().map(|name| format!("{}@{}", name.repository(), descriptor.digest)).collect();
+        self.load_image(config, layers, names, digests)?;
         Ok(1)
     }
 
-    fn blob_json(&self, d: &Descriptor) -> Result<(Vec<u8>, String)> {
-        let name = blob(&d.digest)?;
+    fn blob_json(&self, descriptor: &Descriptor) -> Result<Vec<u8>> {
+        let name = blob(&descriptor.digest)?;
         let bytes = self.contents.json(&name)?;
-        if bytes.len() as u64 != d.size {
+        if bytes.len() as u64 != descriptor.size {
             return Err(Error::invalid(format!(
                 "{name} has {} bytes, but the archive lists its size as {}",
                 bytes.len(),
-                d.size
+                descriptor.size
             )));
         }
-        verify(&name, &d.digest, &bytes)?;
-        Ok((bytes, name))
+        verify(&name, &descriptor.digest, &bytes)?;
+        Ok(bytes)
     }
 
-    fn image(
+    fn load_image(
         &mut self,
         config_json: Vec<u8>,
-        sources: Vec<(String, Option<(String, u64)>)>,
+        layers: Vec<LayerFile>,
         names: &[ImageReference],
         digests: BTreeSet<String>,
     ) -> Result<()> {
         let config = ImageConfig::parse(&config_json)?;
-        if config.diff_ids.len() != sources.len() {
+        if config.diff_ids.len() != layers.len() {
             return Err(Error::invalid(format!(
                 "invalid manifest, layers length mismatch: expected {}, got {}",
                 config.diff_ids.len(),
-                sources.len()
+                layers.len()
             )));
         }
+
         // Stage the image before extracting its layers, so that a platform mismatch fails early.
         self.import.image(config_json, names, digests)?;
-        for (diff_id, (name, descriptor)) in config.diff_ids.iter().zip(sources) {
+        for (diff_id, layer) in config.diff_ids.iter().zip(layers) {
             // Skip layers that are already in the image store or in this import. The archive doesn't even need to
             // contain them.
             if !self.import.has(diff_id) && !(self.known)(diff_id) {
-                self.layer(diff_id, &name, descriptor)?;
+                self.load_layer(diff_id, layer)?;
             }
         }
         Ok(())
     }
 
-    fn layer(&mut self, diff_id: &str, name: &str, descriptor: Option<(String, u64)>) -> Result<()> {
-        let (file, size) = self.contents.open(name)?;
+    /// Extracts a layer, and verifies the digests of its uncompressed and its stored form.
+    fn load_layer(&mut self, diff_id: &str, layer: LayerFile) -> Result<()> {
+        let LayerFile { name, descriptor } = layer;
+        let (file, size) = self.contents.open(&name)?;
         let mut packed = Hashing::new(file, u64::MAX);
         let got = self.import.layer(&mut packed)?.diff_id;
         if got != *diff_id {
@@ -206,7 +221,9 @@ impl Loader<'_> {
                 "layer {name} is damaged: its digest is {got}, but the image configuration expects {diff_id}"
             )));
         }
-        if let Some((digest, expected)) = descriptor {
+
+        if let Some(Descriptor { digest, size: expected, .. }) = descriptor {
+            // The decompressor may have stopped before the end of the file.
             std::io::copy(&mut packed, &mut std::io::sink())
                 .map_err(|e| Error::invalid(format!("layer {name}: {e}")))?;
             let got = packed.digest();

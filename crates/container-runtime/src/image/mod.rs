@@ -41,7 +41,7 @@ pub use blobs::Blob;
 pub use framing::Archive;
 pub use image_config::ImageConfig;
 pub use import::{ImageImport, Loaded};
-pub(crate) use layer::{ExtractOptions, unpack_files};
+pub(crate) use layer::{ExtractOptions, Subject, unpack_files};
 pub use load::ChannelReader;
 pub use platform::architecture;
 pub use remove::Removed;
@@ -156,11 +156,12 @@ impl Store {
     pub(crate) fn open(dir: &Path, privilege: Privilege) -> Result<Store> {
         let tmp = dir.join("tmp");
         let _ = std::fs::remove_dir_all(&tmp);
-        for d in [tmp, dir.join("archives"), dir.join("layers").join(EMPTY_LAYER)] {
-            std::fs::create_dir_all(&d).context(|| format!("failed to create {}", d.display()))?;
+        for subdir in [tmp, dir.join("archives"), dir.join("layers").join(EMPTY_LAYER)] {
+            std::fs::create_dir_all(&subdir).context(|| format!("failed to create {}", subdir.display()))?;
         }
+
         let mut index = match durable::read::<Index>(&dir.join("index.state")) {
-            Ok(i) => i.unwrap_or_default(),
+            Ok(index) => index.unwrap_or_default(),
             Err(e) if e.kind == Kind::Corrupt => {
                 tracing::error!("{e}; falling back to the previous image index");
                 durable::read::<Index>(&dir.join("index.state.prev"))?.unwrap_or_default()
@@ -172,6 +173,7 @@ impl Store {
             index.tags.insert(name, image.id.clone());
             index.images.insert(image.id.clone(), Arc::new(image));
         }
+
         let store = Store {
             dir: dir.into(),
             privilege,
@@ -227,6 +229,7 @@ impl Store {
         if reference.digest.is_some() {
             return Err(Error::invalid("refusing to create a tag with a digest reference"));
         }
+
         let mut index = lock(&self.index);
         let image = find(&index, source)?;
         let mut next = index.clone();
@@ -253,33 +256,22 @@ impl Store {
     }
 }
 
+/// Finds an image by its full ID, then by digest or tag, and finally by a unique prefix of its ID.
 fn find(index: &Index, name: &str) -> Result<Arc<Image>> {
     let missing = || Error::not_found(format!("No such image: {}", familiar(name)));
-    let by_id = |id: &str| index.images.get(id).cloned();
-    if let Some(hex) = name.strip_prefix("sha256:")
-        && let Some(i) = by_id(&format!("sha256:{hex}"))
-    {
-        return Ok(i);
+    if let Some(image) = index.images.get(name) {
+        return Ok(image.clone());
     }
-    if let Ok(r) = ImageReference::tagged(name) {
-        if let Some(d) = &r.digest {
-            let repo = format!("{}@{d}", r.repository());
-            return index
-                .images
-                .values()
-                // Also accept the image ID as a digest, because an image that has never been in a registry has no other
-                // digest.
-                .find(|i| {
-                    i.digests.contains(&repo)
-                        || (i.id == *d && index.tags.iter().any(|(t, id)| *id == i.id && same_repo(t, &r)))
-                })
-                .cloned()
-                .ok_or_else(missing);
+
+    if let Ok(reference) = ImageReference::tagged(name) {
+        if let Some(digest) = &reference.digest {
+            return find_by_digest(index, &reference, digest).ok_or_else(missing);
         }
-        if let Some(i) = index.tags.get(&r.to_string()).and_then(|id| by_id(id)) {
-            return Ok(i);
+        if let Some(image) = index.tags.get(&reference.to_string()).and_then(|id| index.images.get(id)) {
+            return Ok(image.clone());
         }
     }
+
     let hex = name.strip_prefix("sha256:").unwrap_or(name);
     if hex.is_empty() || !hex.bytes().all(|b| b.is_ascii_hexdigit()) {
         return Err(missing());
@@ -287,10 +279,17 @@ fn find(index: &Index, name: &str) -> Result<Arc<Image>> {
     let prefix = format!("sha256:{hex}");
     let mut hits = index.images.range(prefix.clone()..).take_while(|(id, _)| id.starts_with(&prefix));
     match (hits.next(), hits.next()) {
-        (Some((_, i)), None) => Ok(i.clone()),
+        (Some((_, image)), None) => Ok(image.clone()),
         (Some(_), Some(_)) => Err(Error::invalid(format!("ambiguous image id prefix: {name}"))),
         _ => Err(missing()),
     }
+}
+
+fn find_by_digest(index: &Index, reference: &ImageReference, digest: &str) -> Option<Arc<Image>> {
+    let name = format!("{}@{digest}", reference.repository());
+    // Also accept the image ID as a digest, because an image that has never been in a registry has no other digest.
+    let is_id = index.tags.iter().any(|(tag, id)| id == digest && same_repo(tag, reference));
+    index.images.values().find(|image| image.digests.contains(&name) || (is_id && image.id == digest)).cloned()
 }
 
 fn same_repo(tag: &str, r: &ImageReference) -> bool {

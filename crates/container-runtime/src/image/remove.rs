@@ -28,8 +28,9 @@ impl Store {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);
         let image = find(&index, name)?;
-        let mut next = index.clone();
-        let tags: Vec<String> = next.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
+
+        // Work out which names to remove. An image ID stands for all of them.
+        let tags: Vec<String> = index.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
         let (untagged, digests) = match reference_to_untag(name, &image.id, &tags) {
             Some(reference) => names_to_remove(&reference, &tags, &image.digests),
             None if tags.len() > 1 && !force => {
@@ -40,38 +41,47 @@ impl Store {
             }
             None => (tags.clone(), image.digests.clone()),
         };
-        let last = untagged.len() == tags.len() && digests.len() == image.digests.len();
-        if let (true, false, Some(container)) = (last, force, used.get(&image.id)) {
+        let removes_all_names = untagged.len() == tags.len() && digests.len() == image.digests.len();
+        if removes_all_names
+            && !force
+            && let Some(container) = used.get(&image.id)
+        {
             return Err(Error::conflict(format!(
                 "conflict: unable to remove repository reference \"{name}\" (must force) - container {container} is using \
                  its referenced image {}",
                 short(&image.id)
             )));
         }
+
+        let mut next = index.clone();
         let mut removed = Vec::new();
         for tag_name in untagged.iter().chain(&digests) {
             next.tags.remove(tag_name);
             removed.push(Removed::Untagged(familiar(tag_name)));
         }
+
         // An image in use keeps its files and ID. Only its names are removed.
-        let delete = last && !used.contains_key(&image.id);
+        let delete = removes_all_names && !used.contains_key(&image.id);
         if delete {
             next.images.remove(&image.id);
             let kept: BTreeSet<&String> = next.images.values().flat_map(|one| &one.config.diff_ids).collect();
             next.blobs.retain(|layer, _| kept.contains(layer));
             removed.push(Removed::Deleted(image.id.clone()));
-        } else if let Some(image) = next.images.get_mut(&image.id).filter(|_| !digests.is_empty()) {
+        } else if !digests.is_empty()
+            && let Some(image) = next.images.get_mut(&image.id)
+        {
             Arc::make_mut(image).digests.retain(|digest| !digests.contains(digest));
         }
+
         self.save(&next)?;
         *index = next;
         if delete {
-            self.sweep(&index, &image.layers);
+            self.delete_unused_layers(&index, &image.layers);
         }
         Ok(removed)
     }
 
-    fn sweep(&self, index: &Index, layers: &[Layer]) {
+    fn delete_unused_layers(&self, index: &Index, layers: &[Layer]) {
         let kept: BTreeSet<&str> = index.images.values().flat_map(|i| &i.layers).map(|l| l.dir.as_str()).collect();
         for l in layers.iter().filter(|l| !kept.contains(l.dir.as_str())) {
             if let Err(e) = std::fs::remove_dir_all(self.dir.join("layers").join(&l.dir)) {
@@ -85,8 +95,9 @@ impl Store {
 /// Returns the reference to untag, or `None` if `name` is the image's ID.
 fn reference_to_untag(name: &str, id: &str, tags: &[String]) -> Option<ImageReference> {
     let reference = ImageReference::tagged(name).ok()?;
-    let begins = id.strip_prefix("sha256:").is_some_and(|hex| hex.starts_with(name.trim_start_matches("sha256:")));
-    (!begins || tags.contains(&reference.to_string())).then_some(reference)
+    let is_id_prefix =
+        id.strip_prefix("sha256:").is_some_and(|hex| hex.starts_with(name.trim_start_matches("sha256:")));
+    (!is_id_prefix || tags.contains(&reference.to_string())).then_some(reference)
 }
 
 /// Returns the tags and digests to remove. As in Docker, removing a repository's last tag also removes its digests.
@@ -100,11 +111,13 @@ fn names_to_remove(
         let digest = format!("{repository}@{digest}");
         return (Vec::new(), digests.iter().filter(|one| **one == digest).cloned().collect());
     }
+
     let (untagged, kept): (Vec<String>, Vec<String>) = tags.iter().cloned().partition(|tag| *tag == name.to_string());
-    let of_it = |name: &String, mark: char| name.strip_prefix(&repository).is_some_and(|rest| rest.starts_with(mark));
-    let digests = match kept.iter().any(|tag| of_it(tag, ':')) {
+    let in_repository =
+        |name: &String, mark: char| name.strip_prefix(&repository).is_some_and(|rest| rest.starts_with(mark));
+    let digests = match kept.iter().any(|tag| in_repository(tag, ':')) {
         true => BTreeSet::new(),
-        false => digests.iter().filter(|digest| of_it(digest, '@')).cloned().collect(),
+        false => digests.iter().filter(|digest| in_repository(digest, '@')).cloned().collect(),
     };
     (untagged, digests)
 }

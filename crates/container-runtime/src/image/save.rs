@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Archive, Image, ImageConfig, Store, find};
+use super::{Archive, Image, ImageConfig, Index, Store, find};
 use crate::error::{Context, Error, Result};
 use crate::lock;
 
@@ -39,41 +39,47 @@ impl Store {
     /// Fails if one of the images doesn't exist.
     pub fn saving(&self, names: &[String]) -> Result<Saving<'_>> {
         let index = lock(&self.index);
-        let mut images: Vec<(Arc<Image>, BTreeSet<String>)> = Vec::new();
-        let mut choose = |image: Arc<Image>, name: Option<String>| {
-            let at = images.iter().position(|(one, _)| one.id == image.id).unwrap_or_else(|| {
-                images.push((image, BTreeSet::new()));
-                images.len() - 1
-            });
-            images[at].1.extend(name);
-        };
+        let mut saving = Saving { store: self, images: Vec::new() };
         for name in names {
-            let reference = ImageReference::tagged(name).ok();
-            let last = name.rsplit('/').next().unwrap_or_default();
-            let tags: Vec<(&String, &String)> = match &reference {
-                Some(wanted) if last.contains([':', '@']) => {
-                    index.tags.get_key_value(&wanted.to_string()).into_iter().collect()
-                }
-                Some(wanted) => index.tags.iter().filter(|(tag, _)| super::same_repo(tag, wanted)).collect(),
-                None => Vec::new(),
-            };
+            let tags = matching_tags(&index, name);
             if tags.is_empty() {
                 // Docker uses different messages for a missing tag and a missing repository.
-                let missing = match last.contains(':') {
+                let missing = match last_component(name).contains(':') {
                     true => "reference does not exist".to_owned(),
                     false => format!("No such image: {name}"),
                 };
-                choose(find(&index, name).map_err(|_| Error::not_found(missing))?, None);
+                saving.select(find(&index, name).map_err(|_| Error::not_found(missing))?, None);
             }
             for (tag, id) in tags {
-                choose(find(&index, id)?, Some(tag.clone()));
+                saving.select(find(&index, id)?, Some(tag.clone()));
             }
         }
-        Ok(Saving { store: self, images })
+        Ok(saving)
     }
 }
 
+/// Returns the tags that `name` selects, each with its image ID. A repository without a tag selects all its tags.
+fn matching_tags<'a>(index: &'a Index, name: &str) -> Vec<(&'a String, &'a String)> {
+    let Ok(wanted) = ImageReference::tagged(name) else { return Vec::new() };
+    if last_component(name).contains([':', '@']) {
+        return index.tags.get_key_value(&wanted.to_string()).into_iter().collect();
+    }
+    index.tags.iter().filter(|(tag, _)| super::same_repo(tag, &wanted)).collect()
+}
+
+fn last_component(name: &str) -> &str {
+    name.rsplit('/').next().unwrap_or_default()
+}
+
 impl Saving<'_> {
+    /// Adds an image, or only another name if the image is already selected.
+    fn select(&mut self, image: Arc<Image>, name: Option<String>) {
+        match self.images.iter_mut().find(|(selected, _)| selected.id == image.id) {
+            Some((_, names)) => names.extend(name),
+            None => self.images.push((image, name.into_iter().collect())),
+        }
+    }
+
     /// Returns the IDs of the selected images.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
         self.images.iter().map(|(image, _)| image.id.as_str())
@@ -84,11 +90,10 @@ impl Saving<'_> {
     /// # Errors
     /// Fails if the output is closed or a layer has changed on disk. The archive is then truncated.
     pub fn write(&self, out: impl Write) -> Result<()> {
-        let archived = |(image, names): &(Arc<Image>, BTreeSet<String>)| ArchivedImage {
-            config_json: image.config_json.clone(),
-            names: names.clone(),
-        };
-        let images: Vec<ArchivedImage> = self.images.iter().map(archived).collect();
+        let mut images = Vec::new();
+        for (image, names) in &self.images {
+            images.push(ArchivedImage { config_json: image.config_json.clone(), names: names.clone() });
+        }
         write(out, &images, &|diff_id| self.store.layer_archive(diff_id), None)
     }
 }
@@ -101,44 +106,56 @@ pub(super) fn write(
     attachment: Option<(&str, &[u8])>,
 ) -> Result<()> {
     let mut archive = Writer { tar: tar::Builder::new(out), written: BTreeSet::new() };
-    let (mut manifests, mut old) = (Vec::new(), Vec::new());
+    let mut manifests = Vec::new();
+    let mut docker_manifests = Vec::new();
     for ArchivedImage { config_json, names } in images {
-        let diff_ids = ImageConfig::parse(config_json.as_bytes())?.diff_ids;
-        let config = archive.small("application/vnd.oci.image.config.v1+json", config_json.as_bytes())?;
-        let mut layers = Vec::new();
-        for diff_id in &diff_ids {
-            let layer = open_layer(diff_id)?;
-            let descriptor = json!({"mediaType": "application/vnd.oci.image.layer.v1.tar", "digest": diff_id, "size": layer.length()});
-            archive.entry(&blob(diff_id), layer.length(), layer)?;
-            layers.push(descriptor);
-        }
-        let kind = "application/vnd.oci.image.manifest.v1+json";
-        let manifest = json!({"schemaVersion": 2, "mediaType": kind, "config": config, "layers": layers});
-        let descriptor = archive.small(kind, manifest.to_string().as_bytes())?;
+        let descriptors = archive.image(config_json, open_layer)?;
         let references: Vec<ImageReference> =
             names.iter().map(|name| Ok(ImageReference::tagged(name)?)).collect::<Result<_>>()?;
-        for reference in &references {
-            let mut named = descriptor.clone();
-            named["annotations"] = json!({"io.containerd.image.name": reference.to_string(),
-                    "org.opencontainers.image.ref.name": reference.tag});
-            manifests.push(named);
-        }
-        if references.is_empty() {
-            manifests.push(descriptor);
-        }
-        let sources: BTreeMap<&String, &Value> = diff_ids.iter().zip(&layers).collect();
-        let tags: Option<Vec<String>> =
-            (!references.is_empty()).then(|| references.iter().map(ImageReference::familiar).collect());
-        old.push(json!({"Config": blob(text(&config, "digest")), "RepoTags": tags,
-                "Layers": layers.iter().map(|layer| blob(text(layer, "digest"))).collect::<Vec<_>>(), "LayerSources": sources}));
+        manifests.extend(descriptors.index_entries(&references));
+        docker_manifests.push(descriptors.docker_manifest(&references));
     }
+
     let kind = "application/vnd.oci.image.index.v1+json";
     let index = json!({"schemaVersion": 2, "mediaType": kind, "manifests": manifests});
     archive.file("index.json", index.to_string().as_bytes())?;
-    archive.file("manifest.json", Value::from(old).to_string().as_bytes())?;
+    archive.file("manifest.json", Value::from(docker_manifests).to_string().as_bytes())?;
     archive.file("oci-layout", br#"{"imageLayoutVersion":"1.0.0"}"#)?;
-    attachment.map_or(Ok(()), |(name, content)| archive.file(name, content))?;
+    if let Some((name, content)) = attachment {
+        archive.file(name, content)?;
+    }
     archive.tar.into_inner().and_then(|mut out| out.flush()).context(writing)
+}
+
+/// The OCI descriptors of an image's blobs.
+struct Descriptors {
+    manifest: Value,
+    config: Value,
+    layers: Vec<Value>,
+}
+
+impl Descriptors {
+    /// Returns the image's entries in `index.json`: one per name, or a single one if it has no name.
+    fn index_entries(&self, references: &[ImageReference]) -> Vec<Value> {
+        let mut entries = vec![self.manifest.clone(); references.len().max(1)];
+        for (entry, reference) in entries.iter_mut().zip(references) {
+            entry["annotations"] = json!({
+                "io.containerd.image.name": reference.to_string(),
+                "org.opencontainers.image.ref.name": reference.tag,
+            });
+        }
+        entries
+    }
+
+    /// Returns the image's entry in `manifest.json`.
+    fn docker_manifest(&self, references: &[ImageReference]) -> Value {
+        let config = blob(text(&self.config, "digest"));
+        let tags: Option<Vec<String>> =
+            (!references.is_empty()).then(|| references.iter().map(ImageReference::familiar).collect());
+        let layers: Vec<String> = self.layers.iter().map(|layer| blob(text(layer, "digest"))).collect();
+        let sources: BTreeMap<&str, &Value> = self.layers.iter().map(|layer| (text(layer, "digest"), layer)).collect();
+        json!({"Config": config, "RepoTags": tags, "Layers": layers, "LayerSources": sources})
+    }
 }
 
 fn writing() -> String {
@@ -160,6 +177,25 @@ struct Writer<W: Write> {
 }
 
 impl<W: Write> Writer<W> {
+    /// Writes an image's configuration, layers and manifest.
+    fn image(&mut self, config_json: &str, open_layer: &dyn Fn(&str) -> Result<Archive>) -> Result<Descriptors> {
+        let diff_ids = ImageConfig::parse(config_json.as_bytes())?.diff_ids;
+        let config = self.small_blob("application/vnd.oci.image.config.v1+json", config_json.as_bytes())?;
+
+        let mut layers = Vec::new();
+        for diff_id in &diff_ids {
+            let layer = open_layer(diff_id)?;
+            let kind = "application/vnd.oci.image.layer.v1.tar";
+            layers.push(json!({"mediaType": kind, "digest": diff_id, "size": layer.length()}));
+            self.entry(&blob(diff_id), layer.length(), layer)?;
+        }
+
+        let kind = "application/vnd.oci.image.manifest.v1+json";
+        let manifest = json!({"schemaVersion": 2, "mediaType": kind, "config": config, "layers": layers});
+        let manifest = self.small_blob(kind, manifest.to_string().as_bytes())?;
+        Ok(Descriptors { manifest, config, layers })
+    }
+
     fn file(&mut self, path: &str, content: &[u8]) -> Result<()> {
         self.entry(path, content.len() as u64, content)
     }
@@ -176,7 +212,7 @@ impl<W: Write> Writer<W> {
     }
 
     /// Writes a small in-memory blob and returns its descriptor.
-    fn small(&mut self, kind: &str, content: &[u8]) -> Result<Value> {
+    fn small_blob(&mut self, kind: &str, content: &[u8]) -> Result<Value> {
         let digest = format!("sha256:{}", crate::id::hex(&Sha256::digest(content)));
         self.file(&blob(&digest), content)?;
         Ok(json!({"mediaType": kind, "digest": digest, "size": content.len()}))

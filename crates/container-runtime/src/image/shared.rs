@@ -96,12 +96,12 @@ impl SharedLayers {
         let contents = load::read(archive, &mut import, limits, &|diff_id| self.get(diff_id).is_some())?;
         let attachment = contents.has(ATTACHMENT).then(|| contents.json(ATTACHMENT)).transpose()?;
         self.commit(&import)?;
-        let images = std::mem::take(&mut import.images).into_iter();
-        let archived = |(image, names): (super::Image, Vec<String>)| ArchivedImage {
-            config_json: image.config_json,
-            names: names.into_iter().collect(),
-        };
-        Ok((images.map(archived).collect(), attachment))
+
+        let mut images = Vec::new();
+        for (image, names) in std::mem::take(&mut import.images) {
+            images.push(ArchivedImage { config_json: image.config_json, names: names.into_iter().collect() });
+        }
+        Ok((images, attachment))
     }
 
     /// Writes an archive that `docker load` accepts, with `attachment` as an additional file.
@@ -117,34 +117,43 @@ impl SharedLayers {
     /// # Errors
     /// Fails if the layer isn't there.
     pub fn archive(&self, diff_id: &str) -> Result<Archive> {
-        let (dir, what) = (self.path(diff_id)?, || format!("failed to read layer {diff_id}"));
+        let dir = self.path(diff_id)?;
+        let what = || format!("failed to read layer {diff_id}");
         let files = File::open(dir.join(FILES)).context(what)?;
         Archive::open(&dir.join(FRAMING), files.into(), Some(check_digest(diff_id)?)).context(what)
     }
 
     fn commit(&self, import: &ImageImport) -> Result<()> {
-        for StagedLayer { layer, files, framing } in &import.layers {
-            let (staged, to) = (import.dir().join(&layer.dir), self.dir.join(&layer.dir));
-            let store = || {
-                fs::create_dir(&staged)?;
-                fs::rename(files, staged.join(FILES))?;
-                fs::rename(framing, staged.join(FRAMING))?;
-                fs::write(staged.join(RECORD), serde_json::to_vec(layer)?)?;
-                fs::create_dir_all(&self.dir)?;
-                if to.exists() && self.get(&layer.diff_id).is_none() {
-                    fs::rename(&to, staged.with_extension("damaged"))?;
-                }
-                fs::rename(&staged, &to)
-            };
-            // Another process may have added the same layer in the meantime.
-            if self.get(&layer.diff_id).is_none()
-                && let Err(error) = store()
-                && self.get(&layer.diff_id).is_none()
+        for staged in &import.layers {
+            let diff_id = &staged.layer.diff_id;
+            if self.get(diff_id).is_some() {
+                continue;
+            }
+            // A failure doesn't matter if another process has added the same layer in the meantime.
+            if let Err(error) = self.store(staged, import.dir())
+                && self.get(diff_id).is_none()
             {
-                return Err(error).context(|| format!("failed to store layer {}", layer.diff_id));
+                return Err(error).context(|| format!("failed to store layer {diff_id}"));
             }
         }
         Ok(())
+    }
+
+    /// Assembles a layer's directory in `scratch`, and renames it into place.
+    fn store(&self, staged: &StagedLayer, scratch: &Path) -> std::io::Result<()> {
+        let StagedLayer { layer, files, framing } = staged;
+        let assembled = scratch.join(&layer.dir);
+        fs::create_dir(&assembled)?;
+        fs::rename(files, assembled.join(FILES))?;
+        fs::rename(framing, assembled.join(FRAMING))?;
+        fs::write(assembled.join(RECORD), serde_json::to_vec(layer)?)?;
+
+        let to = self.dir.join(&layer.dir);
+        fs::create_dir_all(&self.dir)?;
+        if to.exists() && self.get(&layer.diff_id).is_none() {
+            fs::rename(&to, assembled.with_extension("damaged"))?;
+        }
+        fs::rename(&assembled, &to)
     }
 }
 

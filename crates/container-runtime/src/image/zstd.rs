@@ -48,6 +48,7 @@ impl<R: Read> Read for Frames<R> {
         if buffer.is_empty() {
             return Ok(0);
         }
+
         loop {
             if !self.in_frame {
                 self.in_frame = self.begin()?;
@@ -55,6 +56,7 @@ impl<R: Read> Read for Frames<R> {
                     return Ok(0);
                 }
             }
+
             while self.decoder.can_collect() == 0 && !self.decoder.is_finished() {
                 let one = BlockDecodingStrategy::UptoBlocks(1);
                 self.decoder.decode_blocks(&mut self.source, one).map_err(|error| broken(&error))?;
@@ -63,8 +65,11 @@ impl<R: Read> Read for Frames<R> {
             if count > 0 {
                 return Ok(count);
             }
+
+            // The frame has ended. Verify its checksum, if it has one.
             self.in_frame = false;
-            let (expected, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
+            let expected = self.decoder.get_checksum_from_data();
+            let found = self.decoder.get_calculated_checksum();
             if expected.is_some() && expected != found {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd: frame checksum mismatch"));
             }

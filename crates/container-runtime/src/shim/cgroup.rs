@@ -48,28 +48,40 @@ pub(crate) fn create(path: &str) -> Result<()> {
     for mut dir in roots {
         for part in path.split('/').filter(|part| !part.is_empty()) {
             if unified {
-                for name in CONTROLLERS {
-                    // Ignore unavailable controllers here. `limit` reports an error if one is needed.
-                    let _ = fs::write(dir.join("cgroup.subtree_control"), format!("+{name}"));
-                }
+                delegate_controllers(&dir);
             }
-            let above = dir.clone();
-            dir.push(part);
-            match fs::create_dir(&dir) {
-                Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-                    return Err(error).context(|| format!("failed to create the control group {}", dir.display()));
-                }
-                _ => {}
+
+            let child = dir.join(part);
+            if let Err(error) = fs::create_dir(&child)
+                && error.kind() != ErrorKind::AlreadyExists
+            {
+                return Err(error).context(|| format!("failed to create the control group {}", child.display()));
             }
-            // In cgroup v1, a new cpuset starts with no CPUs or memory nodes, so copy them from its parent. Do this for
-            // an existing cgroup too, because another process may have only just created it.
-            for name in ["cpuset.cpus", "cpuset.mems"].into_iter().filter(|_| !unified) {
-                let (file, source) = (dir.join(name), above.join(name));
-                if fs::read_to_string(&file).is_ok_and(|all| all.trim().is_empty()) {
-                    let copied = fs::read(source).and_then(|all| fs::write(&file, all));
-                    copied.context(|| format!("failed to copy {name} to the control group {}", dir.display()))?;
-                }
+            // Do this for an existing cgroup too, because another process may have only just created it.
+            if !unified {
+                inherit_cpuset(&dir, &child)?;
             }
+            dir = child;
+        }
+    }
+    Ok(())
+}
+
+/// Makes the controllers of a v2 cgroup available to its children.
+fn delegate_controllers(dir: &Path) {
+    for name in CONTROLLERS {
+        // Ignore unavailable controllers here. `limit` reports an error if one is needed.
+        let _ = fs::write(dir.join("cgroup.subtree_control"), format!("+{name}"));
+    }
+}
+
+/// Copies the CPUs and memory nodes of a v1 cpuset from its parent, because a new one starts without any.
+fn inherit_cpuset(parent: &Path, child: &Path) -> Result<()> {
+    for name in ["cpuset.cpus", "cpuset.mems"] {
+        let file = child.join(name);
+        if fs::read_to_string(&file).is_ok_and(|list| list.trim().is_empty()) {
+            let copied = fs::read(parent.join(name)).and_then(|list| fs::write(&file, list));
+            copied.context(|| format!("failed to copy {name} to the control group {}", child.display()))?;
         }
     }
     Ok(())
@@ -98,11 +110,10 @@ fn has_any<const N: usize>(path: &str, files: [&str; N]) -> bool {
 /// Opens a cgroup's files for a later call to [`join`]. They are opened early because the process might not be able to
 /// see the cgroup filesystem when it calls `join`.
 pub(crate) fn open(path: &str) -> Result<Vec<File>> {
-    let open = |dir: PathBuf| {
-        let file = dir.join("cgroup.procs");
-        File::options().write(true).open(&file).context(|| format!("failed to open {}", file.display()))
-    };
-    directories(path).into_iter().map(open).collect()
+    let files = directories(path).into_iter().map(|dir| dir.join("cgroup.procs"));
+    files
+        .map(|file| File::options().write(true).open(&file).context(|| format!("failed to open {}", file.display())))
+        .collect()
 }
 
 /// Moves the current process into the cgroup.
@@ -116,59 +127,80 @@ pub(crate) fn join(group: Vec<File>) -> Result<()> {
 /// Fails if the kernel rejects a value or the controller is unavailable.
 pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
     let dirs = directories(path);
-    let set = |what: &str, files: [(&str, String); 2]| {
-        let existing = |(file, value)| Some((dirs.iter().map(|dir| dir.join(file)).find(|file| file.exists())?, value));
-        let Some((file, value)) = files.into_iter().find_map(existing) else {
-            let message = format!(
-                "cannot limit {what}: the cgroup controller is missing from the kernel or not delegated to this node"
-            );
-            return Err(Error::new(Kind::Unsupported, message));
-        };
-        fs::write(&file, &value).context(|| format!("failed to limit {what} by writing {value} to {}", file.display()))
-    };
-    let both = |value: i64| [value.to_string(), value.to_string()];
     let positive = |value: Option<i64>| value.filter(|value| *value > 0);
+
     // Like Docker, discard memory limits that can't be enforced. The container's creator got a warning.
-    let memory = |value: Option<i64>| positive(value).filter(|_| can_limit_memory(path));
-    if let Some([one, two]) = memory(resources.memory).map(both) {
-        set("memory", [("memory.limit_in_bytes", one), ("memory.max", two)])?;
+    if let Some(bytes) = positive(resources.memory)
+        && can_limit_memory(path)
+    {
+        write_limit(&dirs, "memory", &[("memory.limit_in_bytes", bytes), ("memory.max", bytes)])?;
     }
-    if let Some([one, two]) = memory(resources.memory_reservation).map(both) {
-        set("memory", [("memory.soft_limit_in_bytes", one), ("memory.low", two)])?;
+    if let Some(bytes) = positive(resources.memory_reservation)
+        && can_limit_memory(path)
+    {
+        write_limit(&dirs, "memory", &[("memory.soft_limit_in_bytes", bytes), ("memory.low", bytes)])?;
     }
+
     if let Some(nano) = positive(resources.nano_cpus) {
         // The kernel rejects CPU quotas below 1 ms. With cgroup v1, the period doesn't need to be set, because `PERIOD`
         // is the kernel's default.
         let quota = (nano / (1_000_000_000 / PERIOD)).max(1000);
-        set("CPUs", [("cpu.cfs_quota_us", quota.to_string()), ("cpu.max", format!("{quota} {PERIOD}"))])?;
+        write_limit(
+            &dirs,
+            "CPUs",
+            &[("cpu.cfs_quota_us", quota.to_string()), ("cpu.max", format!("{quota} {PERIOD}"))],
+        )?;
     }
     if let Some(shares) = resources.cpu_shares.filter(|shares| *shares > 0) {
         // Convert from v1 shares (2 to 262144) to a v2 weight (1 to 10000).
         let weight = 1 + (shares.clamp(2, 262_144) - 2) * 9999 / 262_142;
-        set("CPUs", [("cpu.shares", shares.to_string()), ("cpu.weight", weight.to_string())])?;
+        write_limit(&dirs, "CPUs", &[("cpu.shares", shares), ("cpu.weight", weight)])?;
     }
-    if let Some(set_of) = resources.cpuset.clone().filter(|set_of| !set_of.is_empty() && can_pin_cpus(path)) {
-        set("CPUs", [("cpuset.cpus", set_of.clone()), ("cpuset.cpus", set_of)])?;
+    if let Some(cpus) = &resources.cpuset
+        && !cpus.is_empty()
+        && can_pin_cpus(path)
+    {
+        write_limit(&dirs, "CPUs", &[("cpuset.cpus", cpus)])?;
     }
-    if let Some([one, two]) = positive(resources.pids).map(both) {
-        set("processes", [("pids.max", one), ("pids.max", two)])?;
+
+    if let Some(count) = positive(resources.pids) {
+        write_limit(&dirs, "processes", &[("pids.max", count)])?;
     }
     Ok(())
 }
 
+/// Writes a limit on `what`. `alternatives` are file names and their values, of which the first that exists is used.
+fn write_limit(dirs: &[PathBuf], what: &str, alternatives: &[(&str, impl std::fmt::Display)]) -> Result<()> {
+    for (name, value) in alternatives {
+        if let Some(file) = find_file(dirs, name) {
+            return fs::write(&file, value.to_string())
+                .context(|| format!("failed to limit {what} by writing {value} to {}", file.display()));
+        }
+    }
+    let message =
+        format!("cannot limit {what}: the cgroup controller is missing from the kernel or not delegated to this node");
+    Err(Error::new(Kind::Unsupported, message))
+}
+
+fn find_file(dirs: &[PathBuf], name: &str) -> Option<PathBuf> {
+    dirs.iter().map(|dir| dir.join(name)).find(|file| file.exists())
+}
+
 /// Applies the swap settings. Like Docker, this discards those that the kernel lacks.
 pub(crate) fn limit_swap(path: &str, memory: Option<i64>, settings: &HostSettings) -> Result<()> {
-    let [total, swap] = match memory.zip(settings.swap_bytes) {
-        Some((_, ..0)) => [Some("-1".to_owned()), Some("max".to_owned())],
-        Some((memory, swap)) => [memory.saturating_add(swap), swap].map(|bytes| Some(bytes.to_string())),
-        None => [None, None],
-    };
-    let swappiness = settings.swappiness.map(|percent| percent.to_string());
-    for (name, value) in
-        [("memory.memsw.limit_in_bytes", total), ("memory.swap.max", swap), ("memory.swappiness", swappiness)]
-    {
-        let file = directories(path).into_iter().map(|dir| dir.join(name)).find(|file| file.exists());
-        if let Some((file, value)) = file.zip(value) {
+    let mut values = Vec::new();
+    if let Some((memory, swap)) = memory.zip(settings.swap_bytes) {
+        // Cgroup v1 limits memory and swap together, and v2 limits swap alone. A negative amount means no limit.
+        let total = if swap < 0 { -1 } else { memory.saturating_add(swap) };
+        values.push(("memory.memsw.limit_in_bytes", total.to_string()));
+        values.push(("memory.swap.max", if swap < 0 { "max".to_owned() } else { swap.to_string() }));
+    }
+    if let Some(percent) = settings.swappiness {
+        values.push(("memory.swappiness", percent.to_string()));
+    }
+
+    for (name, value) in values {
+        if let Some(file) = find_file(&directories(path), name) {
             fs::write(&file, &value)
                 .context(|| format!("failed to limit swap by writing {value} to {}", file.display()))?;
         }
@@ -190,9 +222,9 @@ pub(crate) fn is_frozen(path: &str) -> bool {
 
 /// Returns whether the OOM killer has killed a process in the cgroup.
 pub(crate) fn oom_killed(path: &str) -> bool {
-    directories(path).iter().any(|d| {
-        ["memory.oom_control", "memory.events"].iter().any(|f| {
-            let text = fs::read_to_string(d.join(f)).unwrap_or_default();
+    directories(path).iter().any(|dir| {
+        ["memory.oom_control", "memory.events"].iter().any(|file| {
+            let text = fs::read_to_string(dir.join(file)).unwrap_or_default();
             text.lines().any(|l| l.strip_prefix("oom_kill ").is_some_and(|n| n.trim() != "0"))
         })
     })
@@ -202,7 +234,7 @@ pub(crate) fn oom_killed(path: &str) -> bool {
 pub(crate) fn read_number(path: &str, files: &[&str]) -> Option<u64> {
     directories(path)
         .iter()
-        .find_map(|d| files.iter().find_map(|f| fs::read_to_string(d.join(f)).ok()?.trim().parse().ok()))
+        .find_map(|dir| files.iter().find_map(|file| fs::read_to_string(dir.join(file)).ok()?.trim().parse().ok()))
 }
 
 /// How long to wait for all processes in a cgroup to exit. Even a killed process needs CPU time to exit, so this can be

@@ -54,24 +54,21 @@ impl Conn {
     /// Returns the next complete frame. A malformed frame closes the connection.
     pub(super) fn next_frame(&mut self) -> Option<(Kind, Vec<u8>)> {
         let head = self.input.first_chunk::<{ wire::HEADER }>()?;
-        match wire::header(head) {
-            Ok((kind, len)) => {
-                let end = wire::HEADER + len;
-                if self.input.len() < end {
-                    return None;
-                }
-                let payload = self.input[wire::HEADER..end].to_vec();
-                self.input.drain(..end);
-                if self.input.is_empty() {
-                    self.input.shrink_to(4096);
-                }
-                Some((kind, payload))
-            }
-            Err(_) => {
-                self.dead = true;
-                None
-            }
+        let Ok((kind, len)) = wire::header(head) else {
+            self.dead = true;
+            return None;
+        };
+        let end = wire::HEADER + len;
+        if self.input.len() < end {
+            return None;
         }
+
+        let payload = self.input[wire::HEADER..end].to_vec();
+        self.input.drain(..end);
+        if self.input.is_empty() {
+            self.input.shrink_to(4096);
+        }
+        Some((kind, payload))
     }
 
     pub(super) fn send(&mut self, kind: Kind, payload: &[u8]) {

@@ -82,18 +82,14 @@ fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Inf
         return Ok(child_link);
     }
     drop(child_link);
+
     // A panic must terminate the child here instead of unwinding into the shim's event loop.
     let done = catch_unwind(AssertUnwindSafe(|| {
-        // Open the cgroups and set the OOM score while this process still has the shim's privileges and mounts.
-        let groups = plan.cgroup.as_deref().map_or(Ok(Vec::new()), cgroup::open)?;
-        if let Some(score) = plan.oom_score_adj {
-            std::fs::write("/proc/self/oom_score_adj", score.to_string())
-                .context(|| format!("failed to set oom_score_adj to {score}"))?;
-        }
-        // Keep processes in the container from inspecting this copy of the shim.
-        prctl::set_dumpable(false).context(|| "failed to fork the shim".into())?;
+        let groups = prepare_child(plan)?;
         work(&shim, groups)
     }));
+
+    // `work` ends in `exec`, so this point is only reached after a failure.
     let error = match done {
         Ok(Err(error)) => error,
         _ => Error::internal("the container's process panicked: see shim.log"),
@@ -104,6 +100,18 @@ fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Inf
     }
     // SAFETY: `_exit` terminates the process without running the shim's exit handlers.
     unsafe { libc::_exit(code) }
+}
+
+/// Opens the cgroups and sets the OOM score while the forked process still has the shim's privileges and mounts.
+fn prepare_child(plan: &Plan) -> Result<Vec<File>> {
+    let groups = plan.cgroup.as_deref().map_or(Ok(Vec::new()), cgroup::open)?;
+    if let Some(score) = plan.oom_score_adj {
+        std::fs::write("/proc/self/oom_score_adj", score.to_string())
+            .context(|| format!("failed to set oom_score_adj to {score}"))?;
+    }
+    // Keep processes in the container from inspecting this copy of the shim.
+    prctl::set_dumpable(false).context(|| "failed to fork the shim".into())?;
+    Ok(groups)
 }
 
 /// Clones the current process into new namespaces of the given kinds. The clone has the same parent as the current

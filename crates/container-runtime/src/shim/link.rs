@@ -52,17 +52,21 @@ impl ToChild {
                 other => break other.context(what)?,
             }
         };
-        let (mut pid, mut terminal) = (0, None);
-        for one in message.cmsgs().context(what)? {
-            match one {
+
+        // The sender's PID and its terminal arrive as control messages.
+        let mut pid = 0;
+        let mut terminal = None;
+        for control in message.cmsgs().context(what)? {
+            match control {
                 ControlMessageOwned::ScmCredentials(sender) => pid = sender.pid(),
                 // SAFETY: the kernel has just passed these descriptors to this process, so nothing else owns them.
-                ControlMessageOwned::ScmRights(all) => {
-                    terminal = all.first().map(|one| unsafe { OwnedFd::from_raw_fd(*one) });
+                ControlMessageOwned::ScmRights(fds) => {
+                    terminal = fds.first().map(|fd| unsafe { OwnedFd::from_raw_fd(*fd) });
                 }
                 _ => {}
             }
         }
+
         let length = message.bytes;
         if length == 0 {
             return Ok(None);

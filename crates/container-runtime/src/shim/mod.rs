@@ -61,17 +61,16 @@ fn run(dir: &Path) -> Result<()> {
     let signals = watch_signals()?;
     let _ = prctl::set_child_subreaper(true);
     let _ = prctl::set_name(c"swarmlab-shim");
+
     let created = create(dir);
-    let line = match &created {
-        Ok(c) => serde_json::to_vec(&Ok::<i32, Error>(c.init.pid)),
-        Err(e) => serde_json::to_vec(&Err::<i32, Error>(e.clone())),
-    };
+    let pid_or_error = created.as_ref().map(|created| created.init.pid);
     // End the message with a newline, so that the daemon knows where to stop reading. EOF may come late, because
     // processes forked by the shim may still have this pipe open.
-    let mut line = line.unwrap_or_default();
+    let mut line = serde_json::to_vec(&pid_or_error).unwrap_or_default();
     line.push(b'\n');
     ready.write_all(&line).context(|| "failed to report the container's status to the daemon".into())?;
     drop(ready);
+
     let created = created?;
     serve::Shim::new(dir, created, signals).run()
 }
@@ -89,12 +88,14 @@ struct Created {
     members: Option<Members>,
 }
 
+/// Creates the container that the plan in `dir` describes. A failure leaves no process or cgroup behind.
 fn create(dir: &Path) -> Result<Created> {
     let text = std::fs::read(dir.join(Paths::PLAN))
         .context(|| format!("failed to read {}", dir.join(Paths::PLAN).display()))?;
     let mut plan: Plan = serde_json::from_slice(&text)
         .map_err(|e| Error::internal(format!("failed to parse the container's plan.json: {e}")))?;
     let log = LogWriter::open(&dir.join(Paths::LOGS), plan.log.clone())?;
+
     let rootfs = rootfs::mount_overlay(&plan, dir)?;
     rootfs::take_from_host(&mut plan, dir)?;
     let program = {
@@ -104,10 +105,11 @@ fn create(dir: &Path) -> Result<Created> {
         rootfs::fill_volumes(&plan, &root, dir)?;
         Program::for_init(&plan, user)
     };
+
     let mut init = Process::default();
     match start_init(&plan, dir, &program, &mut init) {
         Ok((child_link, listener, run)) => {
-            let members = plan.host_settings.shares_pids.then(|| Members::of(init.pid)).flatten();
+            let members = if plan.host_settings.shares_pids { Members::of(init.pid) } else { None };
             Ok(Created { plan, init, run, child_link, listener, log, members })
         }
         Err(e) => {
@@ -116,7 +118,9 @@ fn create(dir: &Path) -> Result<Created> {
                 let _ = nix::sys::signal::kill(pid, Signal::SIGKILL);
                 let _ = nix::sys::wait::waitpid(pid, None);
             }
-            plan.cgroup.as_deref().map(cgroup::remove);
+            if let Some(group) = &plan.cgroup {
+                cgroup::remove(group);
+            }
             Err(e)
         }
     }
@@ -135,12 +139,14 @@ fn start_init(
         cgroup::limit(group, &plan.resources)?;
         cgroup::limit_swap(group, plan.resources.memory, &plan.host_settings)?;
     }
+
     let (ours, theirs) = streams(plan.tty, plan.open_stdin)?;
     *init = ours;
     let child_link = launch::create(plan, dir, program, theirs)?;
     let exited_early = || Error::internal("the container's process exited before it was started");
     let ready = child_link.receive()?.ok_or_else(exited_early)?;
     init.set_ready(ready)?;
+
     let listener = listen(dir, Paths::SOCKET)?;
     let run = RunState {
         shim: ProcessId::of(std::process::id() as i32).ok_or_else(exited_early)?,
@@ -159,14 +165,19 @@ fn streams(tty: bool, stdin: bool) -> Result<(Process, Streams)> {
     if tty {
         return Ok((ours, theirs));
     }
+
     let pipe = || pipe2(nix::fcntl::OFlag::O_CLOEXEC).context(|| "failed to create a pipe".into());
     let (out, their_out) = pipe()?;
     let (err, their_err) = pipe()?;
-    (ours.out, theirs.stdout) = (Some(nonblocking(out)?), Some(their_out));
-    (ours.err, theirs.stderr) = (Some(nonblocking(err)?), Some(their_err));
+    ours.out = Some(nonblocking(out)?);
+    ours.err = Some(nonblocking(err)?);
+    theirs.stdout = Some(their_out);
+    theirs.stderr = Some(their_err);
+
     if stdin {
         let (their_in, input) = pipe()?;
-        (ours.stdin, theirs.stdin) = (Some(nonblocking(input)?), Some(their_in));
+        ours.stdin = Some(nonblocking(input)?);
+        theirs.stdin = Some(their_in);
     }
     Ok((ours, theirs))
 }

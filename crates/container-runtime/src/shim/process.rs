@@ -32,7 +32,9 @@ impl Process {
         let master = super::nonblocking(master)?;
         let copy =
             master.try_clone().map_err(|e| crate::Error::internal(format!("failed to duplicate the terminal: {e}")))?;
-        (self.stdin, self.out, self.tty) = (Some(copy), Some(master), true);
+        self.stdin = Some(copy);
+        self.out = Some(master);
+        self.tty = true;
         Ok(())
     }
 
@@ -42,6 +44,12 @@ impl Process {
             Stream::Stderr => self.err.as_ref(),
         }
         .map(|f| f.as_fd())
+    }
+
+    /// Returns standard input if there is input waiting to be written to it.
+    pub(super) fn stdin_to_write(&self) -> Option<BorrowedFd<'_>> {
+        let stdin = self.stdin.as_ref()?;
+        (!self.pending.is_empty()).then(|| stdin.as_fd())
     }
 
     /// Reads the available output and returns the number of bytes read, or 0 if no output is available. Closes the
@@ -102,7 +110,9 @@ impl Process {
     }
 
     pub(super) fn resize(&self, height: u16, width: u16) {
-        if let (true, Some(fd)) = (self.tty, &self.out) {
+        if self.tty
+            && let Some(fd) = &self.out
+        {
             let size = Winsize { ws_row: height, ws_col: width, ws_xpixel: 0, ws_ypixel: 0 };
             // SAFETY: the descriptor is an open terminal and `size` outlives the call.
             let _ = unsafe { set_size(std::os::fd::AsRawFd::as_raw_fd(fd), &size) };

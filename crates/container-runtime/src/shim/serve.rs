@@ -1,7 +1,7 @@
 //! The shim's single-threaded poll(2) event loop, which handles signals, clients and output.
 
 use std::collections::BTreeMap;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -60,6 +60,7 @@ struct Exec {
     starting: Option<ToChild>,
 }
 
+/// What a polled descriptor belongs to. The numbers are keys in `conns` and `execs`.
 #[derive(Clone, Copy)]
 enum Token {
     Signal,
@@ -70,6 +71,30 @@ enum Token {
     Exec(u64, Stream),
     ExecInput(u64),
     ExecStarting(u64),
+}
+
+/// The descriptors for one call to poll(2), each with its token.
+#[derive(Default)]
+struct PollSet<'a> {
+    tokens: Vec<Token>,
+    fds: Vec<PollFd<'a>>,
+}
+
+impl<'a> PollSet<'a> {
+    fn add(&mut self, token: Token, fd: BorrowedFd<'a>, flags: PollFlags) {
+        self.tokens.push(token);
+        self.fds.push(PollFd::new(fd, flags));
+    }
+
+    /// Waits for events, and returns the tokens of the descriptors that have any.
+    fn wait(mut self, timeout: PollTimeout) -> Result<Vec<(Token, PollFlags)>> {
+        match poll(&mut self.fds, timeout) {
+            Ok(_) | Err(nix::errno::Errno::EINTR) => {}
+            Err(errno) => return Err(errno).context(|| "failed to wait for events".into()),
+        }
+        let events = self.fds.iter().map(|fd| fd.revents().unwrap_or(PollFlags::empty()));
+        Ok(self.tokens.into_iter().zip(events).filter(|(_, events)| !events.is_empty()).collect())
+    }
 }
 
 impl Shim {
@@ -99,7 +124,8 @@ impl Shim {
     pub(super) fn run(mut self) -> Result<()> {
         loop {
             if let Some(at) = self.ended {
-                let waiting = self.conns.values().any(|c| c.backlog() > 0 && !c.dead) || !self.execs.is_empty();
+                let waiting =
+                    self.conns.values().any(|conn| conn.backlog() > 0 && !conn.dead) || !self.execs.is_empty();
                 if !waiting || at.elapsed() > LINGER {
                     return Ok(());
                 }
@@ -111,65 +137,69 @@ impl Shim {
         }
     }
 
+    /// Waits until a signal, a client or one of the container's streams needs attention.
     fn wait(&self) -> Result<Vec<(Token, PollFlags)>> {
-        let mut tokens = vec![Token::Signal];
-        let mut fds = vec![PollFd::new(self.signals.as_fd(), PollFlags::POLLIN)];
-        let mut add = |token, fd, flags| {
-            tokens.push(token);
-            fds.push(PollFd::new(fd, flags));
-        };
+        let mut set = PollSet::default();
+        set.add(Token::Signal, self.signals.as_fd(), PollFlags::POLLIN);
         if self.ended.is_none() && self.conns.len() < MAX_CLIENTS {
-            add(Token::Listener, self.listener.as_fd(), PollFlags::POLLIN);
+            set.add(Token::Listener, self.listener.as_fd(), PollFlags::POLLIN);
         }
-        for s in [Stream::Stdout, Stream::Stderr] {
-            if let Some(fd) = self.init.fd(s) {
-                add(Token::Init(s), fd, PollFlags::POLLIN);
+
+        for stream in [Stream::Stdout, Stream::Stderr] {
+            if let Some(fd) = self.init.fd(stream) {
+                set.add(Token::Init(stream), fd, PollFlags::POLLIN);
             }
         }
-        if let (Some(fd), false) = (&self.init.stdin, self.init.pending.is_empty()) {
-            add(Token::InitInput, fd.as_fd(), PollFlags::POLLOUT);
+        if let Some(fd) = self.init.stdin_to_write() {
+            set.add(Token::InitInput, fd, PollFlags::POLLOUT);
         }
-        for (id, c) in &self.conns {
-            let held = match c.role {
+        self.add_clients(&mut set);
+        self.add_execs(&mut set);
+
+        // After the container has exited, wake up regularly to check `LINGER`.
+        set.wait(if self.ended.is_some() { PollTimeout::from(200u16) } else { PollTimeout::NONE })
+    }
+
+    fn add_clients<'a>(&'a self, set: &mut PollSet<'a>) {
+        for (id, conn) in &self.conns {
+            // Stop reading from a client while its process doesn't keep up with the input.
+            let input_full = match conn.role {
                 Role::Attach { stdin: true, .. } => self.init.pending.len() > INPUT_BACKLOG,
-                Role::Exec(n) => self.execs.get(&n).is_some_and(|e| e.process.pending.len() > INPUT_BACKLOG),
+                Role::Exec(n) => self.execs.get(&n).is_some_and(|exec| exec.process.pending.len() > INPUT_BACKLOG),
                 _ => false,
             };
             let mut flags = PollFlags::empty();
-            flags.set(PollFlags::POLLIN, !held && !c.finish);
-            flags.set(PollFlags::POLLOUT, c.backlog() > 0);
-            add(Token::Conn(*id), c.stream.as_fd(), flags);
+            flags.set(PollFlags::POLLIN, !input_full && !conn.finish);
+            flags.set(PollFlags::POLLOUT, conn.backlog() > 0);
+            set.add(Token::Conn(*id), conn.stream.as_fd(), flags);
         }
-        for (n, e) in &self.execs {
-            if let Some(child_link) = &e.starting {
-                add(Token::ExecStarting(*n), child_link.as_fd(), PollFlags::POLLIN);
+    }
+
+    fn add_execs<'a>(&'a self, set: &mut PollSet<'a>) {
+        for (id, exec) in &self.execs {
+            if let Some(child_link) = &exec.starting {
+                set.add(Token::ExecStarting(*id), child_link.as_fd(), PollFlags::POLLIN);
                 // Don't read this exec's output yet. The client must first be told that the exec has started.
                 continue;
             }
+
             // Exec output must not be lost, so stop reading while the client lags. The full pipe then blocks the
             // process.
-            let room = self.conns.get(n).is_none_or(|c| c.backlog() < BACKLOG);
-            for s in [Stream::Stdout, Stream::Stderr] {
-                if let (Some(fd), true) = (e.process.fd(s), room) {
-                    add(Token::Exec(*n, s), fd, PollFlags::POLLIN);
+            let room = self.conns.get(id).is_none_or(|conn| conn.backlog() < BACKLOG);
+            for stream in [Stream::Stdout, Stream::Stderr] {
+                if room && let Some(fd) = exec.process.fd(stream) {
+                    set.add(Token::Exec(*id, stream), fd, PollFlags::POLLIN);
                 }
             }
-            if let (Some(fd), false) = (&e.process.stdin, e.process.pending.is_empty()) {
-                add(Token::ExecInput(*n), fd.as_fd(), PollFlags::POLLOUT);
+            if let Some(fd) = exec.process.stdin_to_write() {
+                set.add(Token::ExecInput(*id), fd, PollFlags::POLLOUT);
             }
         }
-        let timeout = if self.ended.is_some() { PollTimeout::from(200u16) } else { PollTimeout::NONE };
-        match poll(&mut fds, timeout) {
-            Ok(_) | Err(nix::errno::Errno::EINTR) => {}
-            Err(e) => return Err(e).context(|| "failed to wait for events".into()),
-        }
-        let ready = fds.iter().map(|f| f.revents().unwrap_or(PollFlags::empty()));
-        Ok(tokens.into_iter().zip(ready).filter(|(_, r)| !r.is_empty()).collect())
     }
 
     fn handle(&mut self, token: Token, ready: PollFlags) {
         match token {
-            Token::Signal => self.signalled(),
+            Token::Signal => self.handle_signals(),
             Token::Listener => {
                 if let Ok((stream, _)) = self.listener.accept()
                     && let Ok(conn) = Conn::new(stream)
@@ -178,66 +208,71 @@ impl Shim {
                     self.conns.insert(self.next, conn);
                 }
             }
-            Token::Init(s) => {
-                self.init_output(s);
+            Token::Init(stream) => {
+                self.forward_init_output(stream);
             }
             Token::InitInput => self.init.write_pending(),
             Token::Conn(id) => {
                 if ready.contains(PollFlags::POLLOUT)
-                    && let Some(c) = self.conns.get_mut(&id)
+                    && let Some(conn) = self.conns.get_mut(&id)
                 {
-                    c.flush();
+                    conn.flush();
                 }
                 if ready.intersects(PollFlags::POLLIN | PollFlags::POLLHUP | PollFlags::POLLERR) {
-                    self.client(id);
+                    self.read_from_client(id);
                 }
             }
-            Token::Exec(n, s) => {
-                self.exec_output(n, s);
+            Token::Exec(id, stream) => {
+                self.forward_exec_output(id, stream);
             }
-            Token::ExecInput(n) => {
-                if let Some(e) = self.execs.get_mut(&n) {
-                    e.process.write_pending();
+            Token::ExecInput(id) => {
+                if let Some(exec) = self.execs.get_mut(&id) {
+                    exec.process.write_pending();
                 }
             }
-            Token::ExecStarting(n) => self.exec_starting(n),
+            Token::ExecStarting(id) => self.exec_starting(id),
         }
     }
 
     /// Removes closed connections and finished execs.
     fn clean_up(&mut self) {
-        let gone: Vec<u64> =
-            self.conns.iter().filter(|(_, c)| c.dead || (c.finish && c.backlog() == 0)).map(|(id, _)| *id).collect();
+        let gone: Vec<u64> = self
+            .conns
+            .iter()
+            .filter(|(_, conn)| conn.dead || (conn.finish && conn.backlog() == 0))
+            .map(|(id, _)| *id)
+            .collect();
         for id in gone {
-            if let Some(c) = self.conns.remove(&id) {
-                self.left(id, c.role);
+            if let Some(conn) = self.conns.remove(&id) {
+                self.client_left(id, conn.role);
             }
         }
+
         let done: Vec<(u64, i32)> = self
             .execs
             .iter()
-            .filter(|(_, e)| e.starting.is_none())
-            .filter_map(|(n, e)| self.reaped.get(&e.process.pid).map(|code| (*n, *code)))
+            .filter(|(_, exec)| exec.starting.is_none())
+            .filter_map(|(id, exec)| self.reaped.get(&exec.process.pid).map(|code| (*id, *code)))
             .collect();
-        for (n, code) in done {
-            self.exec_ended(n, code);
+        for (id, code) in done {
+            self.exec_ended(id, code);
         }
     }
 
-    fn left(&mut self, id: u64, role: Role) {
+    fn client_left(&mut self, id: u64, role: Role) {
         match role {
             Role::Attach { stdin: true, .. } if self.plan.stdin_once => self.init.end_input(),
             Role::Exec(n) => {
                 debug_assert_eq!(id, n);
-                if let Some(e) = self.execs.get_mut(&n) {
-                    e.process.end_input();
+                if let Some(exec) = self.execs.get_mut(&n) {
+                    exec.process.end_input();
                 }
             }
             _ => {}
         }
     }
 
-    fn signalled(&mut self) {
+    fn handle_signals(&mut self) {
         while let Ok(Some(info)) = self.signals.read_signal() {
             if info.ssi_signo != Signal::SIGCHLD as u32 && self.ended.is_none() {
                 // The node is shutting down, so kill the container immediately.
@@ -251,68 +286,86 @@ impl Shim {
     /// were reaped now, its PID could be reused before the shim learns it. During that time, only children with known
     /// PIDs are reaped.
     fn reap(&mut self) {
-        let mut known: Vec<Option<Pid>> = vec![None];
         if self.execs.values().any(|exec| exec.starting.is_some()) {
-            let execs = self.execs.values().filter(|exec| exec.starting.is_none()).map(|exec| exec.process.pid);
-            known = execs.chain([self.init.pid]).map(|pid| Some(Pid::from_raw(pid))).collect();
-        }
-        for wanted in known {
-            loop {
-                let (pid, code) = match waitpid(wanted, Some(WaitPidFlag::WNOHANG)) {
-                    Ok(WaitStatus::Exited(pid, code)) => (pid, code),
-                    Ok(WaitStatus::Signaled(pid, signal, _)) => (pid, 128 + signal as i32),
-                    Ok(WaitStatus::StillAlive) | Err(nix::errno::Errno::ECHILD) => break,
-                    Ok(_) | Err(nix::errno::Errno::EINTR) => continue,
-                    Err(_) => break,
-                };
-                self.reaped.insert(pid.as_raw(), code);
+            let started = self.execs.values().filter(|exec| exec.starting.is_none());
+            let known_pids: Vec<i32> = started.map(|exec| exec.process.pid).chain([self.init.pid]).collect();
+            for pid in known_pids {
+                self.collect_exit_codes(Some(Pid::from_raw(pid)));
             }
+        } else {
+            self.collect_exit_codes(None);
         }
-        if let (Some(code), None) = (self.reaped.get(&self.init.pid).copied(), self.ended) {
-            self.members.take().iter().for_each(Members::kill);
+
+        if self.ended.is_none()
+            && let Some(&code) = self.reaped.get(&self.init.pid)
+        {
+            if let Some(members) = self.members.take() {
+                members.kill();
+            }
             self.init_ended(code);
         }
+
         // Discard the exit codes of intermediate child processes. Keep them while an exec process is still starting,
         // because one of the codes may belong to that process.
-        if self.execs.values().all(|e| e.starting.is_none()) {
-            let exec_pids: Vec<i32> = self.execs.values().map(|e| e.process.pid).collect();
+        if self.execs.values().all(|exec| exec.starting.is_none()) {
+            let exec_pids: Vec<i32> = self.execs.values().map(|exec| exec.process.pid).collect();
             self.reaped.retain(|pid, _| exec_pids.contains(pid));
         }
     }
 
-    fn init_output(&mut self, stream: Stream) -> bool {
-        let mut buf = std::mem::take(&mut self.buf);
-        let n = self.init.read(stream, &mut buf);
-        if n > 0 {
-            // A full disk must not stop the container. Drop the output and log the failure to `shim.log` once.
-            let stored = self.log.write(stream, &buf[..n], durable::now_nanos()).unwrap_or_else(|e| {
-                if !std::mem::replace(&mut self.log_failed, true) {
-                    report(&format!("failed to write the container's log: {e}; some output was lost"));
-                }
-                false
-            });
-            let kind = if stream == Stream::Stdout { Kind::Data } else { Kind::Err };
-            for c in self.conns.values_mut() {
-                match c.role {
-                    Role::Attach { stdout, stderr, .. } if if stream == Stream::Stdout { stdout } else { stderr } => {
-                        c.send(kind, &buf[..n]);
-                        c.dead |= c.backlog() > 4 * BACKLOG;
-                    }
-                    // Don't queue a second notification. After each one, the client reads everything up to the end of
-                    // the log.
-                    Role::Follow if stored && c.backlog() == 0 => c.send_json(&Reply::Notice(Notice::LogGrew)),
-                    _ => {}
-                }
-            }
+    /// Records the exit code of `child` if it has exited. `None` stands for all children.
+    fn collect_exit_codes(&mut self, child: Option<Pid>) {
+        loop {
+            let (pid, code) = match waitpid(child, Some(WaitPidFlag::WNOHANG)) {
+                Ok(WaitStatus::Exited(pid, code)) => (pid, code),
+                Ok(WaitStatus::Signaled(pid, signal, _)) => (pid, 128 + signal as i32),
+                Ok(WaitStatus::StillAlive) => return,
+                Ok(_) | Err(nix::errno::Errno::EINTR) => continue,
+                Err(_) => return,
+            };
+            self.reaped.insert(pid.as_raw(), code);
         }
-        self.buf = buf;
-        n > 0
     }
 
-    fn init_ended(&mut self, code: i32) {
-        for s in [Stream::Stdout, Stream::Stderr] {
-            while self.init_output(s) {}
+    /// Passes the init process's output to the log and to attached clients. Returns whether there was any.
+    fn forward_init_output(&mut self, stream: Stream) -> bool {
+        let count = self.init.read(stream, &mut self.buf);
+        if count == 0 {
+            return false;
         }
+        let output = &self.buf[..count];
+
+        // A full disk must not stop the container. Drop the output and log the failure to `shim.log` once.
+        let written = self.log.write(stream, output, durable::now_nanos());
+        if let Err(error) = &written
+            && !self.log_failed
+        {
+            self.log_failed = true;
+            report(&format!("failed to write the container's log: {error}; some output was lost"));
+        }
+        let log_grew = written.unwrap_or(false);
+
+        for conn in self.conns.values_mut() {
+            match (conn.role, stream) {
+                (Role::Attach { stdout: true, .. }, Stream::Stdout)
+                | (Role::Attach { stderr: true, .. }, Stream::Stderr) => {
+                    conn.send(frame_kind(stream), output);
+                    conn.dead |= conn.backlog() > 4 * BACKLOG;
+                }
+                // Don't queue a second notification. After each one, the client reads up to the end of the log.
+                (Role::Follow, _) if log_grew && conn.backlog() == 0 => conn.send_json(&Reply::Notice(Notice::LogGrew)),
+                _ => {}
+            }
+        }
+        true
+    }
+
+    /// Stores the container's last output and its exit status, releases its resources, and notifies the clients.
+    fn init_ended(&mut self, code: i32) {
+        for stream in [Stream::Stdout, Stream::Stderr] {
+            while self.forward_init_output(stream) {}
+        }
+
         let at = durable::now_nanos();
         let _ = self.log.flush(at);
         let group = self.plan.cgroup.as_deref();
@@ -321,35 +374,39 @@ impl Shim {
         if let Err(e) = durable::write(&self.dir.join(Paths::EXIT), &exit) {
             report(&format!("failed to record the container's exit status: {e}"));
         }
-        group.map(cgroup::remove);
-        let _ = std::fs::remove_file(self.dir.join(Paths::SOCKET));
-        for c in self.conns.values_mut() {
-            if matches!(c.role, Role::Watch | Role::Attach { .. }) {
-                c.send_json(&Reply::Notice(Notice::Exited { code, oom, at }));
-            }
-            c.finish |= !matches!(c.role, Role::Exec(_));
+
+        if let Some(group) = group {
+            cgroup::remove(group);
         }
-        (self.init.out, self.init.err, self.init.stdin) = (None, None, None);
+        let _ = std::fs::remove_file(self.dir.join(Paths::SOCKET));
+
+        for conn in self.conns.values_mut() {
+            if matches!(conn.role, Role::Watch | Role::Attach { .. }) {
+                conn.send_json(&Reply::Notice(Notice::Exited { code, oom, at }));
+            }
+            conn.finish |= !matches!(conn.role, Role::Exec(_));
+        }
+        self.init.out = None;
+        self.init.err = None;
+        self.init.stdin = None;
         self.ended = Some(Instant::now());
     }
 
-    fn client(&mut self, id: u64) {
-        let mut buf = std::mem::take(&mut self.buf);
-        let open = self.conns.get_mut(&id).is_some_and(|c| c.fill(&mut buf));
-        self.buf = buf;
-        while let Some(c) = self.conns.get_mut(&id)
-            && !c.dead
-            && let Some((kind, payload)) = c.next_frame()
+    fn read_from_client(&mut self, id: u64) {
+        let open = self.conns.get_mut(&id).is_some_and(|conn| conn.fill(&mut self.buf));
+        while let Some(conn) = self.conns.get_mut(&id)
+            && !conn.dead
+            && let Some((kind, payload)) = conn.next_frame()
         {
-            self.frame(id, kind, payload);
+            self.handle_frame(id, kind, payload);
         }
-        if !open && let Some(c) = self.conns.get_mut(&id) {
-            c.dead = true;
+        if !open && let Some(conn) = self.conns.get_mut(&id) {
+            conn.dead = true;
         }
     }
 
-    fn frame(&mut self, id: u64, kind: Kind, payload: Vec<u8>) {
-        let Some(role) = self.conns.get(&id).map(|c| c.role) else {
+    fn handle_frame(&mut self, id: u64, kind: Kind, payload: Vec<u8>) {
+        let Some(role) = self.conns.get(&id).map(|conn| conn.role) else {
             return;
         };
         let target = match role {
@@ -357,12 +414,13 @@ impl Shim {
             Role::Exec(n) => self.execs.get_mut(&n).map(|e| &mut e.process),
             _ => None,
         };
+
         match (kind, target) {
-            (Kind::Data, Some(p)) => p.feed(&payload),
+            (Kind::Data, Some(process)) => process.feed(&payload),
             // Clients share the container's stdin, so one client's EOF closes it only if `stdin_once` is set.
-            (Kind::Eof, Some(p)) if self.plan.stdin_once || matches!(role, Role::Exec(_)) => p.end_input(),
+            (Kind::Eof, Some(process)) if self.plan.stdin_once || matches!(role, Role::Exec(_)) => process.end_input(),
             (Kind::Json, _) => match serde_json::from_slice::<Request>(&payload) {
-                Ok(r) => self.request(id, role, r),
+                Ok(request) => self.handle_request(id, role, request),
                 Err(e) => self.send_reply(id, Reply::Error(Error::internal(format!("invalid request: {e}")))),
             },
             _ => {}
@@ -370,15 +428,16 @@ impl Shim {
     }
 
     fn send_reply(&mut self, id: u64, reply: Reply) {
-        if let Some(c) = self.conns.get_mut(&id) {
-            c.send_json(&reply);
-            c.finish |= c.role == Role::New;
+        if let Some(conn) = self.conns.get_mut(&id) {
+            conn.send_json(&reply);
+            conn.finish |= conn.role == Role::New;
         }
     }
 
-    fn request(&mut self, id: u64, role: Role, request: Request) {
+    fn handle_request(&mut self, id: u64, role: Role, request: Request) {
         let ok = Reply::Ok { pid: self.init.pid };
         match (role, request) {
+            // Single requests, after which the connection closes.
             (Role::New, Request::Start) => {
                 let reply = match self.start() {
                     Ok(()) => ok,
@@ -397,21 +456,12 @@ impl Shim {
                 };
                 self.send_reply(id, reply);
             }
-            (Role::Exec(n), Request::Signal { signal }) => {
-                if let Some(pid) = self.execs.get(&n).map(|e| e.process.pid).filter(|p| *p > 0) {
-                    let _ = send_signal(pid, signal);
-                }
-            }
             (Role::New, Request::Resize { height, width }) => {
                 self.init.resize(height, width);
                 self.send_reply(id, ok);
             }
-            (Role::Exec(n), Request::Resize { height, width }) => {
-                if let Some(e) = self.execs.get_mut(&n) {
-                    e.spec.size = Some((height, width));
-                    e.process.resize(height, width);
-                }
-            }
+
+            // Requests that turn the connection into a stream.
             (Role::New, Request::Watch) => self.become_role(id, Role::Watch),
             (Role::New, Request::Follow) => self.become_role(id, Role::Follow),
             (Role::New, Request::Attach { stdin, stdout, stderr }) => {
@@ -419,12 +469,28 @@ impl Shim {
             }
             (Role::New, Request::Exec(spec)) => match self.exec(id, spec) {
                 Ok(()) => {
-                    if let Some(c) = self.conns.get_mut(&id) {
-                        c.role = Role::Exec(id);
+                    if let Some(conn) = self.conns.get_mut(&id) {
+                        conn.role = Role::Exec(id);
                     }
                 }
                 Err(e) => self.send_reply(id, Reply::Error(e)),
             },
+
+            // Requests on the stream of an exec process. They get no reply.
+            (Role::Exec(key), Request::Signal { signal }) => {
+                if let Some(exec) = self.execs.get(&key)
+                    && exec.process.pid > 0
+                {
+                    let _ = send_signal(exec.process.pid, signal);
+                }
+            }
+            (Role::Exec(key), Request::Resize { height, width }) => {
+                if let Some(exec) = self.execs.get_mut(&key) {
+                    exec.spec.size = Some((height, width));
+                    exec.process.resize(height, width);
+                }
+            }
+
             _ => self
                 .send_reply(id, Reply::Error(Error::internal("this request is not allowed on this shim connection"))),
         }
@@ -434,9 +500,9 @@ impl Shim {
     // happens after the acknowledgement.
     fn become_role(&mut self, id: u64, role: Role) {
         let pid = self.init.pid;
-        if let Some(c) = self.conns.get_mut(&id) {
-            c.role = role;
-            c.send_json(&Reply::Ok { pid });
+        if let Some(conn) = self.conns.get_mut(&id) {
+            conn.role = role;
+            conn.send_json(&Reply::Ok { pid });
         }
     }
 
@@ -447,21 +513,23 @@ impl Shim {
         child_link.start()?;
         // If `exec` succeeds, the socket closes without a message. If `exec` fails, the process sends an error.
         child_link.receive()?;
+
         let at = durable::now_nanos();
         self.run.started_at = Some(at);
         durable::write(&self.dir.join(Paths::RUN), &self.run)?;
-        for c in self.conns.values_mut().filter(|c| c.role == Role::Watch) {
-            c.send_json(&Reply::Notice(Notice::Started { at }));
+        for conn in self.conns.values_mut().filter(|conn| conn.role == Role::Watch) {
+            conn.send_json(&Reply::Notice(Notice::Started { at }));
         }
         // Most shims are idle from here on, so release the memory that was only needed during startup.
         memory::give_back();
         Ok(())
     }
 
-    fn exec(&mut self, n: u64, exec: ExecSpec) -> Result<()> {
+    fn exec(&mut self, key: u64, exec: ExecSpec) -> Result<()> {
         if self.run.started_at.is_none() || self.ended.is_some() {
             return Err(Error::conflict("the container is not running"));
         }
+
         let user = {
             let root = rootfs::Root::open(&self.dir.join(Paths::ROOTFS))?;
             rootfs::resolve_user(
@@ -471,17 +539,21 @@ impl Shim {
                 self.plan.privilege,
             )?
         };
+
         let program = Program::for_exec(&self.plan, &exec, user)?;
         let (process, theirs) = super::streams(exec.tty, exec.stdin)?;
         let starting = Some(launch::exec(&self.plan, self.init.pid, &program, theirs)?);
-        self.execs.insert(n, Exec { spec: exec, process, starting });
+        self.execs.insert(key, Exec { spec: exec, process, starting });
         Ok(())
     }
 
-    fn exec_starting(&mut self, n: u64) {
-        let Some(exec) = self.execs.get_mut(&n) else { return };
+    /// Handles a message from an exec process that is starting, and replies to its client once the outcome is known.
+    fn exec_starting(&mut self, key: u64) {
+        let Some(exec) = self.execs.get_mut(&key) else { return };
         let Some(child_link) = &exec.starting else { return };
-        let reply = match child_link.receive() {
+
+        // The process first reports that it is ready. Then its socket closes when `exec` succeeds.
+        let outcome = match child_link.receive() {
             Ok(Some(ready)) => match exec.process.set_ready(ready) {
                 Ok(()) => return,
                 Err(error) => Err(error),
@@ -491,52 +563,61 @@ impl Shim {
             Err(error) => Err(error),
         };
         exec.starting = None;
+
         // The terminal size may have changed since the request arrived.
         if let Some((height, width)) = exec.spec.size {
             exec.process.resize(height, width);
         }
-        let reply = match reply {
+
+        let reply = match outcome {
             Ok(pid) => Reply::Ok { pid },
             Err(error) => {
-                self.execs.remove(&n);
-                if let Some(c) = self.conns.get_mut(&n) {
-                    c.finish = true;
+                self.execs.remove(&key);
+                if let Some(conn) = self.conns.get_mut(&key) {
+                    conn.finish = true;
                 }
                 Reply::Error(error)
             }
         };
-        self.send_reply(n, reply);
+        self.send_reply(key, reply);
         // Reap any children that were skipped while this exec was starting.
         self.reap();
     }
 
-    fn exec_output(&mut self, n: u64, stream: Stream) -> bool {
-        let mut buf = std::mem::take(&mut self.buf);
-        let got = self.execs.get_mut(&n).map_or(0, |e| e.process.read(stream, &mut buf));
-        if got > 0
-            && let Some(c) = self.conns.get_mut(&n)
+    /// Passes an exec process's output to its client. Returns whether there was any.
+    fn forward_exec_output(&mut self, key: u64, stream: Stream) -> bool {
+        let count = self.execs.get_mut(&key).map_or(0, |exec| exec.process.read(stream, &mut self.buf));
+        if count > 0
+            && let Some(conn) = self.conns.get_mut(&key)
         {
-            c.send(if stream == Stream::Stdout { Kind::Data } else { Kind::Err }, &buf[..got]);
+            conn.send(frame_kind(stream), &self.buf[..count]);
         }
-        self.buf = buf;
-        got > 0
+        count > 0
     }
 
-    fn exec_ended(&mut self, n: u64, code: i32) {
-        for s in [Stream::Stdout, Stream::Stderr] {
-            while self.exec_output(n, s) {}
+    fn exec_ended(&mut self, key: u64, code: i32) {
+        for stream in [Stream::Stdout, Stream::Stderr] {
+            while self.forward_exec_output(key, stream) {}
         }
-        let Some(e) = self.execs.remove(&n) else {
+
+        let Some(exec) = self.execs.remove(&key) else {
             return;
         };
-        self.reaped.remove(&e.process.pid);
-        let notice = Reply::Notice(Notice::ExecDied { id: e.spec.id, code });
-        for (id, c) in &mut self.conns {
-            if c.role == Role::Watch || *id == n {
-                c.send_json(&notice);
-                c.finish |= *id == n;
+        self.reaped.remove(&exec.process.pid);
+        let notice = Reply::Notice(Notice::ExecDied { id: exec.spec.id, code });
+        for (id, conn) in &mut self.conns {
+            if conn.role == Role::Watch || *id == key {
+                conn.send_json(&notice);
+                conn.finish |= *id == key;
             }
         }
+    }
+}
+
+fn frame_kind(stream: Stream) -> Kind {
+    match stream {
+        Stream::Stdout => Kind::Data,
+        Stream::Stderr => Kind::Err,
     }
 }
 

@@ -25,6 +25,13 @@ impl Tar {
         self.entry(path, tar::EntryType::Link, target, b"")
     }
 
+    /// Adds a blob of an OCI layout, and returns its descriptor.
+    fn add_blob(&mut self, bytes: &[u8], media_type: &str) -> serde_json::Value {
+        let digest = digest(bytes);
+        *self = std::mem::take(self).file(&format!("blobs/sha256/{digest}"), bytes);
+        serde_json::json!({"mediaType": media_type, "digest": format!("sha256:{digest}"), "size": bytes.len()})
+    }
+
     // Write the header directly, because the tar crate's builder rejects the unsafe names that these tests need.
     fn entry(mut self, path: &str, kind: tar::EntryType, target: &str, content: &[u8]) -> Self {
         let mut h = tar::Header::new_gnu();
@@ -83,26 +90,20 @@ pub fn docker(tag: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec
 
 /// Builds an OCI layout with zstd layers.
 pub fn oci(name: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec<u8> {
-    let config = config(layers, settings);
-    let mut t = Tar::default();
-    let blob = |t: Tar, bytes: &[u8], kind: &str| {
-        let d = digest(bytes);
-        let descriptor = serde_json::json!({"mediaType": kind, "digest": format!("sha256:{d}"), "size": bytes.len()});
-        (t.file(&format!("blobs/sha256/{d}"), bytes), descriptor)
-    };
+    let mut tar = Tar::default();
     let mut descriptors = Vec::new();
-    for l in layers {
-        let packed = ruzstd::encoding::compress_to_vec(l.as_slice(), ruzstd::encoding::CompressionLevel::Fastest);
-        let d;
-        (t, d) = blob(t, &packed, "application/vnd.oci.image.layer.v1.tar+zstd");
-        descriptors.push(d);
+    for layer in layers {
+        let packed = ruzstd::encoding::compress_to_vec(layer.as_slice(), ruzstd::encoding::CompressionLevel::Fastest);
+        descriptors.push(tar.add_blob(&packed, "application/vnd.oci.image.layer.v1.tar+zstd"));
     }
-    let (t, c) = blob(t, &config, "application/vnd.oci.image.config.v1+json");
-    let manifest = serde_json::json!({"schemaVersion": 2, "config": c, "layers": descriptors}).to_string();
-    let (t, mut m) = blob(t, manifest.as_bytes(), "application/vnd.oci.image.manifest.v1+json");
-    m["annotations"] = serde_json::json!({"io.containerd.image.name": name});
-    t.file("oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#)
-        .file("index.json", serde_json::json!({"schemaVersion": 2, "manifests": [m]}).to_string())
+
+    let config = tar.add_blob(&config(layers, settings), "application/vnd.oci.image.config.v1+json");
+    let manifest = serde_json::json!({"schemaVersion": 2, "config": config, "layers": descriptors}).to_string();
+    let mut manifest = tar.add_blob(manifest.as_bytes(), "application/vnd.oci.image.manifest.v1+json");
+    manifest["annotations"] = serde_json::json!({"io.containerd.image.name": name});
+
+    tar.file("oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#)
+        .file("index.json", serde_json::json!({"schemaVersion": 2, "manifests": [manifest]}).to_string())
         .end()
 }
 

@@ -9,6 +9,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::wait::{WaitStatus, wait, waitpid};
 use nix::unistd::{ForkResult, fork, getegid, geteuid, pivot_root};
 
 /// Runs this binary again with `args`, as the root user of a new user namespace, and captures its output. `state` is
@@ -22,7 +23,8 @@ pub fn rootless(args: &[String], state: &Path) -> Child {
 
 /// The entry point when this test binary is re-executed with the `sandbox-init` argument to set up the sandbox.
 pub fn init(args: Vec<String>) -> ExitCode {
-    let (uid, gid) = (geteuid(), getegid());
+    let uid = geteuid();
+    let gid = getegid();
     unshare(
         CloneFlags::CLONE_NEWUSER
             | CloneFlags::CLONE_NEWNS
@@ -35,69 +37,66 @@ pub fn init(args: Vec<String>) -> ExitCode {
     fs::write("/proc/self/setgroups", "deny").unwrap();
     fs::write("/proc/self/uid_map", format!("0 {uid} 1")).unwrap();
     fs::write("/proc/self/gid_map", format!("0 {gid} 1")).unwrap();
-    match unsafe { fork() }.unwrap() {
-        ForkResult::Parent { child } => {
-            let code = match nix::sys::wait::waitpid(child, None).unwrap() {
-                nix::sys::wait::WaitStatus::Exited(_, code) => code,
-                _ => 1,
-            };
-            ExitCode::from(code as u8)
-        }
-        ForkResult::Child => {
-            root();
-            // PID 1 only reaps processes. Its child process runs the tests.
-            match unsafe { fork() }.unwrap() {
-                ForkResult::Child => {
-                    let exe = CString::new("/swarmlab-test").unwrap();
-                    let argv: Vec<CString> =
-                        std::iter::once("runtime".to_owned()).chain(args).map(|a| CString::new(a).unwrap()).collect();
-                    let _ = nix::unistd::execv(&exe, &argv);
-                    unsafe { nix::libc::_exit(99) }
-                }
-                ForkResult::Parent { child } => loop {
-                    match nix::sys::wait::wait() {
-                        Ok(nix::sys::wait::WaitStatus::Exited(pid, code)) if pid == child => unsafe {
-                            nix::libc::_exit(code)
-                        },
-                        Ok(nix::sys::wait::WaitStatus::Signaled(pid, ..)) if pid == child => unsafe {
-                            nix::libc::_exit(1)
-                        },
-                        _ => {}
-                    }
-                },
-            }
-        }
+
+    // Only a child can enter the new PID namespace.
+    let ForkResult::Parent { child } = unsafe { fork() }.unwrap() else { run_as_pid_1(args) };
+    match waitpid(child, None).unwrap() {
+        WaitStatus::Exited(_, code) => ExitCode::from(code as u8),
+        _ => ExitCode::FAILURE,
     }
 }
 
-fn root() {
+/// Runs the tests in a child process, and reaps processes until that child exits.
+fn run_as_pid_1(args: Vec<String>) -> ! {
+    enter_new_root();
+    let ForkResult::Parent { child } = unsafe { fork() }.unwrap() else {
+        let argv: Vec<CString> =
+            std::iter::once("runtime".to_owned()).chain(args).map(|arg| CString::new(arg).unwrap()).collect();
+        let _ = nix::unistd::execv(c"/swarmlab-test", &argv);
+        unsafe { nix::libc::_exit(99) }
+    };
+
+    let code = loop {
+        match wait() {
+            Ok(WaitStatus::Exited(pid, code)) if pid == child => break code,
+            Ok(WaitStatus::Signaled(pid, ..)) if pid == child => break 1,
+            _ => {}
+        }
+    };
+    unsafe { nix::libc::_exit(code) }
+}
+
+fn enter_new_root() {
     let none = None::<&str>;
     let tmpfs = |at: &Path| mount(Some("tmpfs"), at, Some("tmpfs"), MsFlags::empty(), none).unwrap();
     let bind = |from: &Path, to: &Path| mount(Some(from), to, none, MsFlags::MS_BIND | MsFlags::MS_REC, none).unwrap();
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none).unwrap();
+
     // Open the state directory and the test binary now, because the tmpfs that is mounted below will hide their paths.
     let state = std::env::var_os("RUNTIME_TEST_STATE").map(std::path::PathBuf::from).unwrap();
     let exe = fs::File::open(std::env::current_exe().unwrap()).unwrap();
     let state_fd = fs::File::open(&state).unwrap();
     let new = Path::new("/tmp");
     let old_fd = fs::File::open("/").unwrap();
+
     tmpfs(new);
-    for d in ["usr", "etc", "proc", "sys", "dev", "tmp", "run", "state", "var"] {
-        fs::create_dir(new.join(d)).unwrap();
+    for name in ["usr", "etc", "proc", "sys", "dev", "tmp", "run", "state", "var"] {
+        fs::create_dir(new.join(name)).unwrap();
     }
-    for d in ["usr", "etc", "dev"] {
-        bind(&Path::new("/").join(d), &new.join(d));
+    for name in ["usr", "etc", "dev"] {
+        bind(&Path::new("/").join(name), &new.join(name));
     }
-    for d in ["bin", "sbin", "lib", "lib64"] {
-        match fs::read_link(Path::new("/").join(d)) {
-            Ok(t) => std::os::unix::fs::symlink(t, new.join(d)).unwrap(),
-            Err(_) if Path::new("/").join(d).is_dir() => {
-                fs::create_dir(new.join(d)).unwrap();
-                bind(&Path::new("/").join(d), &new.join(d));
+    for name in ["bin", "sbin", "lib", "lib64"] {
+        match fs::read_link(Path::new("/").join(name)) {
+            Ok(target) => std::os::unix::fs::symlink(target, new.join(name)).unwrap(),
+            Err(_) if Path::new("/").join(name).is_dir() => {
+                fs::create_dir(new.join(name)).unwrap();
+                bind(&Path::new("/").join(name), &new.join(name));
             }
             Err(_) => {}
         }
     }
+
     fs::write(new.join("swarmlab-test"), "").unwrap();
     let fd = |f: &fs::File| std::path::PathBuf::from(format!("/proc/self/fd/{}", f.as_raw_fd()));
     bind(&fd(&exe), &new.join("swarmlab-test"));
@@ -105,6 +104,7 @@ fn root() {
     mount(Some("proc"), &new.join("proc"), Some("proc"), MsFlags::empty(), none).unwrap();
     mount(Some("sysfs"), &new.join("sys"), Some("sysfs"), MsFlags::empty(), none).unwrap();
     tmpfs(&new.join("sys/fs/cgroup"));
+
     drop((exe, state_fd, old_fd));
     std::env::set_current_dir(new).unwrap();
     pivot_root(".", ".").unwrap();

@@ -105,15 +105,10 @@ pub async fn within<T>(f: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(60), f).await.expect("timed out after one minute")
 }
 
+/// Runs the selected cases as root, if possible, and again in a copy of this process inside a user namespace.
 pub fn run(args: Vec<String>) -> ExitCode {
-    let inside = args.iter().any(|a| a == "rootless-inside");
-    let filters: Vec<&String> = args.iter().filter(|a| !a.starts_with('-') && *a != "rootless-inside").collect();
-    let has = |flag: &str| args.iter().any(|a| a == flag);
-    let matches = |name: &str, filter: &str| if has("--exact") { name == filter } else { name.contains(filter) };
-    // The benchmark only runs when it is selected by name.
-    let chosen = |name: &str| {
-        (filters.is_empty() && name != "measure") || filters.iter().any(|filter| matches(name, filter.as_str()))
-    };
+    let has = |flag: &str| args.iter().any(|arg| arg == flag);
+    let inside = has("rootless-inside");
     if has("--list") {
         // `cargo nextest` lists ignored tests separately, and runs each test in its own process.
         for (name, _) in crate::cases::ALL.iter().filter(|(name, _)| has("--ignored") == (*name == "measure")) {
@@ -132,33 +127,11 @@ pub fn run(args: Vec<String>) -> ExitCode {
         let again: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
         crate::sandbox::rootless(&again, state.path())
     });
-    let mut failed = 0;
-    let mut count = 0;
-    if root || inside {
-        let base = if inside { PathBuf::from("/state") } else { std::env::temp_dir() };
-        for (name, case) in crate::cases::ALL.iter().filter(|(n, _)| chosen(n)) {
-            let mode = if inside { "rootless" } else { "root" };
-            let started = Instant::now();
-            let dir = tempfile::tempdir_in(&base).unwrap();
-            let result = std::panic::catch_unwind(|| one(dir.path(), inside, *case));
-            count += 1;
-            let ok = result.is_ok();
-            println!("test {mode}::{name} ... {} ({:?})", if ok { "ok" } else { "FAILED" }, started.elapsed());
-            if !ok {
-                failed += 1;
-                // Keep the state directory for debugging.
-                println!("state kept in {}", dir.keep().display());
-            }
-        }
-        if !inside {
-            remove_group(&format!("swarmlab-test/{}", std::process::id()));
-        }
-    }
-    println!(
-        "\ntest result: {}. {} passed; {failed} failed\n",
-        if failed == 0 { "ok" } else { "FAILED" },
-        count - failed
-    );
+    let passed = if root || inside { run_cases(&args, inside) } else { Vec::new() };
+    let failed = passed.iter().filter(|passed| !**passed).count();
+    let verdict = if failed == 0 { "ok" } else { "FAILED" };
+    println!("\ntest result: {verdict}. {} passed; {failed} failed\n", passed.len() - failed);
+
     let mut code = i32::from(failed > 0);
     if let Some(rootless) = rootless {
         let output = rootless.wait_with_output().unwrap();
@@ -169,7 +142,41 @@ pub fn run(args: Vec<String>) -> ExitCode {
     ExitCode::from(code as u8)
 }
 
-fn one(dir: &Path, rootless: bool, case: fn(Lab) -> Pin<Box<dyn Future<Output = Lab>>>) {
+fn is_selected(name: &str, args: &[String]) -> bool {
+    let filters: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-') && *arg != "rootless-inside").collect();
+    if filters.is_empty() {
+        // The benchmark only runs when it is selected by name.
+        return name != "measure";
+    }
+    let exact = args.iter().any(|arg| arg == "--exact");
+    filters.into_iter().any(|filter| if exact { name == filter } else { name.contains(filter) })
+}
+
+/// Runs the selected cases, and returns for each whether it passed.
+fn run_cases(args: &[String], rootless: bool) -> Vec<bool> {
+    let base = if rootless { PathBuf::from("/state") } else { std::env::temp_dir() };
+    let mode = if rootless { "rootless" } else { "root" };
+
+    let mut results = Vec::new();
+    for (name, case) in crate::cases::ALL.iter().filter(|(name, _)| is_selected(name, args)) {
+        let started = Instant::now();
+        let dir = tempfile::tempdir_in(&base).unwrap();
+        let passed = std::panic::catch_unwind(|| run_case(dir.path(), rootless, *case)).is_ok();
+        println!("test {mode}::{name} ... {} ({:?})", if passed { "ok" } else { "FAILED" }, started.elapsed());
+        if !passed {
+            // Keep the state directory for debugging.
+            println!("state kept in {}", dir.keep().display());
+        }
+        results.push(passed);
+    }
+
+    if !rootless {
+        remove_group(&format!("swarmlab-test/{}", std::process::id()));
+    }
+    results
+}
+
+fn run_case(dir: &Path, rootless: bool, case: fn(Lab) -> Pin<Box<dyn Future<Output = Lab>>>) {
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     rt.block_on(async {
         let lab = open(dir, rootless).await;

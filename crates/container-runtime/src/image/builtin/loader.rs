@@ -25,8 +25,10 @@ pub fn libraries() -> &'static BTreeMap<String, PathBuf> {
 /// Returns the command that runs the binary in a container.
 pub fn command() -> Vec<String> {
     let linker = libraries().keys().find(|name| name.rsplit('/').next().is_some_and(|name| name.starts_with("ld")));
-    let linker = linker.map(|linker| [linker.clone(), "--library-path".to_owned(), DIR.to_owned()]);
-    linker.into_iter().flatten().chain([EXE.to_owned()]).collect()
+    match linker {
+        Some(linker) => vec![linker.clone(), "--library-path".to_owned(), DIR.to_owned(), EXE.to_owned()],
+        None => vec![EXE.to_owned()],
+    }
 }
 
 /// Returns the shared libraries listed in `/proc/PID/maps`.
@@ -44,11 +46,16 @@ fn names(file: PathBuf) -> Vec<(String, PathBuf)> {
     let file_name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let stem = file_name.split(['.', '-']).next().unwrap_or_default();
     let siblings = file.parent().and_then(|folder| fs::read_dir(folder).ok()).into_iter().flatten().flatten();
-    let links = siblings.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    let links = links.filter(|name| name.starts_with(stem) && name.contains(".so"));
-    let same = |name: &String| file.parent().is_some_and(|folder| resolves_to(&folder.join(name), &file));
-    let all = links.filter(same).chain([file_name.clone()]).map(|name| (format!("{DIR}/{name}"), file.clone()));
-    all.collect()
+
+    let mut names = Vec::new();
+    for sibling in siblings {
+        let name = sibling.file_name().to_string_lossy().into_owned();
+        if name.starts_with(stem) && name.contains(".so") && resolves_to(&file.with_file_name(&name), &file) {
+            names.push(name);
+        }
+    }
+    names.push(file_name);
+    names.into_iter().map(|name| (format!("{DIR}/{name}"), file.clone())).collect()
 }
 
 fn resolves_to(link: &Path, file: &Path) -> bool {

@@ -161,51 +161,72 @@ pub fn exported(diff_id: &str) -> Result<Vec<(&'static str, String)>> {
     Ok(ALL.iter().map(|b| (b.name, image(b, &layer).config_json)).collect())
 }
 
-fn image(b: &Builtin, layer: &Layer) -> Image {
-    let (entrypoint, cmd): (Vec<&str>, Vec<&str>) =
-        (b.program.map_or(vec![], |program| vec![EXE, "lab-image", program]), b.args.to_vec());
+/// Returns the `config` section of a built-in image's configuration file.
+fn container_defaults(builtin: &Builtin) -> serde_json::Value {
+    let entrypoint = builtin.program.map_or(vec![], |program| vec![EXE, "lab-image", program]);
     let mut config = json!({
         "Env": [crate::program::DEFAULT_PATH.replacen('=', &format!("={APPLETS_DIR}:"), 1)],
         "Entrypoint": entrypoint,
-        "Cmd": cmd,
+        "Cmd": builtin.args,
         "WorkingDir": "/",
-        "Labels": {"org.opencontainers.image.title": b.name, "org.opencontainers.image.description": b.description},
+        "Labels": {
+            "org.opencontainers.image.title": builtin.name,
+            "org.opencontainers.image.description": builtin.description,
+        },
     });
-    if let Some(port) = b.port {
+
+    if let Some(port) = builtin.port {
         config["ExposedPorts"] = json!({format!("{port}/tcp"): {}});
     }
-    if b.program.is_some() {
+    if builtin.program.is_some() {
         config["StopSignal"] = "SIGTERM".into();
     }
-    if b.name.starts_with("swarmlab/registry") {
+    if builtin.name.starts_with("swarmlab/registry") {
         // As with Docker's registry image, pushed images are stored in an anonymous volume unless the user mounts
         // another volume there.
         config["Volumes"] = json!({ "/var/lib/registry": {} });
     }
-    if let Some(test) = b.healthy {
-        // Probe often, so that learners don't wait: a container becomes healthy immediately, or unhealthy after about
-        // three seconds. Versions 1.0 and 2.0 of the web image never become unhealthy, so they are probed less often.
-        // Most labs run many replicas of these versions, and probing each replica every second would use more CPU than
-        // the rest of the lab.
-        let (period, interval, later) = match b.name.rsplit_once(':') {
-            Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
-            Some((_, "slow")) => (10_000, 500, 1000),
-            Some((_, "unhealthy")) => (0, 0, 1000),
-            _ => (500, 100, 1000),
-        };
-        let ns = |ms: i64| ms * 1_000_000;
-        config["Healthcheck"] = json!({"Test": test, "Interval": ns(later), "Timeout": ns(2000), "Retries": 3,
-            "StartPeriod": ns(period), "StartInterval": ns(interval)});
+    if let Some(test) = builtin.healthy {
+        config["Healthcheck"] = healthcheck(builtin.name, test);
     }
+    config
+}
+
+fn healthcheck(image_name: &str, test: &[&str]) -> serde_json::Value {
+    // Probe often, so that learners don't wait: a container becomes healthy immediately, or unhealthy after about
+    // three seconds. Versions 1.0 and 2.0 of the web image never become unhealthy, so they are probed less often.
+    // Most labs run many replicas of these versions, and probing each replica every second would use more CPU than
+    // the rest of the lab.
+    let (start_period_ms, start_interval_ms, interval_ms) = match image_name.rsplit_once(':') {
+        Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
+        Some((_, "slow")) => (10_000, 500, 1000),
+        Some((_, "unhealthy")) => (0, 0, 1000),
+        _ => (500, 100, 1000),
+    };
+
+    let nanos = |ms: i64| ms * 1_000_000;
+    json!({
+        "Test": test,
+        "Interval": nanos(interval_ms),
+        "Timeout": nanos(2000),
+        "Retries": 3,
+        "StartPeriod": nanos(start_period_ms),
+        "StartInterval": nanos(start_interval_ms),
+    })
+}
+
+fn image(builtin: &Builtin, layer: &Layer) -> Image {
+    let created_by = format!("swarmlab built-in: {}", builtin.description);
     let file = json!({
         "created": "2026-01-01T00:00:00Z",
         "architecture": crate::image::architecture(),
         "os": "linux",
         "author": "swarmlab",
-        "config": config,
+        "config": container_defaults(builtin),
         "rootfs": {"type": "layers", "diff_ids": [layer.diff_id]},
-        "history": [{"created": "2026-01-01T00:00:00Z", "created_by": format!("swarmlab built-in: {}", b.description)}],
+        "history": [{"created": "2026-01-01T00:00:00Z", "created_by": created_by}],
     });
+
     let text = file.to_string();
     Image {
         id: format!("sha256:{}", crate::id::hex(&Sha256::digest(&text))),
@@ -230,25 +251,6 @@ const GROUP: &str = "root:x:0:\ntty:x:5:\nnogroup:x:65534:\n";
 /// same digests everywhere. Machine-specific files are added by [`add_machine_files`].
 pub(crate) fn skeleton() -> Vec<u8> {
     let mut tar = Vec::new();
-    let mut entry = |kind: EntryType, path: &str, mode: u32, target: &str, content: &str| {
-        let mut header = Header::new_ustar();
-        header.set_entry_type(kind);
-        // Ignore errors, because these paths are short constants that fit in a tar header. A path that didn't fit would
-        // be missing from the layer, and the container tests would fail.
-        let _ = header.set_path(path).and_then(|()| match target {
-            "" => Ok(()),
-            target => header.set_link_name(target),
-        });
-        header.set_mode(mode);
-        header.set_uid(0);
-        header.set_gid(0);
-        header.set_mtime(CREATED_AT);
-        header.set_size(content.len() as u64);
-        header.set_cksum();
-        tar.extend_from_slice(header.as_bytes());
-        tar.extend_from_slice(content.as_bytes());
-        tar.resize(tar.len().next_multiple_of(512), 0);
-    };
     let applets = APPLETS_DIR.trim_start_matches('/');
     for path in [
         "usr",
@@ -267,15 +269,18 @@ pub(crate) fn skeleton() -> Vec<u8> {
         "var",
         "var/log",
     ] {
-        entry(EntryType::Directory, path, 0o755, "", "");
+        append_entry(&mut tar, EntryType::Directory, path, 0o755, "", "");
     }
+
     for path in ["tmp", "var/tmp"] {
-        entry(EntryType::Directory, path, 0o1777, "", "");
+        append_entry(&mut tar, EntryType::Directory, path, 0o1777, "", "");
     }
-    entry(EntryType::Symlink, "var/run", 0o777, "../run", "");
+
+    append_entry(&mut tar, EntryType::Symlink, "var/run", 0o777, "../run", "");
     for name in APPLETS {
-        entry(EntryType::Symlink, &format!("{applets}/{name}"), 0o777, EXE, "");
+        append_entry(&mut tar, EntryType::Symlink, &format!("{applets}/{name}"), 0o777, EXE, "");
     }
+
     for (path, text) in [
         ("etc/passwd", PASSWD),
         ("etc/group", GROUP),
@@ -285,23 +290,47 @@ pub(crate) fn skeleton() -> Vec<u8> {
             "ID=swarmlab\nNAME=\"swarmlab tools\"\nPRETTY_NAME=\"swarmlab tools (the machine's own /usr)\"\n",
         ),
     ] {
-        entry(EntryType::Regular, path, 0o644, "", text);
+        append_entry(&mut tar, EntryType::Regular, path, 0o644, "", text);
     }
+
+    // Two blocks of zeros end the archive.
     tar.resize(tar.len() + 1024, 0);
     tar
+}
+
+fn append_entry(tar: &mut Vec<u8>, kind: EntryType, path: &str, mode: u32, link_target: &str, content: &str) {
+    let mut header = Header::new_ustar();
+    header.set_entry_type(kind);
+    // Ignore errors, because these paths are short constants that fit in a tar header. A path that didn't fit would
+    // be missing from the layer, and the container tests would fail.
+    let _ = header.set_path(path);
+    if !link_target.is_empty() {
+        let _ = header.set_link_name(link_target);
+    }
+    header.set_mode(mode);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(CREATED_AT);
+    header.set_size(content.len() as u64);
+    header.set_cksum();
+
+    tar.extend_from_slice(header.as_bytes());
+    tar.extend_from_slice(content.as_bytes());
+    tar.resize(tar.len().next_multiple_of(512), 0);
 }
 
 /// Adds the machine-specific links and mount points to the extracted base layer.
 pub(crate) fn add_machine_files(dir: &Path) -> std::io::Result<()> {
     // Mirror the machine's layout. If the directory is a symlink into `/usr` on the machine, create the same symlink.
     // Otherwise, create a mount point.
-    for d in ["bin", "sbin", "lib", "lib64", "lib32", "libx32"] {
-        match fs::read_link(Path::new("/").join(d)) {
-            Ok(target) => drop(symlink(target, dir.join(d))),
-            Err(_) if Path::new("/").join(d).is_dir() => fs::create_dir_all(dir.join(d))?,
+    for name in ["bin", "sbin", "lib", "lib64", "lib32", "libx32"] {
+        match fs::read_link(Path::new("/").join(name)) {
+            Ok(target) => drop(symlink(target, dir.join(name))),
+            Err(_) if Path::new("/").join(name).is_dir() => fs::create_dir_all(dir.join(name))?,
             Err(_) => {}
         }
     }
+
     // Create the mount points once here, instead of in every container's writable layer.
     for bind in machine_binds() {
         let at = dir.join(bind.trim_start_matches('/'));
@@ -325,6 +354,7 @@ pub(crate) fn machine_binds() -> Vec<&'static str> {
             .into_iter()
             .filter(real_dir)
             .collect();
+
     // From `/etc`, mount only the files that the programs in `/usr` need. None of these files identifies the machine's
     // users.
     let etc = [

@@ -50,7 +50,7 @@ pub(super) fn run_init(
     shim: &ToShim,
 ) -> Result<Infallible> {
     detach_from_shim(plan, &streams, shim)?;
-    name(plan)?;
+    set_host_and_domain_name(plan)?;
     match &plan.network_path {
         Some(path) => {
             let what = || "failed to join the other container's network".to_owned();
@@ -61,12 +61,14 @@ pub(super) fn run_init(
         }
         None => {}
     }
+
     let root = root::build(plan, dir)?;
     let terminal = program.tty.then(|| Terminal::open(&root, program.size)).transpose()?;
     if let Some(terminal) = &terminal {
         root::console(&root, &terminal.slave)?;
     }
     root::enter(plan, root)?;
+
     let path = prepare_exec(plan, program, streams, terminal, shim)?;
     shim.wait_for_start()?;
     start_program::exec_program(program, &path)
@@ -91,7 +93,7 @@ fn detach_from_shim(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()>
     close_all_but(&stream_fds.chain([0, 1, 2, shim.as_raw_fd()]).collect::<Vec<_>>());
     setsid().context(|| "failed to start a new session".into())?;
     umask(Mode::from_bits_truncate(0o022));
-    plan.ulimits.iter().try_for_each(limit)
+    plan.ulimits.iter().try_for_each(set_ulimit)
 }
 
 /// Asks the kernel to kill this process if the shim dies. Without the shim, nothing would reap the process, log its
@@ -100,7 +102,7 @@ fn die_with_shim() {
     let _ = prctl::set_pdeathsig(Signal::SIGKILL);
 }
 
-fn name(plan: &Plan) -> Result<()> {
+fn set_host_and_domain_name(plan: &Plan) -> Result<()> {
     sethostname(&plan.hostname).context(|| format!("failed to set the host name {}", plan.hostname))?;
     let Some(domain) = &plan.domainname else { return Ok(()) };
     // SAFETY: the string outlives the call, and its length is passed with it.
@@ -122,7 +124,7 @@ fn loopback_up() -> nix::Result<()> {
     unsafe { set_flags(any.as_raw_fd(), &request) }.map(drop)
 }
 
-fn limit(wanted: &Ulimit) -> Result<()> {
+fn set_ulimit(wanted: &Ulimit) -> Result<()> {
     let resource = match wanted.name.to_ascii_lowercase().as_str() {
         "as" => Resource::RLIMIT_AS,
         "core" => Resource::RLIMIT_CORE,
@@ -142,6 +144,7 @@ fn limit(wanted: &Ulimit) -> Result<()> {
         "stack" => Resource::RLIMIT_STACK,
         other => return Err(Error::invalid(format!("invalid ulimit type: {other}"))),
     };
+
     let value = |limit: i64| libc::rlim_t::try_from(limit).unwrap_or(libc::RLIM_INFINITY);
     let what = || format!("failed to set the limit {} to {}:{}", wanted.name, wanted.soft, wanted.hard);
     match setrlimit(resource, value(wanted.soft), value(wanted.hard)) {
@@ -162,40 +165,15 @@ fn prepare_exec(
     terminal: Option<Terminal>,
     shim: &ToShim,
 ) -> Result<CString> {
-    // Make the program's user the owner of the streams, because programs also open them by path. For example, many
-    // images link their log files to `/dev/stdout`.
-    let chown_to_user = |stream: &OwnedFd| {
-        let _ = nix::unistd::fchown(stream, Some(Uid::from_raw(program.user.uid)), None);
-    };
-    let master = match terminal {
-        Some(terminal) => {
-            terminal.control()?;
-            let slave = &terminal.slave;
-            chown_to_user(slave);
-            redirect_stdio(Some(slave), Some(slave), Some(slave))?;
-            Some(terminal.master)
-        }
-        None => {
-            // Skip streams that aren't pipes. Such a stream is `/dev/null`, whose owner must not change because the
-            // whole machine shares it.
-            let is_pipe =
-                |stream: &&OwnedFd| fstat(stream).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFIFO);
-            [&streams.stdin, &streams.stdout, &streams.stderr]
-                .into_iter()
-                .flatten()
-                .filter(is_pipe)
-                .for_each(chown_to_user);
-            redirect_stdio(streams.stdin.as_ref(), streams.stdout.as_ref(), streams.stderr.as_ref())?;
-            None
-        }
-    };
-    drop(streams);
+    let master = connect_streams(streams, terminal, Uid::from_raw(program.user.uid))?;
+
     let chdir_result = chdir(&*program.cwd);
     if program.seccomp {
         crate::seccomp::confine(program.caps)
             .map_err(|error| Error::internal(format!("failed to install the container's seccomp filter: {error}")))?;
     }
     become_user(plan, program)?;
+
     // If `chdir` failed for the root user, try again as the program's user, who may have access to a directory that the
     // root user can't enter.
     if chdir_result.is_err()
@@ -206,9 +184,33 @@ fn prepare_exec(
         let kind = if errno == Errno::EACCES { Kind::CommandNotExecutable } else { Kind::CommandNotFound };
         return Err(Error::new(kind, message));
     }
+
     let path = start_program::find(program)?;
     shim.ready(master.as_ref())?;
     Ok(path)
+}
+
+/// Makes the terminal, or else `streams`, this process's standard streams. Returns the terminal's master end.
+///
+/// The program's user becomes the `owner` of the streams, because programs also open them by path. For example, many
+/// images link their log files to `/dev/stdout`.
+fn connect_streams(streams: Streams, terminal: Option<Terminal>, owner: Uid) -> Result<Option<OwnedFd>> {
+    if let Some(terminal) = terminal {
+        terminal.control()?;
+        let slave = &terminal.slave;
+        let _ = nix::unistd::fchown(slave, Some(owner), None);
+        redirect_stdio(Some(slave), Some(slave), Some(slave))?;
+        return Ok(Some(terminal.master));
+    }
+
+    for stream in [&streams.stdin, &streams.stdout, &streams.stderr].into_iter().flatten() {
+        // A stream that isn't a pipe is `/dev/null`, whose owner must not change because the whole machine shares it.
+        if fstat(stream).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFIFO) {
+            let _ = nix::unistd::fchown(stream, Some(owner), None);
+        }
+    }
+    redirect_stdio(streams.stdin.as_ref(), streams.stdout.as_ref(), streams.stderr.as_ref())?;
+    Ok(None)
 }
 
 fn redirect_stdio(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Option<&OwnedFd>) -> Result<()> {
@@ -226,9 +228,12 @@ fn become_user(plan: &Plan, program: &Program) -> Result<()> {
         let groups: Vec<Gid> = user.groups.iter().map(|group| Gid::from_raw(*group)).collect();
         setgroups(&groups).context(what)?;
     }
-    let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
+
+    let uid = Uid::from_raw(user.uid);
+    let gid = Gid::from_raw(user.gid);
     setresgid(gid, gid, gid).context(what)?;
     setresuid(uid, uid, uid).context(what)?;
+
     // Only the root user's capabilities need restricting. For any other user, the kernel has already cleared all
     // capabilities during the switch to that user.
     if uid.is_root() {

@@ -76,6 +76,7 @@ pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
     builtin_mounts(plan, &root)?;
     configured_mounts(plan, &root)?;
     etc_files(plan, dir, &root)?;
+
     for (name, value) in &plan.sysctls {
         let file = root.open_at(&format!("/proc/sys/{}", name.replace('.', "/")), OFlag::O_WRONLY).map(File::from);
         let written = file.map_err(Into::into).and_then(|mut file| file.write_all(value.as_bytes()));
@@ -90,7 +91,7 @@ pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
 
 /// Mounts the init process's terminal at `/dev/console`.
 pub(super) fn console(root: &Root, terminal: &OwnedFd) -> Result<()> {
-    put(root, "/dev/console", Tree::copy_of(terminal))
+    mount_at(root, "/dev/console", Tree::copy_of(terminal))
 }
 
 /// Makes the directory `root` this process's `/`, and detaches the old root filesystem.
@@ -111,7 +112,7 @@ fn no_devices(plan: &Plan) -> u64 {
     if plan.privileged { 0 } else { MOUNT_ATTR_NODEV }
 }
 
-fn put(root: &Root, target: &str, tree: nix::Result<Tree>) -> Result<()> {
+fn mount_at(root: &Root, target: &str, tree: nix::Result<Tree>) -> Result<()> {
     let what = || format!("failed to mount {target} in the container");
     let tree = tree.context(what)?;
     let at = root.mount_point(target, tree.is_dir().context(what)?)?;
@@ -119,31 +120,29 @@ fn put(root: &Root, target: &str, tree: nix::Result<Tree>) -> Result<()> {
 }
 
 fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
-    let fresh = |target: &str, kind: &CStr, options: &[(&CStr, &str)], attributes: u64| {
-        put(root, target, Tree::new(kind, options, attributes))
-    };
-    let dev = MOUNT_ATTR_NOSUID | MOUNT_ATTR_STRICTATIME | no_devices(plan);
-    fresh("/proc", c"proc", &[], DATA | atime_attributes(c"/proc"))?;
-    fresh("/dev", c"tmpfs", &[(c"mode", "755"), (c"size", "65536k")], dev)?;
-    let mut terminals = vec![(c"ptmxmode", "0666"), (c"mode", "0620")];
+    mount_at(root, "/proc", Tree::new(c"proc", &[], DATA | atime_attributes(c"/proc")))?;
+    let dev_attributes = MOUNT_ATTR_NOSUID | MOUNT_ATTR_STRICTATIME | no_devices(plan);
+    mount_at(root, "/dev", Tree::new(c"tmpfs", &[(c"mode", "755"), (c"size", "65536k")], dev_attributes))?;
+
+    let mut pts_options = vec![(c"ptmxmode", "0666"), (c"mode", "0620")];
     // The `tty` group only exists if the user namespace maps more than one ID.
     if plan.privilege.has_users() {
-        terminals.push((c"gid", "5"));
+        pts_options.push((c"gid", "5"));
     }
-    fresh("/dev/pts", c"devpts", &terminals, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC)?;
-    let sys = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
-    if plan.network == Network::Host && plan.privilege.is_confined() {
+    mount_at(root, "/dev/pts", Tree::new(c"devpts", &pts_options, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC))?;
+
+    let sys = if plan.network == Network::Host && plan.privilege.is_confined() {
         // The kernel only allows a new sysfs mount if the process's user namespace owns its network namespace. That
         // isn't the case here, so bind-mount the existing `/sys` instead.
-        let host_sys = Tree::copy(Path::new("/sys"));
-        let restricted =
-            host_sys.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
-        put(root, "/sys", restricted)?;
+        Tree::copy_restricted(Path::new("/sys"), DATA | MOUNT_ATTR_RDONLY, Reach::Below)
     } else {
-        fresh("/sys", c"sysfs", &[], sys | atime_attributes(c"/sys"))?;
-    }
-    fresh("/dev/mqueue", c"mqueue", &[], DATA)?;
-    fresh("/dev/shm", c"tmpfs", &[(c"mode", "1777"), (c"size", &plan.shm_size.to_string())], DATA)
+        let attributes = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
+        Tree::new(c"sysfs", &[], attributes | atime_attributes(c"/sys"))
+    };
+    mount_at(root, "/sys", sys)?;
+
+    mount_at(root, "/dev/mqueue", Tree::new(c"mqueue", &[], DATA))?;
+    mount_at(root, "/dev/shm", Tree::new(c"tmpfs", &[(c"mode", "1777"), (c"size", &plan.shm_size.to_string())], DATA))
 }
 
 /// Shows the container its own cgroups, read-only. Java, Node.js and Go size their heaps and thread pools from them.
@@ -155,7 +154,7 @@ fn own_cgroups(plan: &Plan, root: &Root) -> Result<()> {
     }
 
     let what = || format!("failed to set up {} in the container", cgroup::ROOT);
-    put(root, cgroup::ROOT, Tree::new(c"tmpfs", &[(c"mode", "755")], DATA))?;
+    mount_at(root, cgroup::ROOT, Tree::new(c"tmpfs", &[(c"mode", "755")], DATA))?;
     let top = root.mount_point(cgroup::ROOT, true)?;
     for hierarchy in cgroup::hierarchies() {
         bind(plan, root, &hierarchy.to_string_lossy(), &hierarchy.join(group), true)?;
@@ -172,7 +171,7 @@ fn own_cgroups(plan: &Plan, root: &Root) -> Result<()> {
 fn devices(root: &Root) -> Result<()> {
     for name in DEVICES {
         let path = format!("/dev/{name}");
-        put(root, &path, Tree::copy(Path::new(&path)))?;
+        mount_at(root, &path, Tree::copy(Path::new(&path)))?;
     }
     let folder = root.mount_point("/dev", true)?;
     for (name, target) in LINKS {
@@ -187,12 +186,13 @@ fn bind(plan: &Plan, root: &Root, target: &str, source: &Path, read_only: bool) 
         Err(Errno::ENOENT) => return Err(rootfs::no_such_source(source)),
         tree => tree.context(what)?,
     };
+
     let mut attributes = if tree.is_device().context(what)? { 0 } else { no_devices(plan) };
     if read_only {
         attributes |= MOUNT_ATTR_RDONLY;
     }
     restrict(&tree, attributes, plan.reach_of(target)).context(what)?;
-    put(root, target, Ok(tree))
+    mount_at(root, target, Ok(tree))
 }
 
 /// Mounts the swarmlab binary and its libraries if needed. For built-in images, also mounts the machine's `/usr` and
@@ -257,7 +257,7 @@ fn tmpfs(plan: &Plan, root: &Root, mount: &Mount, size: Option<u64>, mode: Optio
     let parameters: Vec<(&CStr, &str)> = names.iter().map(CString::as_c_str).zip(values).collect();
     let tree = Tree::new(c"tmpfs", &parameters, attributes)
         .context(|| format!("failed to mount a tmpfs at {} with the options {:?}", mount.target, options.parameters))?;
-    put(root, &mount.target, Ok(tree))
+    mount_at(root, &mount.target, Ok(tree))
 }
 
 /// Opens each of `paths`, skipping those that this kernel doesn't provide.
@@ -274,6 +274,7 @@ fn mask_paths(root: &Root) -> Result<()> {
             Tree::copy(Path::new("/dev/null")).and_then(|null| null.attach(mount_point)).context(what)?;
             continue;
         }
+
         let cover = match &empty {
             Some(first) => Tree::copy_of(first),
             None => Tree::new(c"tmpfs", &[(c"size", "0")], DATA | MOUNT_ATTR_RDONLY),
@@ -288,9 +289,10 @@ fn mask_paths(root: &Root) -> Result<()> {
 /// Makes the paths that configure the kernel read-only.
 fn make_paths_read_only(root: &Root) -> Result<()> {
     for (path, mount_point) in present(root, &READ_ONLY) {
-        let frozen = Tree::copy_of(&mount_point)
-            .and_then(|copy| restrict(&copy, MOUNT_ATTR_RDONLY, Reach::Below).and_then(|()| copy.attach(mount_point)));
-        frozen.context(|| format!("failed to make {path} read-only in the container"))?;
+        let what = || format!("failed to make {path} read-only in the container");
+        let copy = Tree::copy_of(&mount_point).context(what)?;
+        restrict(&copy, MOUNT_ATTR_RDONLY, Reach::Below).context(what)?;
+        copy.attach(mount_point).context(what)?;
     }
     Ok(())
 }

@@ -44,23 +44,27 @@ fn default_signals() {
 /// directory.
 pub(super) fn find(program: &Program) -> Result<CString> {
     let name = program.args.first().map_or("", |name| name);
-    let found =
-        |path: PathBuf| CString::new(path.into_os_string().into_vec()).map_err(|_| exec_error(name, Errno::ENOENT));
-    if name.contains('/') {
-        return match check(Path::new(name)) {
-            Ok(()) => found(name.into()),
-            Err(Errno::ENOENT) => {
-                let message = format!("exec: \"{name}\": stat {name}: no such file or directory");
-                Err(Error::new(Kind::CommandNotFound, message))
-            }
-            Err(other) => Err(exec_error(name, other)),
-        };
+    let path = if name.contains('/') { check_explicit_path(name)? } else { search_path(name, program.path())? };
+    CString::new(path.into_os_string().into_vec()).map_err(|_| exec_error(name, Errno::ENOENT))
+}
+
+fn check_explicit_path(name: &str) -> Result<PathBuf> {
+    match check(Path::new(name)) {
+        Ok(()) => Ok(name.into()),
+        Err(Errno::ENOENT) => {
+            let message = format!("exec: \"{name}\": stat {name}: no such file or directory");
+            Err(Error::new(Kind::CommandNotFound, message))
+        }
+        Err(other) => Err(exec_error(name, other)),
     }
+}
+
+fn search_path(name: &str, folders: &str) -> Result<PathBuf> {
     let mut denied = false;
-    for folder in program.path().split(':').filter(|_| !name.is_empty()) {
+    for folder in folders.split(':').filter(|_| !name.is_empty()) {
         let path = Path::new(if folder.is_empty() { "." } else { folder }).join(name);
         match check(&path) {
-            Ok(()) => return found(path),
+            Ok(()) => return Ok(path),
             Err(errno) => denied |= errno == Errno::EACCES,
         }
     }

@@ -30,10 +30,12 @@ impl Terminal {
         // SAFETY: `unlocked` outlives the call.
         let done = unsafe { libc::ioctl(master.as_raw_fd(), libc::TIOCSPTLCK as _, &raw const unlocked) };
         Errno::result(done).context(what)?;
+
         let flags = (flags | OFlag::O_CLOEXEC).bits();
         // SAFETY: this call takes no pointers.
         let slave = unsafe { libc::ioctl(master.as_raw_fd(), libc::TIOCGPTPEER as _, flags) };
         let slave = descriptor::from_syscall(slave.into()).context(what)?;
+
         if let Some((ws_row, ws_col)) = size {
             let size = Winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 };
             // SAFETY: `size` outlives the call.

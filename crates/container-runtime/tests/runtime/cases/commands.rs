@@ -7,10 +7,10 @@ use crate::support::*;
 
 pub async fn the_images_have_their_own_network_commands_first_on_the_path(lab: Lab) -> Lab {
     for image in ["swarmlab/tools:1.0", "swarmlab/web:1.0"] {
-        let mut c = sh("for c in curl nc nslookup ping; do command -v $c; done; ls -l /.swarmlab/applets/ping");
-        c.image = image.into();
-        c.entrypoint = Some(vec![]);
-        let (code, out) = lab.run(c).await;
+        let mut config = sh("for c in curl nc nslookup ping; do command -v $c; done; ls -l /.swarmlab/applets/ping");
+        config.image = image.into();
+        config.entrypoint = Some(vec![]);
+        let (code, out) = lab.run(config).await;
         assert_eq!(code, 0, "{out}");
         assert!(
             out.starts_with(
@@ -24,12 +24,13 @@ pub async fn the_images_have_their_own_network_commands_first_on_the_path(lab: L
 }
 
 pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab) -> Lab {
-    let mut c = ContainerConfig { image: "swarmlab/web:2.0".into(), ..Default::default() };
-    c.hostname = Some("web-1".into());
-    let id = lab.create(c).await;
+    let mut config = ContainerConfig { image: "swarmlab/web:2.0".into(), ..Default::default() };
+    config.hostname = Some("web-1".into());
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     let mut state = lab.runtime.watch(&id).unwrap();
     within(state.wait_for(|s| s.health.as_ref().is_some_and(|h| h.status == HealthStatus::Healthy))).await.unwrap();
+
     let (code, out) = lab.exec(&id, "curl -s localhost").await;
     assert!(code == 0 && out.contains("version: 2.0\nhostname: web-1\n"), "{code} {out}");
     let run = async |line: &str| lab.exec(&id, line).await;
@@ -41,6 +42,7 @@ pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab
         run("curl -s -o /dev/null -o /dev/null -w '%{http_code}' localhost/nope localhost/").await,
         (0, "404200".into())
     );
+
     assert_eq!(
         run("curl -fsS localhost/nope").await,
         (22, "curl: (22) The requested URL returned error: 404\n".into())
@@ -51,6 +53,7 @@ pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab
         (7, "curl: (7) Failed to connect to localhost port 81: Connection refused\n".into())
     );
     assert_eq!(run("curl nowhere.").await, (6, "curl: (6) Could not resolve host: nowhere.\n".into()));
+
     // The server also answers over UDP.
     let (code, out) = run("echo | nc -u -W 1 127.0.0.1 80").await;
     assert!(code == 0 && out.contains("client: 127.0.0.1\n") && out.contains("version: 2.0\n"), "{code} {out}");
@@ -58,6 +61,7 @@ pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab
         run("echo | nc -u 127.0.0.1 81").await,
         (1, "nc: 127.0.0.1 (127.0.0.1) 81 (udp): Connection refused\n".into())
     );
+
     assert_eq!(
         run("nc -zv 127.0.0.1 80; nc -zv 127.0.0.1 81").await,
         (
@@ -67,6 +71,7 @@ pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab
                 .into()
         )
     );
+
     let (code, out) = run("curl -sI localhost").await;
     assert!(code == 0 && out.starts_with("HTTP/1.1 200 OK\r\n") && out.ends_with("\r\n\r\n"), "{code} {out}");
     lab
@@ -88,11 +93,14 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
         ["", "--- 127.0.0.9 ping statistics ---", "2 packets transmitted, 2 packets received, 0% packet loss"]
     );
     assert!(lines[6].starts_with("round-trip min/avg/max = "), "{out}");
+
     let (code, out) = lab.sh("ping -q -c 1 localhost").await;
     assert!(code == 0 && !out.contains("64 bytes"), "{out}");
+
     // This container has no default route.
     assert_eq!(lab.sh("ping -c 1 192.0.2.1 2>&1 | tail -n 1").await.1, "ping: sendto: Network is unreachable\n");
     assert_eq!(lab.sh("ping -c 1 nowhere.").await, (1, "ping: bad address 'nowhere.'\n".into()));
+
     // `ping` prints its summary when its container is stopped, even though it runs as PID 1.
     let id =
         lab.create(ContainerConfig { cmd: Some(["ping", "127.0.0.1"].map(String::from).to_vec()), ..sh("") }).await;
@@ -106,9 +114,9 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
 }
 
 pub async fn ping_needs_no_capability_where_the_kernel_has_a_socket_for_it(lab: Lab) -> Lab {
-    let mut c = sh("ping -c 1 127.0.0.1");
-    c.cap_drop = vec!["NET_RAW".into()];
-    let (code, out) = lab.run(c).await;
+    let mut config = sh("ping -c 1 127.0.0.1");
+    config.cap_drop = vec!["NET_RAW".into()];
+    let (code, out) = lab.run(config).await;
     match lab.rootless {
         // In the rootless run, `ping_group_range` can't be set, so `ping` fails.
         true => assert_eq!((code, out.as_str()), (1, "ping: cannot open a socket for ICMP: Permission denied\n")),
@@ -118,11 +126,11 @@ pub async fn ping_needs_no_capability_where_the_kernel_has_a_socket_for_it(lab: 
 }
 
 pub async fn nslookup_reports_unreachable_servers(lab: Lab) -> Lab {
-    let mut c = sh(
+    let mut config = sh(
         "nslookup web || nslookup web 127.0.0.1; nslookup -type=mx web 2>&1 | head -n 1; nslookup a..b 2>&1 | head -n 1",
     );
-    c.dns = Dns { servers: vec!["127.0.0.7".into()], ..Default::default() };
-    let (code, out) = lab.run(c).await;
+    config.dns = Dns { servers: vec!["127.0.0.7".into()], ..Default::default() };
+    let (code, out) = lab.run(config).await;
     let timed_out = |server| {
         format!(
             "Server:\t\t{server}\nAddress:\t{server}:53\n\n;; connection timed out; no servers could be reached\n\n"

@@ -45,14 +45,17 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     lab.until_log(&id, "before").await;
     put(&lab, &id, "/srv/", Tar::default().file("in", "meanwhile").end()).await.unwrap();
     within(lab.runtime.wait(&id, false)).await.unwrap();
+
     let all = [one("srv/", ""), one("srv/d/", ""), one("srv/d/f", "out\n"), one("srv/in", "meanwhile")];
     assert_eq!(packed(&lab, &id, "/srv").await.unwrap(), all);
     assert_eq!(packed(&lab, &id, "srv/d/.").await.unwrap(), [one("./", ""), one("./f", "out\n")]);
+
     let missing = packed(&lab, &id, "/srv/nope").await.unwrap_err();
     assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, "Could not find the file /srv/nope"));
     assert_eq!(put(&lab, &id, "/srv/in", Tar::default().end()).await.unwrap_err().kind, Kind::InvalidArgument);
     let kind = put(&lab, &id, "/srv", Tar::default().file("d", "x").end()).await.unwrap_err();
     assert!(kind.message.contains("cannot overwrite directory"), "{kind}");
+
     let exported = unpacked(lab.runtime.export(&id).unwrap()).await.unwrap();
     assert!(exported.contains(&one("srv/in", "meanwhile")) && exported.iter().any(|(name, _)| name == "etc/passwd"));
     lab
@@ -62,7 +65,8 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
 pub async fn copies_cannot_escape_the_container(lab: Lab) -> Lab {
     let secret = lab.dir.join("secret");
     std::fs::write(&secret, "daemon's").unwrap();
-    let (dir, depth) = (lab.dir.to_str().unwrap(), "../".repeat(30));
+    let dir = lab.dir.to_str().unwrap();
+    let depth = "../".repeat(30);
     let line = format!(
         "cd /srv; ln -s {dir} absolute; ln -s {depth}{dir} relative; ln -s /proc/self/root{dir} magic; ln -s /proc/1/cwd cwd; \
          mkfifo pipe; mknod device c 1 5; echo made; sleep 1000"
@@ -70,11 +74,13 @@ pub async fn copies_cannot_escape_the_container(lab: Lab) -> Lab {
     let id = lab.create(sh(&line)).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "made").await;
+
     for link in ["absolute", "relative", "magic"] {
         let path = format!("/srv/{link}/secret");
         assert_eq!(packed(&lab, &id, &path).await.unwrap_err().kind, Kind::NotFound, "{path}");
         let _ = put(&lab, &id, &format!("/srv/{link}"), Tar::default().file("secret", "stranger's").end()).await;
     }
+
     for hostile in [
         Tar::default().file("../../../../secret", "x"),
         Tar::default().link("l", dir).file("l/secret", "stranger's"),
@@ -83,6 +89,7 @@ pub async fn copies_cannot_escape_the_container(lab: Lab) -> Lab {
         let _ = put(&lab, &id, "/srv", hostile.end()).await;
     }
     assert_eq!(std::fs::read_to_string(&secret).unwrap(), "daemon's");
+
     // Archiving must not block on the FIFO or read from the device.
     let all = packed(&lab, &id, "/srv").await.unwrap();
     assert!(all.contains(&one("srv/pipe", "")) && all.iter().all(|(_, text)| !text.contains("daemon's")), "{all:?}");
@@ -93,17 +100,20 @@ pub async fn a_copy_shows_volumes_and_respects_what_is_read_only(lab: Lab) -> La
     let data = lab.dir.join("data");
     std::fs::create_dir(&data).unwrap();
     std::fs::write(data.join("f"), "in the volume").unwrap();
+
     for (read_only, volume_read_only) in [(true, false), (false, true)] {
         let source = MountSource::Volume { path: data.clone(), no_copy: true };
         let mounts = vec![Mount { target: "/data".into(), read_only: volume_read_only, source }];
-        let id = lab.create(sh("sleep 1000").tap(|c| (c.mounts, c.read_only) = (mounts, read_only))).await;
+        let id = lab.create(ContainerConfig { mounts, read_only, ..sh("sleep 1000") }).await;
         for running in [false, true] {
             if running {
                 lab.runtime.start(&id).await.unwrap();
             }
             assert_eq!(packed(&lab, &id, "/data/f").await.unwrap(), [one("f", "in the volume")]);
+
             let file = || Tar::default().file("g", "new").end();
-            let (root, volume) = (put(&lab, &id, "/srv", file()).await, put(&lab, &id, "/data", file()).await);
+            let root = put(&lab, &id, "/srv", file()).await;
+            let volume = put(&lab, &id, "/data", file()).await;
             assert_eq!((root.is_err(), volume.is_err()), (read_only, volume_read_only));
             let refused = root.and(volume).unwrap_err();
             assert!(refused.kind == Kind::Forbidden && refused.message.ends_with("is marked read-only"), "{refused}");
@@ -118,8 +128,10 @@ pub async fn changes_exclude_mount_points_created_by_the_engine(lab: Lab) -> Lab
         .create(sh("rm /etc/group; mkdir /srv/d; echo x > /srv/d/f; echo >> /etc/passwd; touch /tmp/a; rm /tmp/a"))
         .await;
     assert_eq!(within(lab.runtime.changes(&id)).await.unwrap(), []);
+
     lab.runtime.start(&id).await.unwrap();
     within(lab.runtime.wait(&id, false)).await.unwrap();
+
     let changes = within(lab.runtime.changes(&id)).await.unwrap();
     let shown: Vec<String> = changes.iter().map(|one| format!("{:?} {}", one.kind, one.path.display())).collect();
     let expected = [

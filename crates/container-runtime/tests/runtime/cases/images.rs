@@ -38,23 +38,35 @@ fn usr() -> Vec<Mount> {
 }
 
 pub async fn a_saved_image_loads_and_runs_with_its_settings_and_whiteouts(lab: Lab) -> Lab {
-    let settings = serde_json::json!({"Entrypoint": ["/bin/sh", "-c"], "Cmd": ["echo $GREETING; pwd; ls /a /b; cat /b/same"],
-        "Env": ["PATH=/usr/bin:/bin", "GREETING=hi"], "WorkingDir": "/data", "StopSignal": "SIGINT", "ExposedPorts": {"80/tcp": {}},
-        "Volumes": {"/data": {}}, "Labels": {"l": "1"}, "Healthcheck": {"Test": ["CMD", "true"], "Interval": 1000000000_i64, "Retries": 2}});
+    let settings = serde_json::json!({
+        "Entrypoint": ["/bin/sh", "-c"],
+        "Cmd": ["echo $GREETING; pwd; ls /a /b; cat /b/same"],
+        "Env": ["PATH=/usr/bin:/bin", "GREETING=hi"],
+        "WorkingDir": "/data",
+        "StopSignal": "SIGINT",
+        "ExposedPorts": {"80/tcp": {}},
+        "Volumes": {"/data": {}},
+        "Labels": {"l": "1"},
+        "Healthcheck": {"Test": ["CMD", "true"], "Interval": 1000000000_i64, "Retries": 2},
+    });
     let archive = archives::gzip(&archives::docker("team/app:1", &layers(), settings));
+
     let loaded = lab.runtime.load_images(std::io::Cursor::new(archive.clone())).await.unwrap();
     assert_eq!(loaded[0].names, ["team/app:1"]);
     let again = lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
     assert_eq!(again, loaded, "loading twice is harmless");
+
     let info = lab.runtime.images().inspect("team/app:1").unwrap();
     assert_eq!(info.image.config.exposed_ports, ["80/tcp"]);
     assert_eq!(info.image.config.healthcheck.as_ref().unwrap().retries, Some(2));
-    let c = ContainerConfig { image: "team/app:1".into(), mounts: usr(), ..Default::default() };
-    let id = lab.create(c.clone()).await;
-    let i = lab.runtime.inspect(&id).unwrap();
-    assert_eq!((i.stop_signal, i.labels["l"].as_str()), (2, "1"));
-    let (code, out) = lab.run(c).await;
+
+    let config = ContainerConfig { image: "team/app:1".into(), mounts: usr(), ..Default::default() };
+    let id = lab.create(config.clone()).await;
+    let container = lab.runtime.inspect(&id).unwrap();
+    assert_eq!((container.stop_signal, container.labels["l"].as_str()), (2, "1"));
+    let (code, out) = lab.run(config).await;
     assert_eq!((code, out.as_str()), (0, "hi\n/data\n/a:\nkept\n\n/b:\nnew\nsame\n4"));
+
     // The image index survives a restart of the daemon.
     let lab = lab.restart().await;
     assert_eq!(lab.runtime.images().inspect("team/app:1").unwrap().image.id, loaded[0].id);
@@ -66,8 +78,8 @@ pub async fn a_mount_point_may_be_a_dangling_symlink(lab: Lab) -> Lab {
     let settings = serde_json::json!({"Cmd": ["/bin/sh", "-c", "cat /run/made/at/boot"]});
     let archive = archives::docker("team/links:1", &[layer], settings);
     lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
-    let c = ContainerConfig { image: "team/links:1".into(), mounts: usr(), ..Default::default() };
-    let (code, out) = lab.run(c).await;
+    let config = ContainerConfig { image: "team/links:1".into(), mounts: usr(), ..Default::default() };
+    let (code, out) = lab.run(config).await;
     assert!(code == 0 && out.contains("nameserver"), "{code} {out}");
     lab
 }
@@ -82,8 +94,8 @@ pub async fn an_oci_archive_loads_and_is_found_by_name_digest_and_id(lab: Lab) -
     for name in [info.digests[0].as_str(), &loaded[0].id, &loaded[0].id[7..19], "docker.io/team/oci:2"] {
         assert_eq!(images.resolve(name).unwrap().id, loaded[0].id, "{name}");
     }
-    let c = ContainerConfig { image: loaded[0].id[7..19].to_owned(), mounts: usr(), ..Default::default() };
-    assert_eq!(lab.run(c).await, (0, "2".into()));
+    let config = ContainerConfig { image: loaded[0].id[7..19].to_owned(), mounts: usr(), ..Default::default() };
+    assert_eq!(lab.run(config).await, (0, "2".into()));
     lab
 }
 
@@ -92,9 +104,12 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
     let before = listing(&lab);
     let outside = lab.dir.join("outside");
     let docker = |layer: Tar| archives::docker("bad:1", &[layer.end()], ok.clone());
+
+    // A file's content starts 512 bytes after its name.
     let mut flipped = archives::docker("bad:1", &layers(), ok.clone());
     let at = flipped.windows(7).position(|w| w == b"a/kept\0").unwrap() + 512;
     flipped[at] ^= 1;
+
     let cases: Vec<(&str, Vec<u8>)> = vec![
         ("empty", vec![]),
         ("text", b"this is not an archive, though it is long enough to look at twice".repeat(20)),
@@ -117,13 +132,15 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
         ("truncated gzip", archives::gzip(&docker(Tar::default().file("f", "x")))[..200].to_vec()),
         ("bad tag", archives::docker("BAD TAG", &[], ok.clone())),
     ];
+
     for (name, bytes) in cases {
         let result = lab.runtime.load_images(std::io::Cursor::new(bytes)).await;
-        let e = result.expect_err(name);
-        assert_eq!(e.kind, Kind::InvalidArgument, "{name}: {e}");
+        let error = result.expect_err(name);
+        assert_eq!(error.kind, Kind::InvalidArgument, "{name}: {error}");
         assert_eq!(listing(&lab), before, "{name}");
     }
     assert!(!outside.exists());
+
     // A symlink that points outside the layer is harmless, because it is resolved as if the layer's directory were `/`.
     let target = format!("/../../../../../..{}", lab.dir.display());
     if target.len() < 100 {
@@ -166,9 +183,12 @@ pub async fn an_image_in_use_is_not_removed_unless_forced(lab: Lab) -> Lab {
     let loaded = lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
     lab.runtime.tag_image("used:1", "used:2").unwrap();
     let id = lab.create(ContainerConfig { image: "used:1".into(), mounts: usr(), ..Default::default() }).await;
+
     assert_eq!(lab.runtime.remove_image("used:2", false).unwrap(), [image::Removed::Untagged("used:2".into())]);
     assert_eq!(lab.runtime.remove_image("used:1", false).unwrap_err().kind, Kind::Conflict);
     assert_eq!(lab.runtime.remove_image("used:1", true).unwrap(), [image::Removed::Untagged("used:1".into())]);
+
+    // The container keeps its files, and the image can be deleted once the container is gone.
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(within(lab.runtime.wait(&id, false)).await.unwrap().exit_code, 0);
     lab.runtime.remove(&id, false).await.unwrap();
@@ -194,6 +214,8 @@ pub async fn randomly_corrupted_archives_load_atomically(lab: Lab) -> Lab {
         ),
         archives::oci("random/oci:1", &[Tar::default().file("f", "content").file(".wh.g", "").end()], settings),
     ];
+
+    // A change is an archive's index, an offset and a new byte. The first change chooses the archive.
     let change = proptest::collection::vec((0..2usize, proptest::num::usize::ANY, proptest::num::u8::ANY), 1..6);
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     for _ in 0..150 {
@@ -203,6 +225,7 @@ pub async fn randomly_corrupted_archives_load_atomically(lab: Lab) -> Lab {
             let at = at % bytes.len();
             bytes[at] = value;
         }
+
         let before = listing(&lab);
         match lab.runtime.load_images(std::io::Cursor::new(bytes)).await {
             Err(_) => assert_eq!(listing(&lab), before),
@@ -229,11 +252,13 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
     let archive = archives::gzip(&archives::docker("team/app:1", &layers(), settings));
     let id = lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap().remove(0).id;
     lab.runtime.tag_image("team/app:1", "team/app:2").unwrap();
+
     for (sent, kept) in layers().iter().zip(&lab.runtime.images().resolve(&id).unwrap().layers) {
         let mut back = Vec::new();
         std::io::Read::read_to_end(&mut lab.runtime.images().layer_archive(&kept.diff_id).unwrap(), &mut back).unwrap();
         assert!(back == *sent);
     }
+
     // Saving a repository name without a tag includes all its tags. Saving an image ID includes no tags.
     for (name, names) in
         [("team/app", vec!["team/app:1", "team/app:2"]), ("team/app:2", vec!["team/app:2"]), (&id, vec![])]
@@ -246,6 +271,7 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
             lab.runtime.tag_image(&id, tag).unwrap();
         }
     }
+
     for (name, words) in [("nope", "No such image: nope"), ("nope:1", "reference does not exist")] {
         let missing = lab.runtime.images().saving(&[name.to_owned()]).err().unwrap();
         assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, words));
@@ -257,16 +283,19 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
 /// must recognise such images by their content, not by their labels, name or author.
 pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
     let archive = save(&lab, &["swarmlab/tools:1.0"]);
+
+    // Build an image on top of the built-in one.
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();
-    let mut upon: serde_json::Value = serde_json::from_str(&tools.config_json).unwrap();
+    let mut derived: serde_json::Value = serde_json::from_str(&tools.config_json).unwrap();
     let layer = Tar::default().file("etc/greeting", "hi\n").end();
     let mut import = lab.runtime.images().begin_import().unwrap();
     let id = import.layer(layer.as_slice()).unwrap().diff_id;
-    upon["rootfs"]["diff_ids"].as_array_mut().unwrap().push(id.into());
+    derived["rootfs"]["diff_ids"].as_array_mut().unwrap().push(id.into());
     let name = ImageReference::tagged("team/upon:1").unwrap();
-    import.image(upon.to_string().into_bytes(), &[name], Default::default()).unwrap();
+    import.image(derived.to_string().into_bytes(), &[name], Default::default()).unwrap();
     lab.runtime.images().add(import).unwrap();
     let both = save(&lab, &["team/upon:1", "swarmlab/tools:1.0"]);
+
     lab.runtime.remove_image("team/upon:1", true).unwrap();
     lab.runtime.remove_image("swarmlab/tools:1.0", true).unwrap();
     lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
@@ -274,10 +303,12 @@ pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
     lab.runtime.load_images(std::io::Cursor::new(both)).await.unwrap();
     let config = ContainerConfig { image: "team/upon:1".into(), ..sh("cat /etc/greeting") };
     assert_eq!(lab.run(config).await, (0, "hi\n".into()));
-    let mut label = upon;
-    label["rootfs"]["diff_ids"].as_array_mut().unwrap().remove(0);
+
+    // With the same labels but without the base layer, an image doesn't count as built in.
+    let mut lookalike = derived;
+    lookalike["rootfs"]["diff_ids"].as_array_mut().unwrap().remove(0);
     let mut import = lab.runtime.images().begin_import().unwrap();
-    let id = import.image(label.to_string().into_bytes(), &[], Default::default()).unwrap();
+    let id = import.image(lookalike.to_string().into_bytes(), &[], Default::default()).unwrap();
     lab.runtime.images().add(import).unwrap();
     assert!(!lab.runtime.images().resolve(&id).unwrap().machine_userland);
     lab

@@ -13,12 +13,12 @@ pub async fn a_command_runs_and_its_output_and_status_are_kept(lab: Lab) -> Lab 
 }
 
 pub async fn environment_user_directory_and_hostname_are_as_configured(lab: Lab) -> Lab {
-    let mut c =
+    let mut config =
         sh("echo $A-$B-$HOME; id -u; pwd; hostname; cat /etc/hostname; ls -d /dev/null /dev/shm /dev/pts /proc/1");
-    c.env = vec!["A=1".into(), "B=x y".into()];
-    c.working_dir = Some("/made/here".into());
-    c.hostname = Some("box".into());
-    let (code, out) = lab.run(c).await;
+    config.env = vec!["A=1".into(), "B=x y".into()];
+    config.working_dir = Some("/made/here".into());
+    config.hostname = Some("box".into());
+    let (code, out) = lab.run(config).await;
     assert_eq!(
         (code, out.as_str()),
         (0, "1-x y-/root\n0\n/made/here\nbox\nbox\n/dev/null\n/dev/pts\n/dev/shm\n/proc/1\n")
@@ -27,18 +27,21 @@ pub async fn environment_user_directory_and_hostname_are_as_configured(lab: Lab)
 }
 
 pub async fn a_container_has_dockers_capabilities_and_masked_paths_and_cannot_gain_privileges(lab: Lab) -> Lab {
-    let line = "grep -E 'CapEff|CapBnd|NoNewPrivs' /proc/self/status; wc -c </proc/keys; ls /sys/firmware; \
+    let line = "grep -E 'CapEff|CapBnd|NoNewPrivs' /proc/self/status; wc -config </proc/keys; ls /sys/firmware; \
                 echo 1 >/proc/sys/kernel/panic && echo written; cat /proc/self/stat | cut -d' ' -f1 >/dev/null; echo $$; trap";
     let (_, out) = lab.sh(line).await;
     assert!(out.contains("CapEff:\t00000000a80425fb") && out.contains("CapBnd:\t00000000a80425fb"), "{out}");
     assert!(out.contains("NoNewPrivs:\t1"), "{out}");
     assert!(out.contains("\n0\n") && !out.contains("written"), "{out}");
+
     // The program must not inherit the ignored SIGPIPE or the shim's blocked signals.
     let (_, out) = lab.sh("grep -E 'SigBlk|SigIgn' /proc/self/status").await;
     assert!(out.contains("SigBlk:\t0000000000000000") && out.contains("SigIgn:\t0000000000000000"), "{out}");
-    let mut c = sh("grep CapEff /proc/self/status");
-    (c.cap_drop, c.cap_add) = (vec!["ALL".into()], vec!["CHOWN".into()]);
-    assert!(lab.run(c).await.1.contains("CapEff:\t0000000000000001"));
+
+    let mut config = sh("grep CapEff /proc/self/status");
+    config.cap_drop = vec!["ALL".into()];
+    config.cap_add = vec!["CHOWN".into()];
+    assert!(lab.run(config).await.1.contains("CapEff:\t0000000000000001"));
     lab
 }
 
@@ -50,6 +53,7 @@ pub async fn between_set_up_and_start_the_network_namespace_exists_and_nothing_r
     let ns = |p: String| std::fs::read_link(format!("/proc/{p}/ns/net")).unwrap();
     assert_ne!(ns(pid.to_string()), ns("self".into()));
     assert_eq!(lab.log(&id).await, "");
+
     // A container that is set up but not yet started must survive a daemon restart. It must also be possible to stop it
     // in that state.
     let lab = lab.restart().await;
@@ -69,12 +73,12 @@ pub async fn a_program_that_does_not_exist_fails_the_start_with_127_and_leaves_t
         ("/etc", 126, "exec: \"/etc\": is a directory"),
         ("/etc/passwd", 126, "exec: \"/etc/passwd\": permission denied"),
     ] {
-        let mut c = sh("");
-        c.cmd = Some(vec![program.into()]);
-        let id = lab.create(c).await;
-        let e = lab.runtime.start(&id).await.unwrap_err();
-        assert!(e.message.contains(text), "{e}");
-        assert_eq!(e.exit_code(), code);
+        let mut config = sh("");
+        config.cmd = Some(vec![program.into()]);
+        let id = lab.create(config).await;
+        let error = lab.runtime.start(&id).await.unwrap_err();
+        assert!(error.message.contains(text), "{error}");
+        assert_eq!(error.exit_code(), code);
         let s = lab.runtime.inspect(&id).unwrap().state;
         assert_eq!((s.status, s.exit_code, s.pid), (Status::Created, code, None));
         assert!(s.error.unwrap().contains(text));
@@ -83,15 +87,15 @@ pub async fn a_program_that_does_not_exist_fails_the_start_with_127_and_leaves_t
 }
 
 pub async fn limits_are_enforced_as_root_and_accepted_without(lab: Lab) -> Lab {
-    let mut c = sh("x=$(head -c 60000000 /dev/zero | tr '\\0' a); echo survived");
-    c.resources =
+    let mut config = sh("x=$(head -c 60000000 /dev/zero | tr '\\0' a); echo survived");
+    config.resources =
         Resources { memory: Some(20 << 20), pids: Some(50), nano_cpus: Some(500_000_000), ..Default::default() };
     if lab.rootless {
-        c.cmd = Some(vec!["true".into()]);
-        assert_eq!(lab.run(c).await.0, 0);
+        config.cmd = Some(vec!["true".into()]);
+        assert_eq!(lab.run(config).await.0, 0);
         return lab;
     }
-    let id = lab.create(c).await;
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     let state = within(lab.runtime.wait(&id, false)).await.unwrap();
     assert!(state.oom_killed && state.exit_code == 137, "{state:?}");
@@ -101,9 +105,9 @@ pub async fn limits_are_enforced_as_root_and_accepted_without(lab: Lab) -> Lab {
 /// The container is limited to two processes: its main command and the exec process. The exec can only succeed if the
 /// shim's intermediate child processes don't count towards that limit.
 pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
-    let mut c = sh("exec sleep 1000");
-    c.resources.pids = Some(2);
-    let id = lab.create(c).await;
+    let mut config = sh("exec sleep 1000");
+    config.resources.pids = Some(2);
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(lab.exec(&id, "echo there").await, (0, "there\n".into()));
     if !lab.rootless {
@@ -113,19 +117,20 @@ pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
 }
 
 pub async fn device_nodes_created_in_a_container_cannot_be_opened(lab: Lab) -> Lab {
-    let mut c = sh("for folder in / /dev /bound; do mknod $folder/own c 1 3 && cat $folder/own && echo opened; done; \
+    let mut config =
+        sh("for folder in / /dev /bound; do mknod $folder/own config 1 3 && cat $folder/own && echo opened; done; \
                     cat /dev/null && echo given");
     let bound = lab.dir.join("bound");
     std::fs::create_dir(&bound).unwrap();
-    c.mounts = vec![Mount { target: "/bound".into(), read_only: false, source: MountSource::Bind(bound) }];
-    let (_, out) = lab.run(c.clone()).await;
+    config.mounts = vec![Mount { target: "/bound".into(), read_only: false, source: MountSource::Bind(bound) }];
+    let (_, out) = lab.run(config.clone()).await;
     // The order of stdout and stderr is not defined.
     assert!(out.contains("given\n") && !out.contains("opened"), "{out}");
     // A privileged container can open device nodes that it creates, but only if the daemon is the machine's real root
     // user.
-    c.privileged = true;
-    c.cmd = sh("mknod /own c 1 3 && cat /own && echo opened").cmd;
-    assert_eq!(lab.run(c).await.1.contains("opened"), !lab.rootless);
+    config.privileged = true;
+    config.cmd = sh("mknod /own c 1 3 && cat /own && echo opened").cmd;
+    assert_eq!(lab.run(config).await.1.contains("opened"), !lab.rootless);
     lab
 }
 
@@ -135,11 +140,11 @@ pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: 
     std::fs::create_dir(&host).unwrap();
     std::fs::create_dir(&volume).unwrap();
     std::fs::write(host.join("f"), "from the host").unwrap();
-    let mut c = sh(
+    let mut config = sh(
         "cat /in/f; echo data >/vol/h; echo t >/ram/t && cat /ram/t; df /ram | tail -1 | grep -c tmpfs; echo x >/in/g; echo r >/r; ls /vol",
     );
-    c.read_only = true;
-    c.mounts = vec![
+    config.read_only = true;
+    config.mounts = vec![
         Mount { target: "/in".into(), read_only: true, source: MountSource::Bind(host.clone()) },
         Mount {
             target: "/vol".into(),
@@ -152,7 +157,8 @@ pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: 
             source: MountSource::Tmpfs { size: Some(1 << 20), mode: None },
         },
     ];
-    let (_, out) = lab.run(c).await;
+
+    let (_, out) = lab.run(config).await;
     assert!(out.contains("from the hostt\n1\n") && out.contains("h\n"), "{out}");
     assert_eq!(out.matches("Read-only file system").count(), 2, "{out}");
     assert!(!host.join("g").exists());
@@ -161,20 +167,13 @@ pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: 
     // An empty volume is populated from the image.
     let fresh = lab.dir.join("fresh");
     std::fs::create_dir(&fresh).unwrap();
-    let over = |path: std::path::PathBuf| {
-        let mut c = sh("ls /etc/passwd");
-        c.mounts = vec![Mount {
-            target: "/etc".into(),
-            read_only: false,
-            source: MountSource::Volume { path, no_copy: false },
-        }];
-        c
-    };
-    assert_eq!(lab.run(over(fresh.clone())).await.0, 0);
+    let source = MountSource::Volume { path: fresh.clone(), no_copy: false };
+    let mounts = vec![Mount { target: "/etc".into(), read_only: false, source }];
+    assert_eq!(lab.run(ContainerConfig { mounts, ..sh("ls /etc/passwd") }).await.0, 0);
     assert!(fresh.join("passwd").exists());
-    let missing = sh("true").tap(|c| {
-        c.mounts = vec![Mount { target: "/x".into(), read_only: false, source: MountSource::Bind("/no/such".into()) }]
-    });
+
+    let mounts = vec![Mount { target: "/x".into(), read_only: false, source: MountSource::Bind("/no/such".into()) }];
+    let missing = ContainerConfig { mounts, ..sh("true") };
     assert!(lab.runtime.create(missing).await.unwrap_err().message.contains("bind source path does not exist"));
     lab
 }
@@ -192,27 +191,28 @@ pub async fn a_container_started_again_keeps_its_files(lab: Lab) -> Lab {
 }
 
 pub async fn an_unmapped_user_is_refused_clearly_and_a_mapped_one_runs(lab: Lab) -> Lab {
-    let c = sh("id -u; id -g; grep CapEff /proc/self/status").tap(|c| c.user = Some("65534:65534".into()));
+    let config =
+        sh("id -u; id -g; grep CapEff /proc/self/status").tap(|config| config.user = Some("65534:65534".into()));
     if lab.rootless {
-        let id = lab.create(c).await;
-        let e = lab.runtime.start(&id).await.unwrap_err();
-        assert!(e.message.contains("uid 65534, which is not mapped"), "{e}");
+        let id = lab.create(config).await;
+        let error = lab.runtime.start(&id).await.unwrap_err();
+        assert!(error.message.contains("uid 65534, which is not mapped"), "{error}");
     } else {
-        let (code, out) = lab.run(c).await;
+        let (code, out) = lab.run(config).await;
         assert_eq!((code, out.as_str()), (0, "65534\n65534\nCapEff:\t0000000000000000\n"));
     }
-    let id = lab.create(sh("true").tap(|c| c.user = Some("nosuch".into()))).await;
-    let e = lab.runtime.start(&id).await.unwrap_err();
-    assert!(e.message.contains("unable to find user nosuch"), "{e}");
+    let id = lab.create(sh("true").tap(|config| config.user = Some("nosuch".into()))).await;
+    let error = lab.runtime.start(&id).await.unwrap_err();
+    assert!(error.message.contains("unable to find user nosuch"), "{error}");
     lab
 }
 
 pub async fn conflicts_and_unknown_names_are_refused(lab: Lab) -> Lab {
-    let id = lab.create(sh("sleep 1000").tap(|c| c.name = Some("/taken".into()))).await;
-    let e = lab.runtime.create(sh("true").tap(|c| c.name = Some("taken".into()))).await.unwrap_err();
-    assert_eq!(e.kind, Kind::Conflict);
-    let e = lab.runtime.create(sh("true").tap(|c| c.image = "no/such:image".into())).await.unwrap_err();
-    assert_eq!((e.kind, e.message.as_str()), (Kind::NotFound, "No such image: no/such:image"));
+    let id = lab.create(sh("sleep 1000").tap(|config| config.name = Some("/taken".into()))).await;
+    let error = lab.runtime.create(sh("true").tap(|config| config.name = Some("taken".into()))).await.unwrap_err();
+    assert_eq!(error.kind, Kind::Conflict);
+    let error = lab.runtime.create(sh("true").tap(|config| config.image = "no/such:image".into())).await.unwrap_err();
+    assert_eq!((error.kind, error.message.as_str()), (Kind::NotFound, "No such image: no/such:image"));
     for name in ["taken", "/taken", id.as_str(), id.short(), &id.as_str()[..3]] {
         assert_eq!(lab.runtime.resolve(name).unwrap(), id);
     }
@@ -225,20 +225,24 @@ pub async fn conflicts_and_unknown_names_are_refused(lab: Lab) -> Lab {
 }
 
 pub async fn hosts_and_resolver_can_be_set_while_it_runs(lab: Lab) -> Lab {
-    let mut c = sh("sleep 1000");
-    c.extra_hosts = vec![HostEntry { address: "10.0.0.9".into(), names: vec!["db".into()] }];
-    (c.hostname, c.domainname) = (Some("box".into()), Some("example".into()));
-    c.dns = Dns { servers: vec!["10.0.0.53".into()], search: vec!["lab".into()], ..Default::default() };
-    let id = lab.create(c).await;
+    let mut config = sh("sleep 1000");
+    config.extra_hosts = vec![HostEntry { address: "10.0.0.9".into(), names: vec!["db".into()] }];
+    config.hostname = Some("box".into());
+    config.domainname = Some("example".into());
+    config.dns = Dns { servers: vec!["10.0.0.53".into()], search: vec!["lab".into()], ..Default::default() };
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
+
     assert!(lab.exec(&id, "cat /etc/hosts").await.1.contains("10.0.0.9\tdb\n"));
     let before = lab.exec(&id, "cat /etc/resolv.conf").await.1;
     assert!(before.starts_with("nameserver 10.0.0.53\n") && before.contains("\nsearch lab\n"), "{before}");
+
     let made = lab.runtime.set_name_service(&id, NameService::Embedded).unwrap();
     assert_eq!(made.upstream, ["10.0.0.53:53".parse().unwrap()]);
     lab.runtime.set_own_addresses(&id, &["10.0.0.3".parse().unwrap(), "fd00::3".parse().unwrap()]).unwrap();
     let own = lab.exec(&id, "cat /etc/hosts").await.1;
     assert!(own.contains("10.0.0.9\tdb\n10.0.0.3\tbox.example box\nfd00::3\tbox.example box\n"), "{own}");
+
     let own = HostEntry { address: "10.0.0.2".into(), names: vec!["me".into()] };
     lab.runtime.set_hosts(&id, &[own]).unwrap();
     let out = lab.exec(&id, "cat /etc/hosts /etc/resolv.conf").await.1;

@@ -8,9 +8,9 @@ use container_runtime::*;
 use crate::support::*;
 
 pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> Lab {
-    let mut c = sh("sleep 1000");
-    c.env = vec!["A=container".into()];
-    let id = lab.create(c).await;
+    let mut config = sh("sleep 1000");
+    config.env = vec!["A=container".into()];
+    let id = lab.create(config).await;
     assert!(lab.runtime.exec_create(&id, ExecConfig { args: vec!["true".into()], ..Default::default() }).is_err());
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(lab.exec(&id, "echo $A; echo err >&2; exit 5").await.0, 5);
@@ -36,12 +36,12 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     assert!(code == 0 && out.contains("/dev/pts/") && out.contains("33 111"), "{code} {out:?}");
 
     let exec = lab.runtime.exec_create(&id, ExecConfig { args: vec!["nope".into()], ..Default::default() }).unwrap();
-    let e = lab.runtime.exec_start(&exec).await.unwrap_err();
-    assert_eq!((e.kind, e.exit_code()), (Kind::CommandNotFound, 127), "{e}");
+    let error = lab.runtime.exec_start(&exec).await.unwrap_err();
+    assert_eq!((error.kind, error.exit_code()), (Kind::CommandNotFound, 127), "{error}");
 
     let config = ExecConfig { args: vec!["true".into()], working_dir: Some("/nope".into()), ..Default::default() };
-    let e = lab.runtime.exec_start(&lab.runtime.exec_create(&id, config).unwrap()).await.unwrap_err();
-    assert_eq!(e.message, "chdir to cwd (\"/nope\") set in config.json failed: no such file or directory");
+    let error = lab.runtime.exec_start(&lab.runtime.exec_create(&id, config).unwrap()).await.unwrap_err();
+    assert_eq!(error.message, "chdir to cwd (\"/nope\") set in config.json failed: no such file or directory");
 
     // An exec keeps running after its client disconnects, and its exit is still reported.
     let mut events = lab.events.subscribe();
@@ -75,9 +75,10 @@ pub async fn an_exec_of_ten_megabytes_loses_nothing(lab: Lab) -> Lab {
 }
 
 pub async fn a_terminal_container_is_attached_to_resized_and_answers(lab: Lab) -> Lab {
-    let mut c = sh("tty; read line; stty size; echo you said $line");
-    (c.tty, c.open_stdin) = (true, true);
-    let id = lab.create(c).await;
+    let mut config = sh("tty; read line; stty size; echo you said $line");
+    config.tty = true;
+    config.open_stdin = true;
+    let id = lab.create(config).await;
     lab.runtime.set_up(&id).await.unwrap();
     let streams = lab.runtime.attach(&id, true, true, true).await.unwrap();
     lab.runtime.start(&id).await.unwrap();
@@ -91,9 +92,10 @@ pub async fn a_terminal_container_is_attached_to_resized_and_answers(lab: Lab) -
 }
 
 pub async fn stdin_reaches_the_container_and_closes_with_the_first_client(lab: Lab) -> Lab {
-    let mut c = sh("cat; echo end");
-    (c.open_stdin, c.stdin_once) = (true, true);
-    let id = lab.create(c).await;
+    let mut config = sh("cat; echo end");
+    config.open_stdin = true;
+    config.stdin_once = true;
+    let id = lab.create(config).await;
     lab.runtime.set_up(&id).await.unwrap();
     let streams = lab.runtime.attach(&id, true, true, true).await.unwrap();
     lab.runtime.start(&id).await.unwrap();
@@ -107,9 +109,10 @@ pub async fn stdin_reaches_the_container_and_closes_with_the_first_client(lab: L
 
 pub async fn logs_follow_tail_and_filter_in_order(lab: Lab) -> Lab {
     let lines = "i=0; while [ $i -lt 20 ]; do echo line $i; i=$((i+1)); done; echo bad >&2; read go; echo last";
-    let id = lab.create(sh(lines).tap(|c| c.open_stdin = true)).await;
+    let id = lab.create(sh(lines).tap(|config| config.open_stdin = true)).await;
     lab.runtime.start(&id).await.unwrap();
     let follow = lab.runtime.logs(&id, LogOptions { follow: true, ..Default::default() }).await.unwrap();
+
     // Stdout and stderr lines can be logged in either order, so wait for the stderr line before letting the container
     // print its last line.
     lab.until_log(&id, "bad").await;
@@ -118,11 +121,13 @@ pub async fn logs_follow_tail_and_filter_in_order(lab: Lab) -> Lab {
     let all = collect(follow).await;
     assert!(all.contains("line 0\nline 1\n") && all.ends_with("last\n"), "{all}");
     assert_eq!(all, lab.log(&id).await);
+
     let get = |o: LogOptions| async { collect(lab.runtime.logs(&id, o).await.unwrap()).await };
     assert_eq!(get(LogOptions { stdout: false, ..Default::default() }).await, "bad\n");
     let tail = LogOptions { tail: Some(2), stderr: false, ..Default::default() };
     assert_eq!(get(tail).await, "line 19\nlast\n");
     assert_eq!(get(LogOptions { tail: Some(0), ..Default::default() }).await, "");
+
     let mut lines = lab.runtime.logs(&id, LogOptions { tail: Some(1), ..Default::default() }).await.unwrap();
     let last = lines.recv().await.unwrap().unwrap().at;
     assert_eq!(get(LogOptions { since: Some(last), ..Default::default() }).await, "last\n");

@@ -8,9 +8,9 @@ use container_runtime::*;
 use crate::support::*;
 
 pub async fn stop_sends_the_configured_signal_and_kills_after_the_grace_period(lab: Lab) -> Lab {
-    let mut c = sh("trap 'echo got it; exit 7' USR1; echo ready; while :; do sleep 0.05; done");
-    c.stop_signal = Some("SIGUSR1".into());
-    let id = lab.create(c).await;
+    let mut config = sh("trap 'echo got it; exit 7' USR1; echo ready; while :; do sleep 0.05; done");
+    config.stop_signal = Some("SIGUSR1".into());
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;
     lab.runtime.stop(&id, None, None).await.unwrap();
@@ -29,7 +29,7 @@ pub async fn stop_sends_the_configured_signal_and_kills_after_the_grace_period(l
 }
 
 pub async fn a_restarted_daemon_finds_running_and_finished_containers(lab: Lab) -> Lab {
-    let running = lab.create(sh("echo one; read x; echo two; exit 4").tap(|c| c.open_stdin = true)).await;
+    let running = lab.create(sh("echo one; read x; echo two; exit 4").tap(|config| config.open_stdin = true)).await;
     let short = lab.create(sh("sleep 0.3; exit 6")).await;
     let done = lab.create(sh("exit 5")).await;
     let never = lab.create(sh("true")).await;
@@ -38,22 +38,25 @@ pub async fn a_restarted_daemon_finds_running_and_finished_containers(lab: Lab) 
     }
     within(lab.runtime.wait(&done, false)).await.unwrap();
     let pid = lab.runtime.pid(&running).unwrap();
+
     let Lab { runtime, dir, rootless, .. } = lab;
     drop(runtime);
     // The `short` container exits while no daemon is running.
-    let gone = dir.join("containers").join(short.as_str()).join("exit.state");
+    let exit_file = dir.join("containers").join(short.as_str()).join("exit.state");
     for _ in 0..500 {
-        if gone.exists() {
+        if exit_file.exists() {
             break;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     let lab = open(&dir, rootless).await;
     let state = |id: &ContainerId| lab.runtime.inspect(id).unwrap().state;
     assert_eq!((state(&short).status, state(&short).exit_code), (Status::Exited, 6));
     assert_eq!((state(&done).status, state(&done).exit_code), (Status::Exited, 5));
     assert_eq!(state(&never).status, Status::Created);
     assert_eq!((state(&running).status, state(&running).pid), (Status::Running, pid));
+
     assert_eq!(lab.exec(&running, "echo still here").await, (0, "still here\n".into()));
     let streams = lab.runtime.attach(&running, true, true, true).await.unwrap();
     streams.input.send(Input::Data(Bytes::from_static(b"\n"))).await.unwrap();
@@ -69,9 +72,11 @@ pub async fn killing_the_shim_kills_the_container_and_is_reported(lab: Lab) -> L
     let stat = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let shim: i32 = stat.lines().find_map(|l| l.strip_prefix("PPid:")).unwrap().trim().parse().unwrap();
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(shim), nix::sys::signal::Signal::SIGKILL).unwrap();
+
     let state = within(lab.runtime.wait(&id, false)).await.unwrap();
     assert_eq!(state.exit_code, 137);
     assert!(state.error.unwrap().contains("shim was killed"));
+
     for _ in 0..200 {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         if status.is_empty() || status.contains("State:\tZ") {
@@ -84,17 +89,18 @@ pub async fn killing_the_shim_kills_the_container_and_is_reported(lab: Lab) -> L
 
 pub async fn events_report_every_change_in_order(lab: Lab) -> Lab {
     let mut events = lab.events.subscribe();
-    let id = lab.create(sh("exit 2").tap(|c| c.name = Some("told".into()))).await;
+    let id = lab.create(sh("exit 2").tap(|config| config.name = Some("told".into()))).await;
     lab.runtime.start(&id).await.unwrap();
     within(lab.runtime.wait(&id, false)).await.unwrap();
     lab.runtime.remove(&id, false).await.unwrap();
+
     let mut kinds = Vec::new();
     let mut last = 0;
     while kinds.last() != Some(&EventKind::Removed) {
-        let e = within(events.recv()).await.unwrap();
-        assert!(e.container == id && e.name == "told" && e.at >= last);
-        last = e.at;
-        kinds.push(e.kind.clone());
+        let event = within(events.recv()).await.unwrap();
+        assert!(event.container == id && event.name == "told" && event.at >= last);
+        last = event.at;
+        kinds.push(event.kind.clone());
     }
     assert_eq!(
         kinds,
@@ -108,13 +114,14 @@ fn web(tag: &str) -> ContainerConfig {
 }
 
 pub async fn the_web_server_becomes_healthy_and_identifies_itself(lab: Lab) -> Lab {
-    let mut c = web("2.0");
-    c.hostname = Some("web-1".into());
-    c.env = vec!["SWARMLAB_TASK_SLOT=3".into(), "SWARMLAB_NODE=worker2".into()];
-    let id = lab.create(c).await;
+    let mut config = web("2.0");
+    config.hostname = Some("web-1".into());
+    config.env = vec!["SWARMLAB_TASK_SLOT=3".into(), "SWARMLAB_NODE=worker2".into()];
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     let mut state = lab.runtime.watch(&id).unwrap();
     within(state.wait_for(|s| s.health.as_ref().is_some_and(|h| h.status == HealthStatus::Healthy))).await.unwrap();
+
     let (code, out) = lab.exec(&id, "/.swarmlab/bin lab-image probe http://127.0.0.1/?format=json").await;
     let me: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(
@@ -122,6 +129,7 @@ pub async fn the_web_server_becomes_healthy_and_identifies_itself(lab: Lab) -> L
         (0, &"2.0".into(), &"3".into(), &"worker2".into(), &"web-1".into())
     );
     assert_eq!(lab.exec(&id, "/.swarmlab/bin lab-image probe http://127.0.0.1/nope").await.0, 1);
+
     let began = Instant::now();
     lab.runtime.stop(&id, None, None).await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(2), "TERM is handled as PID 1");
@@ -145,9 +153,9 @@ pub async fn the_unhealthy_web_server_is_found_unhealthy_and_the_crashing_one_ex
 }
 
 pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab {
-    let c = sh("trap 'echo term; exit 3' TERM; (sh -c 'exec echo ready' & ); while :; do sleep 0.05; done")
-        .tap(|c| c.init = true);
-    let id = lab.create(c).await;
+    let config = sh("trap 'echo term; exit 3' TERM; (sh -c 'exec echo ready' & ); while :; do sleep 0.05; done")
+        .tap(|config| config.init = true);
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;
     // The orphaned `echo` process stays in `/proc` as a zombie after it exits. Wait until it has been reaped.
@@ -164,13 +172,7 @@ pub async fn an_exec_racing_with_container_exit_leaks_nothing(lab: Lab) -> Lab {
     for _ in 0..10 {
         let id = lab.create(sh("sleep 1000")).await;
         lab.runtime.start(&id).await.unwrap();
-        let begin = async || {
-            let exec = lab.runtime.exec_create(&id, ExecConfig { args: vec!["true".into()], ..Default::default() });
-            // The container may already be gone.
-            if let Ok(exec) = exec {
-                let _ = lab.runtime.exec_start(&exec).await;
-            }
-        };
+        let begin = || try_exec(&lab, &id);
         let end = async {
             begin().await;
             lab.runtime.remove(&id, true).await.unwrap();
@@ -178,6 +180,13 @@ pub async fn an_exec_racing_with_container_exit_leaks_nothing(lab: Lab) -> Lab {
         tokio::join!(begin(), begin(), end, begin(), begin());
     }
     lab
+}
+
+/// Starts an exec, unless the container is already gone.
+async fn try_exec(lab: &Lab, id: &ContainerId) {
+    if let Ok(exec) = lab.runtime.exec_create(id, ExecConfig { args: vec!["true".into()], ..Default::default() }) {
+        let _ = lab.runtime.exec_start(&exec).await;
+    }
 }
 
 pub async fn top_and_stats_see_all_processes(lab: Lab) -> Lab {
@@ -203,24 +212,27 @@ pub async fn measure(lab: Lab) -> Lab {
     let mut times: Vec<[Duration; 4]> = Vec::new();
     let mut shims = Vec::new();
     for _ in 0..20 {
-        let t0 = Instant::now();
-        let id = lab.create(sh("sleep 1000").tap(|c| c.cmd = Some(vec!["sleep".into(), "1000".into()]))).await;
-        let t1 = Instant::now();
+        let began = Instant::now();
+        let id =
+            lab.create(sh("sleep 1000").tap(|config| config.cmd = Some(vec!["sleep".into(), "1000".into()]))).await;
+        let created = Instant::now();
         let pid = lab.runtime.set_up(&id).await.unwrap();
-        let t2 = Instant::now();
+        let set_up = Instant::now();
         lab.runtime.start(&id).await.unwrap();
-        let t3 = Instant::now();
+        let started = Instant::now();
+
         let stat = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         shims.push(stat.lines().find_map(|l| l.strip_prefix("PPid:")).unwrap().trim().to_owned());
-        times.push([t1 - t0, t2 - t1, t3 - t2, t3 - t0]);
+        times.push([created - began, set_up - created, started - set_up, started - began]);
     }
-    times.sort_by_key(|t| t[3]);
-    let m = times[times.len() / 2];
-    println!("median of {}: create {:?}, set up {:?}, start {:?}, all {:?}", times.len(), m[0], m[1], m[2], m[3]);
+
+    times.sort_by_key(|[.., total]| *total);
+    let [create, set_up, start, total] = times[times.len() / 2];
+    println!("median of {}: create {create:?}, set up {set_up:?}, start {start:?}, all {total:?}", times.len());
+
     let rollup = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", shims[0])).unwrap_or_default();
-    let field = |n: &str| {
-        rollup.lines().find(|l| l.starts_with(n)).unwrap_or("?").split_whitespace().nth(1).unwrap_or("?").to_owned()
-    };
+    let field =
+        |name: &str| rollup.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()).unwrap_or("?");
     println!(
         "one of {} shims: Pss {} kB, Private_Dirty {} kB, Rss {} kB",
         shims.len(),
@@ -235,6 +247,7 @@ pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
     // On a new node, several containers may try to create the parent cgroup at once. Simulate losing that race: the
     // parent cgroup already exists, but has no CPUs assigned yet.
     let _ = std::fs::create_dir_all(std::path::Path::new("/sys/fs/cgroup/cpuset").join(group_of(&lab.dir)));
+
     let mut all = tokio::task::JoinSet::new();
     for i in 0..15 {
         let runtime = lab.runtime.clone();
@@ -248,6 +261,7 @@ pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
             runtime.remove(&id, false).await.unwrap();
         });
     }
+
     while let Some(done) = all.join_next().await {
         done.unwrap();
     }
@@ -256,9 +270,9 @@ pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
 }
 
 pub async fn the_slow_web_server_is_starting_first_and_healthy_later(lab: Lab) -> Lab {
-    let mut c = web("slow");
-    c.env = vec!["SWARMLAB_WEB_DELAY=1".into()];
-    let id = lab.create(c).await;
+    let mut config = web("slow");
+    config.env = vec!["SWARMLAB_WEB_DELAY=1".into()];
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     let health = lab.runtime.inspect(&id).unwrap().state.health.unwrap();
     assert_eq!(health.status, HealthStatus::Starting);
@@ -276,10 +290,12 @@ pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -
     assert_eq!(lab.runtime.pause(&id).await.unwrap_err().kind, Kind::Conflict);
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "on").await;
+
     lab.runtime.pause(&id).await.unwrap();
     assert!(lab.runtime.pause(&id).await.unwrap_err().message.ends_with("is already paused"));
     let lab = lab.restart().await;
     assert!(lab.runtime.inspect(&id).unwrap().state.paused, "the paused state survives a daemon restart");
+
     let spent = || lab.runtime.top(&id).unwrap().iter().map(|one| one.cpu_ticks).sum::<u64>();
     let before = spent();
     let began = Instant::now();
@@ -288,6 +304,7 @@ pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -
         std::thread::yield_now();
     }
     assert_eq!(spent(), before);
+
     lab.runtime.unpause(&id).await.unwrap();
     within(async {
         while spent() == before {
@@ -295,6 +312,7 @@ pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -
         }
     })
     .await;
+
     lab.runtime.pause(&id).await.unwrap();
     within(lab.runtime.stop(&id, None, None)).await.unwrap();
     let state = lab.runtime.inspect(&id).unwrap().state;
