@@ -50,6 +50,11 @@ impl Attachment {
     pub fn key(&self) -> &str {
         if self.network_id.is_empty() { &self.network } else { &self.network_id }
     }
+
+    /// Returns the static addresses that were requested, IPv4 first.
+    pub(crate) fn requested_addresses(&self) -> Vec<IpAddr> {
+        [self.wish.ipv4.map(IpAddr::V4), self.wish.ipv6.map(IpAddr::V6)].into_iter().flatten().collect()
+    }
 }
 
 /// A running container's endpoint on a network.
@@ -76,6 +81,11 @@ impl Endpoint {
     /// Returns whether this is the `docker_gwbridge` endpoint that the engine adds for external connectivity.
     pub fn is_added_gateway(&self) -> bool {
         self.network == GATEWAY_BRIDGE
+    }
+
+    /// Returns whether this endpoint can provide the container's default route.
+    pub(crate) fn has_gateway(&self) -> bool {
+        self.info.as_ref().is_some_and(|info| !info.gateways.is_empty())
     }
 
     /// Returns whether the network is a swarm overlay.

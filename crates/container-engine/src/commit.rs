@@ -40,9 +40,11 @@ const SETTINGS: [&str; 11] = [
     "WorkingDir",
 ];
 
-fn changed(settings: &mut Settings, changes: &[String]) -> Result<()> {
-    let change = |text: &String| settings.change(text);
-    changes.iter().try_for_each(change).map_err(|message| Error::new(Kind::InvalidArgument, message))
+fn apply_changes(settings: &mut Settings, changes: &[String]) -> Result<()> {
+    for change in changes {
+        settings.apply_change(change).map_err(|error| Error::new(Kind::InvalidArgument, error.to_string()))?;
+    }
+    Ok(())
 }
 
 impl Engine {
@@ -52,6 +54,8 @@ impl Engine {
         let (inspect, record, _) = self.inspect(id)?;
         let runtime = &self.inner.runtime;
         let mut draft = Draft::based_on(&*runtime.images().resolve(&inspect.image_id)?);
+
+        // The container's settings override the image's, and the requested changes override both.
         let container_settings = record.settings(&inspect);
         let mut config = draft.settings.config();
         for key in SETTINGS {
@@ -60,7 +64,8 @@ impl Engine {
             }
         }
         draft.settings = Settings::new(config);
-        changed(&mut draft.settings, &naming.changes)?;
+        apply_changes(&mut draft.settings, &naming.changes)?;
+
         let import = runtime.images().begin_import()?;
         let paused = pause && inspect.state.status == Status::Running && runtime.pause(id).await.is_ok();
         let layer = runtime.add_layer(id, import, None).await;
@@ -69,11 +74,13 @@ impl Engine {
             let _ = runtime.unpause(id).await;
         }
         let (import, layer) = layer?;
+
         let words = container_settings["Cmd"].as_array().map_or(&[][..], Vec::as_slice);
-        let by = words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
+        let created_by = words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
         draft.author.clone_from(&naming.author);
-        draft.step(now(), &by, &naming.comment, layer.map(|layer| layer.diff_id), None);
+        draft.step(now(), &created_by, &naming.comment, layer.map(|layer| layer.diff_id), None);
         let image = self.store_image(import, &draft, naming.name.as_ref())?;
+
         let name = naming.name.map(|name| name.familiar()).unwrap_or_default();
         self.emit_container_event(
             id,
@@ -87,7 +94,7 @@ impl Engine {
     pub fn import(&self, archive: impl Read, naming: &Naming) -> Result<String> {
         let mut import = self.inner.runtime.images().begin_import()?;
         let mut draft = Draft { author: naming.author.clone(), ..Draft::default() };
-        changed(&mut draft.settings, &naming.changes)?;
+        apply_changes(&mut draft.settings, &naming.changes)?;
         let layer = import.layer(archive)?;
         let comment = if naming.comment.is_empty() { "Imported from -" } else { &naming.comment };
         draft.step(now(), "", comment, Some(layer.diff_id), None);

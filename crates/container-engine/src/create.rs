@@ -8,7 +8,7 @@ use container_runtime::image::{Image, ImageConfig, SharedLayers};
 use container_runtime::{ContainerConfig, ContainerId, Error, Host, Kind, Result, on_host, random_id};
 use image_reference::familiar;
 use serde_json::{Value, json};
-use swarm_types::{Mount, MountKind};
+use swarm_types::{Mount, MountKind, SwarmAttachment};
 
 use super::record::{MountPoint, Record};
 use super::request::CreateContainer;
@@ -37,32 +37,25 @@ impl Engine {
         options: NetworkOptions,
         name: Option<String>,
     ) -> Result<(ContainerId, Vec<String>)> {
-        if request.config.image.is_empty() {
-            return Err(Error::new(Kind::InvalidArgument, "invalid reference format"));
-        }
-        let missing = || Error::new(Kind::NotFound, format!("No such image: {}", familiar(&request.config.image)));
-        let images = self.inner.runtime.images();
-        let image = images.resolve(&request.config.image);
-        let image = image.map_err(|error| if error.kind == Kind::NotFound { missing() } else { error })?;
-        if images.has_lost_layers(&image) {
-            return Err(missing());
-        }
+        let image = self.usable_image(&request.config.image)?;
         self.check_mode(&mut request)?;
         self.check_options(&options)?;
         request.config.name = name.filter(|name| !name.is_empty());
+
         let began = Instant::now();
         let mut warnings = self.limit_warnings(&request.config.resources);
         warnings.extend(single_user_note(&image).map(str::to_owned));
-        let mut volumes = Vec::new();
         let slaves = request.mounts.iter().filter(|mount| mount.bind_propagation.ends_with("slave"));
         settings.slave_mounts = slaves.map(|mount| mount.target.clone()).collect();
-        match self.make(request, settings, options, &image.config, &mut volumes).await {
+
+        let mut created_volumes = Vec::new();
+        match self.create_with_volumes(request, settings, options, &image.config, &mut created_volumes).await {
             Ok(id) => {
                 self.record_duration("create", began);
                 Ok((id, warnings))
             }
             Err(error) => {
-                for volume in volumes {
+                for volume in created_volumes {
                     let _ = self.inner.volumes.remove(&volume);
                 }
                 Err(error)
@@ -70,9 +63,22 @@ impl Engine {
         }
     }
 
+    /// Finds a local image. One whose layers were deleted from the image cache counts as missing.
+    fn usable_image(&self, name: &str) -> Result<Arc<Image>> {
+        if name.is_empty() {
+            return Err(Error::new(Kind::InvalidArgument, "invalid reference format"));
+        }
+        let images = self.inner.runtime.images();
+        match images.resolve(name) {
+            Ok(image) if !images.has_lost_layers(&image) => Ok(image),
+            Err(error) if error.kind != Kind::NotFound => Err(error),
+            _ => Err(Error::new(Kind::NotFound, format!("No such image: {}", familiar(name)))),
+        }
+    }
+
     /// Creates the container's volumes and then the container. New volumes are added to `created_volumes`, so that the
     /// caller can roll back.
-    async fn make(
+    async fn create_with_volumes(
         &self,
         mut request: CreateContainer,
         settings: HostSettings,
@@ -80,6 +86,7 @@ impl Engine {
         image: &ImageConfig,
         created_volumes: &mut Vec<String>,
     ) -> Result<ContainerId> {
+        // Each of the image's volumes gets an anonymous volume, unless something is already mounted there.
         let asked_mounts = request.mounts.clone();
         for volume in &image.volumes {
             let target = volume.trim_end_matches('/');
@@ -87,6 +94,7 @@ impl Engine {
                 request.mounts.push(Mount { kind: MountKind::Volume, target: target.into(), ..Mount::default() });
             }
         }
+
         let (mounts, anonymous) = self.resolve_mounts(&mut request, created_volumes)?;
         request.ports.expose(&image.exposed_ports);
         fill_config_json(&mut request.config_json, &request.config, image);
@@ -94,18 +102,12 @@ impl Engine {
             "host" => Network::Host,
             other => other.strip_prefix("container:").map_or(Network::New, |id| Network::Container(id.to_owned())),
         };
+
         let record = Record {
             restart: request.restart,
             auto_remove: request.auto_remove,
             network: request.network,
-            attachments: Some(match request.swarm.is_empty() {
-                true => request.attachments,
-                false => {
-                    let bridges =
-                        request.attachments.into_iter().filter(|one| !PREDEFINED.contains(&one.network.as_str()));
-                    request.swarm.iter().map(Attachment::to_swarm).chain(bridges).collect()
-                }
-            }),
+            attachments: Some(all_attachments(&request.swarm, request.attachments)),
             swarm: request.swarm,
             ports: request.ports,
             config_json: request.config_json,
@@ -117,7 +119,8 @@ impl Engine {
             task: request.task,
             ..Record::default()
         };
-        Ok(self.inner.runtime.create_on_host(request.config, settings, Arc::new(Entry::new(record, options))).await?.id)
+        let entry = Arc::new(Entry::new(record, options));
+        Ok(self.inner.runtime.create_on_host(request.config, settings, entry).await?.id)
     }
 
     /// Validates the network mode and the requested network attachments. A missing network isn't an error until the
@@ -169,17 +172,19 @@ impl Engine {
     }
 
     /// Creates the volumes and bind mount directories that the request needs, and converts its mounts to the container
-    /// runtime's mount type.
+    /// runtime's mount type. Returns the mount points and the names of the anonymous volumes.
     fn resolve_mounts(
         &self,
         request: &mut CreateContainer,
         created_volumes: &mut Vec<String>,
     ) -> Result<(Vec<MountPoint>, Vec<String>)> {
-        let (mut points, mut anonymous) = (Vec::new(), Vec::new());
+        let mut points = Vec::new();
+        let mut anonymous = Vec::new();
         for mount in &request.mounts {
             if points.iter().any(|point: &MountPoint| point.target == mount.target) {
                 return Err(Error::new(Kind::InvalidArgument, format!("Duplicate mount point: {}", mount.target)));
             }
+
             let mut point = MountPoint {
                 target: mount.target.clone(),
                 read_only: mount.read_only,
@@ -189,30 +194,13 @@ impl Engine {
             let source = match mount.kind {
                 MountKind::Bind => bind(self.inner.runtime.host(), mount, &mut point)?,
                 MountKind::Volume => {
-                    let driver = mount.volume_driver.clone().unwrap_or_default();
-                    if !["", "local"].contains(&driver.name.as_str()) {
-                        let name = &driver.name;
-                        let why = format!("error looking up volume plugin {name}: plugin {name:?} not found");
-                        return Err(Error::new(Kind::NotFound, why));
-                    }
-                    if !mount.volume_subpath.is_empty() {
-                        return Err(unsupported("mounting a path inside a volume"));
-                    }
-                    let name = match mount.source.is_empty() {
-                        true => random_id()?,
-                        false => mount.source.clone(),
-                    };
-                    let mut labels = mount.volume_labels.clone();
+                    let name = self.ensure_volume(mount, created_volumes)?;
                     if mount.source.is_empty() {
-                        labels.insert("com.docker.volume.anonymous".into(), String::new());
                         anonymous.push(name.clone());
                     }
-                    if self.inner.volumes.ensure(&name, labels, driver.options)?.1 {
-                        created_volumes.push(name.clone());
-                        self.emit_event("volume", "create", &name, &[("driver", "local")]);
-                    }
                     let path = self.inner.volumes.data(&name);
-                    (point.kind, point.source) = ("volume".into(), path.display().to_string());
+                    point.kind = "volume".into();
+                    point.source = path.display().to_string();
                     point.name = name;
                     MountSource::Volume { path, no_copy: mount.volume_no_copy }
                 }
@@ -227,6 +215,7 @@ impl Engine {
                     return Err(unsupported("mounts of type npipe, cluster or image"));
                 }
             };
+
             request.config.mounts.push(config::Mount {
                 target: mount.target.clone(),
                 read_only: mount.read_only,
@@ -236,12 +225,49 @@ impl Engine {
         }
         Ok((points, anonymous))
     }
+
+    /// Creates the volume of a mount unless it exists, and returns its name.
+    fn ensure_volume(&self, mount: &Mount, created_volumes: &mut Vec<String>) -> Result<String> {
+        let driver = mount.volume_driver.clone().unwrap_or_default();
+        if !["", "local"].contains(&driver.name.as_str()) {
+            let name = &driver.name;
+            let why = format!("error looking up volume plugin {name}: plugin {name:?} not found");
+            return Err(Error::new(Kind::NotFound, why));
+        }
+        if !mount.volume_subpath.is_empty() {
+            return Err(unsupported("mounting a path inside a volume"));
+        }
+
+        let mut name = mount.source.clone();
+        let mut labels = mount.volume_labels.clone();
+        if name.is_empty() {
+            name = random_id()?;
+            labels.insert("com.docker.volume.anonymous".into(), String::new());
+        }
+
+        let (_, is_new) = self.inner.volumes.ensure(&name, labels, driver.options)?;
+        if is_new {
+            created_volumes.push(name.clone());
+            self.emit_event("volume", "create", &name, &[("driver", "local")]);
+        }
+        Ok(name)
+    }
+}
+
+/// Returns a container's networks in interface order. A task's swarm networks replace the predefined ones.
+fn all_attachments(swarm: &[SwarmAttachment], requested: Vec<Attachment>) -> Vec<Attachment> {
+    if swarm.is_empty() {
+        return requested;
+    }
+    let bridges = requested.into_iter().filter(|attachment| !PREDEFINED.contains(&attachment.network.as_str()));
+    swarm.iter().map(Attachment::to_swarm).chain(bridges).collect()
 }
 
 fn unsupported(what: &str) -> Error {
     Error::new(Kind::InvalidArgument, format!("{what}: not supported by this engine"))
 }
 
+/// Validates a bind mount, creates its source if requested, and describes it in `point`.
 fn bind(host: Option<Host>, mount: &Mount, point: &mut MountPoint) -> Result<MountSource> {
     if !mount.source.starts_with('/') {
         return Err(Error::new(
@@ -259,6 +285,7 @@ fn bind(host: Option<Host>, mount: &Mount, point: &mut MountPoint) -> Result<Mou
     if mount.bind_non_recursive {
         return Err(unsupported("bind-recursive=disabled (BindOptions.NonRecursive)"));
     }
+
     let path = std::path::PathBuf::from(&mount.source);
     if mount.bind_create_mountpoint {
         let make = || if path.exists() { Ok(()) } else { std::fs::create_dir_all(&path) };
@@ -269,7 +296,9 @@ fn bind(host: Option<Host>, mount: &Mount, point: &mut MountPoint) -> Result<Mou
             )
         })?;
     }
-    (point.kind, point.source) = ("bind".into(), mount.source.clone());
+
+    point.kind = "bind".into();
+    point.source = mount.source.clone();
     Ok(MountSource::Bind(path))
 }
 
@@ -284,6 +313,7 @@ fn fill_config_json(shown: &mut Value, config: &ContainerConfig, image: &ImageCo
             shown["Entrypoint"] = json!(image.entrypoint);
         }
     }
+
     for port in &image.exposed_ports {
         if !shown["ExposedPorts"].is_object() {
             shown["ExposedPorts"] = json!({});

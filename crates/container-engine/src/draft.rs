@@ -43,7 +43,12 @@ impl Draft {
         }
     }
 
-    /// Appends a step. `more` is an extra, non-standard field for the history entry.
+    /// Returns whether the draft is the empty image, `scratch`.
+    pub fn is_scratch(&self) -> bool {
+        self.history.is_empty() && self.layers.is_empty()
+    }
+
+    /// Appends a step. `extra` is a non-standard field for the history entry.
     pub fn step(
         &mut self,
         created: String,
@@ -64,6 +69,7 @@ impl Draft {
         if let Some((key, value)) = extra {
             entry[key] = value;
         }
+
         self.history.push(entry);
         self.same_as = None;
         self.layers.extend(layer);

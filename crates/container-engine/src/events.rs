@@ -95,8 +95,21 @@ impl EventHub {
                 ("container", event.container.to_string())
             }
         };
+        let action = Self::action_of(&event.kind, &mut attributes);
+
+        // Docker reports an OOM kill as an event of its own, before `die`.
+        let oom_killed = matches!(event.kind, EventKind::Exited { oom: true, .. });
+        let event = DockerEvent { at: event.at, kind, action, id, attributes, scope: "local", cause: Some(event.kind) };
+        if oom_killed {
+            self.publish(DockerEvent { action: "oom".into(), cause: None, ..event.clone() });
+        }
+        self.publish(event);
+    }
+
+    /// Returns Docker's name for an event's action, and adds the event's details to `attributes`.
+    fn action_of(event: &EventKind, attributes: &mut BTreeMap<String, String>) -> String {
         let mut set = |key: &str, value: String| drop(attributes.insert(key.into(), value));
-        let action = match &event.kind {
+        match event {
             EventKind::Created => "create".into(),
             EventKind::Started => "start".into(),
             EventKind::Killed { signal } => {
@@ -131,13 +144,7 @@ impl EventHub {
             EventKind::ImageTagged => "tag".into(),
             EventKind::ImageUntagged => "untag".into(),
             EventKind::ImageDeleted => "delete".into(),
-        };
-        let oom_killed = matches!(event.kind, EventKind::Exited { oom: true, .. });
-        let event = DockerEvent { at: event.at, kind, action, id, attributes, scope: "local", cause: Some(event.kind) };
-        if oom_killed {
-            self.publish(DockerEvent { action: "oom".into(), cause: None, ..event.clone() });
         }
-        self.publish(event);
     }
 
     /// Returns the total number of events published and the current number of subscribers.
@@ -171,21 +178,9 @@ impl Engine {
         });
     }
 
-    /// Deprecated alias for [`emit_container_event`](Self::emit_container_event).
-    #[deprecated(since = "0.2.0", note = "renamed to `emit_container_event`")]
-    pub fn tell(&self, id: &ContainerId, action: &str, extra: &[(&str, &str)]) {
-        self.emit_container_event(id, action, extra)
-    }
-
     /// Emits an event for an object other than a container.
     pub fn emit_event(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
         self.events().emit(kind, action, id, attributes);
-    }
-
-    /// Deprecated alias for [`emit_event`](Self::emit_event).
-    #[deprecated(since = "0.2.0", note = "renamed to `emit_event`")]
-    pub fn tell_of(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
-        self.emit_event(kind, action, id, attributes)
     }
 }
 

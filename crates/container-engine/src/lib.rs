@@ -11,6 +11,7 @@
 mod attachment;
 mod build;
 mod commit;
+mod compat;
 mod create;
 mod draft;
 mod events;
@@ -44,6 +45,8 @@ use tokio::sync::{Notify, oneshot, watch};
 pub use attachment::{Attachment, Endpoint, Published, endpoint_id};
 pub use build::{Build, BuildError, BuildRequest};
 pub use commit::Naming;
+#[allow(deprecated)]
+pub use compat::{MOST_PORTS, PortWish, PortWishes};
 pub use create::single_user_note;
 pub use events::{DockerEvent, EventHub};
 pub use machine::{memory_bytes, processors};
@@ -51,7 +54,7 @@ pub use network::{
     CONFIG_FROM, EndpointOptions, LocalNetwork, NetworkMember, NetworkOptions, Networks, PREDEFINED, SwarmFuture,
     SwarmNetworks, clear as clear_network, dns_names, local_network_id,
 };
-pub use offer::Offer;
+pub use offer::{Offer, OfferError};
 pub use ports::{DesiredPort, DesiredPorts, MAX_PORTS, Port, port_range};
 pub use record::{MountPoint, Record};
 pub use request::{CreateContainer, RestartPolicy, Update};
@@ -59,18 +62,6 @@ pub use volumes::{Volume, Volumes};
 pub use wait::WaitCondition;
 
 use registry::Registries;
-
-/// Deprecated alias for [`MAX_PORTS`].
-#[deprecated(since = "0.2.0", note = "renamed to `MAX_PORTS`")]
-pub const MOST_PORTS: usize = MAX_PORTS;
-
-/// Deprecated alias for [`DesiredPort`].
-#[deprecated(since = "0.2.0", note = "renamed to `DesiredPort`")]
-pub type PortWish = DesiredPort;
-
-/// Deprecated alias for [`DesiredPorts`].
-#[deprecated(since = "0.2.0", note = "renamed to `DesiredPorts`")]
-pub type PortWishes = DesiredPorts;
 
 /// The container engine of one node. Clones share the same state.
 #[derive(Clone)]
@@ -115,6 +106,16 @@ pub enum LocalState {
     Paused,
     /// The container is not running.
     Stopped,
+}
+
+impl LocalState {
+    fn of(container: &Inspect) -> Self {
+        match container.state.status {
+            Status::Running if container.state.paused => Self::Paused,
+            Status::Running => Self::Running,
+            _ => Self::Stopped,
+        }
+    }
 }
 
 /// The container runtime, with an [`Entry`] stored for each container.
@@ -239,6 +240,7 @@ impl Engine {
             clock: OnceLock::new(),
         };
         let engine = Self { inner: Arc::new(inner) };
+
         // Subscribe before inspecting the containers, so that no exit is missed.
         let (_, events) = engine.events().subscribe();
         engine.clean_up_builds().await;
@@ -324,12 +326,7 @@ impl Engine {
 
     /// Returns the simplified state of every container, for statistics.
     pub fn count(&self) -> Vec<LocalState> {
-        let state = |one: Inspect| match one.state.status {
-            Status::Running if one.state.paused => LocalState::Paused,
-            Status::Running => LocalState::Running,
-            _ => LocalState::Stopped,
-        };
-        self.inner.runtime.list().into_iter().map(state).collect()
+        self.inner.runtime.list().iter().map(LocalState::of).collect()
     }
 
     /// Returns whether the node was started by a user other than root. Running in a user namespace doesn't prove this,
@@ -358,20 +355,19 @@ impl Engine {
         if !folder.exists() {
             return;
         }
+
         for inspect in self.inner.runtime.list() {
             let id = &inspect.id;
             if self.entry(id).is_ok() {
                 continue;
             }
+
             let record = durable::read(&folder.join(format!("{id}.json"))).unwrap_or_else(|error| {
                 tracing::warn!(container = %id, "{error}; using default settings for this container");
                 None
             });
-            if let Err(error) = self
-                .inner
-                .runtime
-                .set_metadata(id, Arc::new(Entry::new(record.unwrap_or_default(), NetworkOptions::default())))
-            {
+            let entry = Entry::new(record.unwrap_or_default(), NetworkOptions::default());
+            if let Err(error) = self.inner.runtime.set_metadata(id, Arc::new(entry)) {
                 // Return without deleting the old records, so that the migration is retried when the daemon next
                 // starts.
                 tracing::error!(container = %id, "{error}");

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use container_runtime::{Attached, ContainerId, Error, Kind, Result, Status, signal};
+use container_runtime::{Attached, ContainerId, Error, Inspect, Kind, Result, Status, signal};
+use nix::libc::SIGKILL;
 use tokio::sync::oneshot;
 
 use super::{Engine, Entry, PendingAttach, lock};
@@ -24,6 +25,7 @@ impl Engine {
             if self.status(id)? == Status::Running {
                 return Ok(false);
             }
+
             self.cancel_restart(&entry);
             {
                 let mut record = entry.record();
@@ -33,6 +35,7 @@ impl Engine {
             self.save(id)?;
             self.run(id, &entry).await
         };
+
         // Auto-remove the container even if it failed to start, because `docker run --rm` waits for the removal.
         if result.is_err()
             && entry.should_auto_remove()
@@ -47,21 +50,7 @@ impl Engine {
     /// fails.
     pub(super) async fn run(&self, id: &ContainerId, entry: &Arc<Entry>) -> Result<()> {
         let began = Instant::now();
-        let started = async {
-            let _admission = self.admit(entry)?;
-            let networks = self.find_networks(id, entry).await?;
-            self.mount_volumes(id, entry).await?;
-            let pid = self.inner.runtime.set_up(id).await?;
-            self.plug(id, entry, pid, networks).await?;
-            let waiting = std::mem::take(&mut *lock(&entry.waiting));
-            for client in waiting {
-                let attached = self.inner.runtime.attach(id, client.stdin, client.stdout, client.stderr).await?;
-                let _ = client.ready.send(attached);
-            }
-            self.forward_log(id, entry).await?;
-            self.inner.runtime.start(id).await
-        };
-        let result = started.await;
+        let result = self.set_up_and_start(id, entry).await;
         if result.is_err() {
             // Clearing the list disconnects the clients that attached before the start.
             lock(&entry.waiting).clear();
@@ -74,6 +63,24 @@ impl Engine {
         result
     }
 
+    async fn set_up_and_start(&self, id: &ContainerId, entry: &Entry) -> Result<()> {
+        let _admission = self.admit(entry)?;
+        let networks = self.find_networks(id, entry).await?;
+        self.mount_volumes(id, entry).await?;
+        let pid = self.inner.runtime.set_up(id).await?;
+        self.plug(id, entry, pid, networks).await?;
+
+        // Connect the clients and the log driver before the command starts, so that they miss none of its output.
+        let waiting = std::mem::take(&mut *lock(&entry.waiting));
+        for client in waiting {
+            let attached = self.inner.runtime.attach(id, client.stdin, client.stdout, client.stderr).await?;
+            let _ = client.ready.send(attached);
+        }
+        self.forward_log(id, entry).await?;
+
+        self.inner.runtime.start(id).await
+    }
+
     /// Stops a container. Returns `false` if it isn't running.
     pub async fn stop(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<bool> {
         let entry = self.entry(id)?;
@@ -84,6 +91,7 @@ impl Engine {
         if self.status(id)? != Status::Running {
             return Ok(false);
         }
+
         self.inner.runtime.stop(id, signal, grace).await?;
         // Release the addresses and ports before returning, so that the caller can reuse them.
         self.unplug_ended(id, &entry).await;
@@ -127,11 +135,12 @@ impl Engine {
                 format!("cannot kill container: {}: container {id} is not running", inspect.name),
             ));
         }
-        if signal == 9 || signal == inspect.stop_signal {
+
+        if signal == SIGKILL || signal == inspect.stop_signal {
             self.mark_stopped(id, &entry);
         }
         self.inner.runtime.kill(id, signal).await?;
-        if signal == 9 {
+        if signal == SIGKILL {
             // Don't wait forever for a process that is stuck in the kernel. If it exits after the timeout, the exit is
             // still reported.
             let _ = tokio::time::timeout(KILL_TIMEOUT, self.inner.runtime.wait(id, false)).await;
@@ -141,7 +150,7 @@ impl Engine {
 
     /// Parses a signal name or number. An empty string means SIGKILL.
     pub fn signal(text: &str) -> Result<i32> {
-        if text.is_empty() { Ok(9) } else { signal::parse(text) }
+        if text.is_empty() { Ok(SIGKILL) } else { signal::parse(text) }
     }
 
     /// Renames a container.
@@ -168,32 +177,20 @@ impl Engine {
         let entry = self.entry(id)?;
         let inspect = self.inner.runtime.inspect(id)?;
         let running = inspect.state.status == Status::Running;
-        if inspect.state.paused && !force {
-            let message = "container is paused and must be unpaused first";
-            return Err(Error::new(
-                Kind::Conflict,
-                format!("cannot remove container \"/{}\": {message}", inspect.name),
-            ));
+        if !force {
+            check_removable(&inspect, &entry)?;
         }
-        if (running || entry.is_restarting()) && !force {
-            let state = if running { "running" } else { "restarting" };
-            return Err(Error::new(
-                Kind::Conflict,
-                format!(
-                    "cannot remove container \"/{}\": container is {state}: stop the container before removing or force remove",
-                    inspect.name
-                ),
-            ));
-        }
+
         let began = Instant::now();
         entry.record().stopped_by_user = true;
         self.cancel_restart(&entry);
         let _busy = entry.busy.lock().await;
         if running {
             // Kill the container explicitly, so that the `kill` and `die` events are emitted.
-            let _ = self.inner.runtime.kill(id, 9).await;
+            let _ = self.inner.runtime.kill(id, SIGKILL).await;
             let _ = self.inner.runtime.wait(id, false).await;
         }
+
         // Disconnect the container's networks before removing its record. Otherwise, a daemon crash between the two
         // steps would leave network endpoints that belong to no container.
         match running {
@@ -202,6 +199,7 @@ impl Engine {
         }
         self.unmount_volumes(id, &entry).await;
         self.inner.runtime.remove(id, true).await?;
+
         if volumes {
             for volume in &entry.record().anonymous {
                 if self.inner.volumes.remove(volume).is_ok() {
@@ -258,4 +256,18 @@ impl Engine {
             .map(|(inspect, ..)| inspect.id.to_string())
             .collect()
     }
+}
+
+/// Checks that a container can be removed without force.
+fn check_removable(inspect: &Inspect, entry: &Entry) -> Result<()> {
+    let why = if inspect.state.paused {
+        "container is paused and must be unpaused first"
+    } else if inspect.state.status == Status::Running {
+        "container is running: stop the container before removing or force remove"
+    } else if entry.is_restarting() {
+        "container is restarting: stop the container before removing or force remove"
+    } else {
+        return Ok(());
+    };
+    Err(Error::new(Kind::Conflict, format!("cannot remove container \"/{}\": {why}", inspect.name)))
 }

@@ -51,7 +51,8 @@ pub(super) fn check(options: &Options) -> Result<()> {
 
 /// Parses a `mount -o` option string into mount flags and filesystem-specific options.
 fn parse_mount_options(words: &str) -> (MsFlags, String) {
-    let (mut flags, mut rest) = (MsFlags::empty(), Vec::new());
+    let mut flags = MsFlags::empty();
+    let mut rest = Vec::new();
     for word in words.split(',').filter(|word| !word.is_empty()) {
         match word {
             "defaults" | "rw" | "suid" | "dev" | "exec" | "async" | "atime" => {}
@@ -81,20 +82,12 @@ fn resolve_addr(word: &str) -> String {
 /// Mounts a volume at the path `to`. Call this inside `on_host`, so that the node's users can see the mount.
 fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     let option = |name: &str| options.get(name).map_or("", String::as_str);
-    let (kind, device) = (option("type"), option("device"));
+    let kind = option("type");
+    let device = option("device");
     let (flags, data) = parse_mount_options(option("o"));
+
     let done = if flags.contains(MsFlags::MS_BIND) {
-        // Always include submounts. Leaving one out would expose the files beneath it, which the kernel refuses if the
-        // submount was inherited from a parent namespace.
-        let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
-        let remount_flags = flags - bind;
-        mount(Some(device), to, None::<&str>, bind, None::<&str>).and_then(|()| match remount_flags.is_empty() {
-            true => Ok(()),
-            false => {
-                let flags = remount_flags | MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
-                mount(None::<&str>, to, None::<&str>, flags, None::<&str>).inspect_err(|_| unmount_all(to))
-            }
-        })
+        bind_mount(device, to, flags)
     } else if ["tmpfs", "nfs", "nfs4", "cifs"].contains(&kind) {
         let flags = flags | MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some(device), to, Some(kind), flags, Some(data.as_str()).filter(|data| !data.is_empty()))
@@ -102,20 +95,39 @@ fn mount_volume(options: &Options, to: &Path) -> Result<()> {
         // Reject other filesystem types, because they could expose the processes or disks of the daemon's machine.
         Err(Errno::ENODEV)
     };
-    done.map_err(|error| {
-        let data = if data.is_empty() { String::new() } else { format!(", data: {data}") };
-        let target = to.display();
-        let hint = match error {
-            Errno::EPERM => "; this mount requires a lab that runs as root",
-            Errno::ENODEV => "; use type tmpfs, nfs or cifs (if the kernel supports it), or a directory with o=bind",
-            _ => "",
-        };
-        let why = error.desc().to_lowercase();
-        Error::new(
-            Kind::Internal,
-            format!("error while mounting volume '{target}': failed to mount local volume: mount {device}:{target}{data}: {why}{hint}"),
-        )
-    })
+    done.map_err(|error| mount_error(error, device, to, &data))
+}
+
+fn bind_mount(source: &str, to: &Path, flags: MsFlags) -> nix::Result<()> {
+    // Always include submounts. Leaving one out would expose the files beneath it, which the kernel refuses if the
+    // submount was inherited from a parent namespace.
+    let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
+    mount(Some(source), to, None::<&str>, bind, None::<&str>)?;
+
+    // A new bind mount ignores other flags, so they take a remount.
+    let other_flags = flags - bind;
+    if other_flags.is_empty() {
+        return Ok(());
+    }
+    let remount = other_flags | MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
+    mount(None::<&str>, to, None::<&str>, remount, None::<&str>).inspect_err(|_| unmount_all(to))
+}
+
+fn mount_error(error: Errno, device: &str, to: &Path, data: &str) -> Error {
+    let data = if data.is_empty() { String::new() } else { format!(", data: {data}") };
+    let target = to.display();
+    let hint = match error {
+        Errno::EPERM => "; this mount requires a lab that runs as root",
+        Errno::ENODEV => "; use type tmpfs, nfs or cifs (if the kernel supports it), or a directory with o=bind",
+        _ => "",
+    };
+    let why = error.desc().to_lowercase();
+    Error::new(
+        Kind::Internal,
+        format!(
+            "error while mounting volume '{target}': failed to mount local volume: mount {device}:{target}{data}: {why}{hint}"
+        ),
+    )
 }
 
 /// Unmounts everything that is mounted at the path `from`. Call this inside `on_host`, because volumes are mounted in
@@ -147,7 +159,8 @@ impl Engine {
         for (name, options) in self.to_mount(entry) {
             let mut users = self.users(&name).lock_owned().await;
             if users.is_empty() {
-                let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
+                let host = self.inner.runtime.host();
+                let path = self.inner.volumes.data(&name);
                 blocking(move || {
                     on_host(host, || {
                         unmount_all(&path);
@@ -166,7 +179,8 @@ impl Engine {
         for (name, _) in self.to_mount(entry) {
             let mut users = self.users(&name).lock_owned().await;
             if users.remove(id) && users.is_empty() {
-                let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
+                let host = self.inner.runtime.host();
+                let path = self.inner.volumes.data(&name);
                 if let Err(error) = blocking(move || on_host(host, || unmount_all(&path))).await {
                     tracing::warn!(volume = name, "failed to unmount the volume: {error}");
                 }

@@ -15,48 +15,28 @@ pub struct Offer {
     pub generic: Vec<GenericResource>,
 }
 
+/// An invalid engine label or generic resource.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs)] // the messages describe the variants
+pub enum OfferError {
+    #[error("invalid label '{label}': empty name")]
+    EmptyLabelName { label: String },
+    #[error("conflict labels for {key}={first} and {key}={second}")]
+    ConflictingLabels { key: String, first: String, second: String },
+    #[error("could not parse GenericResource: incorrect term {term}, missing '=' or malformed expression")]
+    MalformedResource { term: String },
+    #[error("could not parse GenericResource: cannot ask for negative resource {kind}")]
+    NegativeResource { kind: String },
+}
+
 impl Offer {
     /// Parses labels (`KEY=VALUE`) and generic resources. The errors match Docker's.
     ///
     /// `GPU=2` is a count of identical resources. `GPU=UUID1` is a named resource, and may be repeated.
-    pub fn read(labels: &[String], resources: &[String]) -> Result<Self, String> {
-        let mut by_key: BTreeMap<&str, &str> = BTreeMap::new();
-        for label in labels {
-            let (key, value) = label.split_once('=').unwrap_or((label, ""));
-            if key.trim().is_empty() {
-                return Err(format!("invalid label '{label}': empty name"));
-            }
-            if let Some(other) = by_key.insert(key, value).filter(|other| *other != value) {
-                return Err(format!("conflict labels for {key}={other} and {key}={value}"));
-            }
-        }
-        let mut by_kind: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for term in resources.iter().flat_map(|text| text.split(',')) {
-            let parts: Vec<&str> = term.split('=').map(str::trim).collect();
-            let [kind, value] = parts[..] else {
-                return Err(format!(
-                    "could not parse GenericResource: incorrect term {term}, missing '=' or malformed expression"
-                ));
-            };
-            by_kind.entry(kind).or_default().push(value);
-        }
-        let mut generic = Vec::new();
-        for (kind, values) in by_kind {
-            // A single number is a count. Multiple values are names, even if they look like numbers.
-            match values[..] {
-                [one] if one.parse::<i64>().is_ok_and(|count| count < 0) => {
-                    return Err(format!("could not parse GenericResource: cannot ask for negative resource {kind}"));
-                }
-                [one] if one.parse::<i64>().is_ok() => {
-                    let value = one.parse().unwrap_or_default();
-                    generic.push(GenericResource::Discrete { kind: kind.to_owned(), value });
-                }
-                _ => generic.extend(
-                    values.iter().map(|v| GenericResource::Named { kind: kind.to_owned(), value: (*v).to_owned() }),
-                ),
-            }
-        }
-        Ok(Self { labels: labels.to_vec(), generic })
+    pub fn parse(labels: &[String], resources: &[String]) -> Result<Self, OfferError> {
+        check_labels(labels)?;
+        Ok(Self { labels: labels.to_vec(), generic: parse_resources(resources)? })
     }
 
     /// Returns the labels that are reported to the managers. Labels without a value are omitted.
@@ -64,6 +44,49 @@ impl Offer {
         let pair = |label: &String| label.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
         self.labels.iter().filter_map(pair).collect()
     }
+}
+
+fn check_labels(labels: &[String]) -> Result<(), OfferError> {
+    let mut by_key: BTreeMap<&str, &str> = BTreeMap::new();
+    for label in labels {
+        let (key, value) = label.split_once('=').unwrap_or((label, ""));
+        if key.trim().is_empty() {
+            return Err(OfferError::EmptyLabelName { label: label.clone() });
+        }
+        if let Some(first) = by_key.insert(key, value)
+            && first != value
+        {
+            return Err(OfferError::ConflictingLabels { key: key.into(), first: first.into(), second: value.into() });
+        }
+    }
+    Ok(())
+}
+
+fn parse_resources(resources: &[String]) -> Result<Vec<GenericResource>, OfferError> {
+    let mut by_kind: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for term in resources.iter().flat_map(|text| text.split(',')) {
+        let parts: Vec<&str> = term.split('=').map(str::trim).collect();
+        let [kind, value] = parts[..] else { return Err(OfferError::MalformedResource { term: term.into() }) };
+        by_kind.entry(kind).or_default().push(value);
+    }
+
+    // A single number is a count. Multiple values are names, even if they look like numbers.
+    let mut generic = Vec::new();
+    for (kind, values) in by_kind {
+        if let [only] = values[..]
+            && let Ok(count) = only.parse::<i64>()
+        {
+            if count < 0 {
+                return Err(OfferError::NegativeResource { kind: kind.into() });
+            }
+            generic.push(GenericResource::Discrete { kind: kind.into(), value: count });
+        } else {
+            for name in values {
+                generic.push(GenericResource::Named { kind: kind.into(), value: name.into() });
+            }
+        }
+    }
+    Ok(generic)
 }
 
 #[cfg(test)]

@@ -89,7 +89,8 @@ pub fn port_range(text: &str) -> Option<(u16, u16)> {
     }
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let number = |text: &str| text.parse::<u16>().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()));
-    let (first, last) = (number(first)?, number(last)?);
+    let first = number(first)?;
+    let last = number(last)?;
     let zero = first == 0 && last == 0;
     (zero || (first > 0 && first <= last)).then_some((first, last))
 }

@@ -110,12 +110,14 @@ impl Record {
         }
         let hostname = config.hostname.clone().unwrap_or_else(|| inspect.id.short().to_owned());
         settings["Hostname"] = json!(hostname);
+
         // First list the environment variables from the client, including those without a value. Then list the image's
         // variables.
         let name = |entry: &String| entry.split('=').next().unwrap_or_default().to_owned();
         let container_env = &config.env;
         let image_env = inspect.env.iter().filter(|entry| container_env.iter().all(|known| name(known) != name(entry)));
         settings["Env"] = json!(container_env.iter().chain(image_env).collect::<Vec<_>>());
+
         settings["User"] = json!(inspect.user);
         settings["WorkingDir"] =
             json!(if inspect.working_dir == "/" && config.working_dir.is_none() { "" } else { &inspect.working_dir });

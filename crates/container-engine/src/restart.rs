@@ -40,7 +40,7 @@ impl Engine {
                     if let Some(EventKind::Exited { code, .. }) = event.cause
                         && let Ok(id) = self.resolve(&event.id)
                     {
-                        tokio::spawn(self.clone().ended(id, code));
+                        tokio::spawn(self.clone().handle_exit(id, code));
                     }
                 }
                 Err(RecvError::Lagged(lost)) => {
@@ -48,9 +48,15 @@ impl Engine {
                         lost,
                         "missed some container events; checking every container to see whether it has exited"
                     );
-                    for one in self.inner.runtime.list().into_iter().filter(|one| one.state.status == Status::Exited) {
-                        if self.entry(&one.id).is_ok_and(|entry| !entry.is_restarting()) {
-                            tokio::spawn(self.clone().ended(one.id, one.state.exit_code));
+                    for container in self
+                        .inner
+                        .runtime
+                        .list()
+                        .into_iter()
+                        .filter(|container| container.state.status == Status::Exited)
+                    {
+                        if self.entry(&container.id).is_ok_and(|entry| !entry.is_restarting()) {
+                            tokio::spawn(self.clone().handle_exit(container.id, container.state.exit_code));
                         }
                     }
                 }
@@ -60,16 +66,17 @@ impl Engine {
     }
 
     /// Handles the exit of one container.
-    async fn ended(self, id: ContainerId, code: i32) {
+    async fn handle_exit(self, id: ContainerId, code: i32) {
         let Ok(entry) = self.entry(&id) else { return };
         if !self.unplug_ended(&id, &entry).await {
             return;
         }
-        let (policy, stopped, count) = {
+
+        let should_restart = {
             let record = entry.record();
-            (record.restart, record.stopped_by_user, record.restart_count)
+            restarts(record.restart, code, record.stopped_by_user, record.restart_count)
         };
-        if restarts(policy, code, stopped, count) {
+        if should_restart {
             self.start_again(id, entry).await;
         } else if entry.should_auto_remove()
             && let Err(error) = self.remove(&id, false, true).await
@@ -93,71 +100,70 @@ impl Engine {
         ended
     }
 
+    /// Restarts an exited container after a delay, and keeps trying for as long as its restart policy allows.
     async fn start_again(&self, id: ContainerId, entry: Arc<Entry>) {
-        let waiting = Arc::new(Notify::new());
-        *lock(&entry.restarting) = Some(waiting.clone());
-        let (uptime, consecutive) = {
-            let state = self.inner.runtime.inspect(&id).map(|one| one.state);
-            let uptime =
-                state.ok().and_then(|state| Some(state.finished_at?.saturating_sub(state.started_at?))).unwrap_or(0);
-            (Duration::from_nanos(u64::try_from(uptime).unwrap_or(0)), entry.record().restart_count)
-        };
-        let consecutive =
-            if uptime >= BACKOFF_RESET_AFTER { 0 } else { u32::try_from(consecutive).unwrap_or(u32::MAX) };
-        let mut wait = backoff(consecutive);
+        let cancelled = Arc::new(Notify::new());
+        *lock(&entry.restarting) = Some(cancelled.clone());
+        let mut delay = self.restart_delay(&id, &entry);
+
         loop {
             tokio::select! {
-                () = tokio::time::sleep(wait) => {}
+                () = tokio::time::sleep(delay) => {}
                 // The container was stopped, started or removed during the delay, which cancels this restart.
-                () = waiting.notified() => return,
+                () = cancelled.notified() => return,
             }
             let _busy = entry.busy.lock().await;
             if lock(&entry.restarting).take().is_none() {
                 return;
             }
+
             entry.record().restart_count += 1;
             if let Err(error) = self.save(&id) {
                 tracing::warn!(container = %id, "{error}");
             }
-            match self.run(&id, &entry).await {
-                Ok(()) => return,
-                Err(error) => {
-                    tracing::warn!(container = %id, "failed to restart the container: {error}");
-                    let (policy, count) = (entry.record().restart, entry.record().restart_count);
-                    if !restarts(policy, error.exit_code(), false, count) {
-                        return;
-                    }
-                    wait = wait.saturating_mul(2).min(MAX_BACKOFF);
-                    *lock(&entry.restarting) = Some(waiting.clone());
-                }
+            let Err(error) = self.run(&id, &entry).await else { return };
+            tracing::warn!(container = %id, "failed to restart the container: {error}");
+
+            let policy = entry.record().restart;
+            let count = entry.record().restart_count;
+            if !restarts(policy, error.exit_code(), false, count) {
+                return;
             }
+            delay = delay.saturating_mul(2).min(MAX_BACKOFF);
+            *lock(&entry.restarting) = Some(cancelled.clone());
         }
+    }
+
+    fn restart_delay(&self, id: &ContainerId, entry: &Entry) -> Duration {
+        if self.last_uptime(id).is_some_and(|uptime| uptime >= BACKOFF_RESET_AFTER) {
+            return INITIAL_BACKOFF;
+        }
+        backoff(u32::try_from(entry.record().restart_count).unwrap_or(u32::MAX))
+    }
+
+    /// Returns how long an exited container ran.
+    fn last_uptime(&self, id: &ContainerId) -> Option<Duration> {
+        let state = self.inner.runtime.inspect(id).ok()?.state;
+        let nanos = state.finished_at?.saturating_sub(state.started_at?);
+        u64::try_from(nanos).ok().map(Duration::from_nanos)
     }
 
     /// Applies restart policies and auto-removal to exited containers when the daemon starts.
     pub(super) async fn restart_after_boot(&self) {
         for inspect in self.inner.runtime.list() {
             let Ok(entry) = self.entry(&inspect.id) else { continue };
+            if inspect.state.status != Status::Exited {
+                continue;
+            }
+
+            // When the daemon starts, `always` applies even to a container that a user has stopped.
             let record = entry.record().clone();
-            let ended = inspect.state.status == Status::Exited;
-            let wanted = match record.restart {
-                RestartPolicy::Always => ended,
-                RestartPolicy::UnlessStopped => ended && !record.stopped_by_user,
-                RestartPolicy::OnFailure(_) => {
-                    ended
-                        && restarts(
-                            record.restart,
-                            inspect.state.exit_code,
-                            record.stopped_by_user,
-                            record.restart_count,
-                        )
-                }
-                RestartPolicy::No => false,
-            };
-            if wanted {
+            let should_restart = record.restart == RestartPolicy::Always
+                || restarts(record.restart, inspect.state.exit_code, record.stopped_by_user, record.restart_count);
+            if should_restart {
                 let engine = self.clone();
                 tokio::spawn(async move { engine.start_again(inspect.id, entry).await });
-            } else if ended && record.auto_remove {
+            } else if record.auto_remove {
                 let _ = self.remove(&inspect.id, false, true).await;
             }
         }

@@ -51,17 +51,24 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
         // The shim always writes a log. Nobody can read this one.
         return Ok(LogLimits { max_size: 4096, max_files: 1 });
     }
+
     let is_remote = logging::Destination::read(driver, options)?.is_some();
     let mut limits = LogLimits::default();
     for (key, value) in options {
+        if is_remote && logging::is_option_of(driver, key) {
+            continue;
+        }
+
         let invalid_value = || invalid(format!("invalid value for log opt {key}: {value:?}"));
-        // A driver that sends the log elsewhere keeps a local copy, whose options have a prefix.
-        let name = match key.strip_prefix("cache-").filter(|_| is_remote) {
-            Some(name) => name,
-            None if is_remote && logging::is_option_of(driver, key) => continue,
-            None if is_remote && ["max-size", "max-file", "compress"].contains(&key.as_str()) => "",
-            None => key,
+        // A driver that sends the log elsewhere keeps a local copy, whose options require a prefix.
+        let name = match key.strip_prefix("cache-") {
+            Some(name) if is_remote => name,
+            None if is_remote && ["max-size", "max-file", "compress"].contains(&key.as_str()) => {
+                return Err(unknown_option(driver, key));
+            }
+            _ => key,
         };
+
         match name {
             "max-size" => {
                 let size = bytes(value).and_then(|size| u64::try_from(size).ok());
@@ -79,13 +86,15 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
             // These options don't affect the log limits. They control compression and the per-line attributes that
             // `docker logs --details` shows.
             "compress" | "env" | "env-regex" | "labels" | "labels-regex" | "tag" => {}
-            _ => {
-                let driver = if driver.is_empty() { "json-file" } else { driver };
-                return Err(invalid(format!("unknown log opt '{key}' for {driver} log driver")));
-            }
+            _ => return Err(unknown_option(driver, key)),
         }
     }
     Ok(limits)
+}
+
+fn unknown_option(driver: &str, key: &str) -> Error {
+    let driver = if driver.is_empty() { "json-file" } else { driver };
+    invalid(format!("unknown log opt '{key}' for {driver} log driver"))
 }
 
 /// Parses a size such as `64m`, as used in mount and log options.

@@ -13,9 +13,11 @@ impl Engine {
             let reason = "Restart policy cannot be updated because AutoRemove is enabled for the container";
             return Err(Error::new(Kind::Conflict, format!("Cannot update container {id}: {reason}")));
         }
+
         let warnings = self.limit_warnings(&change.resources);
         let total = change.host_json.get("MemorySwap").and_then(serde_json::Value::as_i64);
         self.inner.runtime.update_with_swap(id, change.resources, total).await?;
+
         {
             let mut record = entry.record();
             if let Some(policy) = change.restart {
@@ -25,6 +27,7 @@ impl Engine {
                 record.host_json[key] = value;
             }
         }
+
         self.save(id)?;
         self.emit_container_event(id, "update", &[]);
         Ok(warnings)

@@ -42,11 +42,7 @@ impl Volumes {
 
     /// Returns all volumes, sorted by name.
     pub fn list(&self) -> Vec<Volume> {
-        let read = || {
-            let files = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
-            Ok(files.filter_map(|file| self.read(&file.file_name().to_string_lossy()).ok()).collect())
-        };
-        let mut all: Vec<Volume> = self.with_host(read).unwrap_or_default();
+        let mut all = on_host(self.host, || self.read_all()).unwrap_or_default();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
     }
@@ -54,6 +50,11 @@ impl Volumes {
     /// Returns the volume with this name.
     pub fn get(&self, name: &str) -> Result<Volume> {
         self.with_host(|| self.read(name))
+    }
+
+    fn read_all(&self) -> Vec<Volume> {
+        let files = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        files.filter_map(|file| self.read(&file.file_name().to_string_lossy()).ok()).collect()
     }
 
     fn read(&self, name: &str) -> Result<Volume> {
@@ -81,8 +82,10 @@ impl Volumes {
         }
         mounted::check(&options)
             .map_err(|error| Error::new(error.kind, format!("create {name}: {}", error.message)))?;
+
         let data = self.data(name);
         std::fs::create_dir_all(&data).map_err(|error| failed("creating", &data, &error))?;
+
         let volume = Volume { name: name.into(), created_at: now_nanos(), labels, options };
         let file = self.dir.join(name).join("volume.json");
         let text = serde_json::to_vec(&volume).map_err(|error| failed("writing", &file, &error))?;

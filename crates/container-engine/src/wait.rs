@@ -35,7 +35,8 @@ pub struct Wait {
     condition: WaitCondition,
     state: tokio::sync::watch::Receiver<State>,
     gone: tokio::sync::watch::Receiver<bool>,
-    seen: Option<i64>,
+    /// When the container had last exited as the wait began.
+    previous_exit: Option<i64>,
 }
 
 impl Engine {
@@ -43,40 +44,33 @@ impl Engine {
     pub fn begin_wait(&self, id: &ContainerId, condition: WaitCondition) -> Result<Wait> {
         let entry = self.entry(id)?;
         let state = self.inner.runtime.watch(id)?;
-        let seen = state.borrow().finished_at;
-        Ok(Wait { engine: self.clone(), id: id.clone(), condition, state, gone: entry.gone.subscribe(), seen })
+        let previous_exit = state.borrow().finished_at;
+        Ok(Wait { engine: self.clone(), id: id.clone(), condition, state, gone: entry.gone.subscribe(), previous_exit })
     }
 }
 
 impl Wait {
     /// Waits until the condition is met and returns the exit code.
     pub async fn done(self) -> i32 {
-        let Self { engine, id, condition, mut state, mut gone, seen } = self;
+        let Self { engine, id, condition, mut state, mut gone, previous_exit } = self;
         let restarting = engine.entry(&id).is_ok_and(|entry| entry.is_restarting());
         let reached = |state: &State| match condition {
-            WaitCondition::NotRunning => (state.status != Status::Running && !restarting) || state.finished_at != seen,
-            WaitCondition::NextExit => state.status == Status::Exited && state.finished_at != seen,
+            WaitCondition::NotRunning => {
+                (state.status != Status::Running && !restarting) || state.finished_at != previous_exit
+            }
+            WaitCondition::NextExit => state.status == Status::Exited && state.finished_at != previous_exit,
             WaitCondition::Removed => false,
         };
-        let removed = async {
-            let _ = gone.wait_for(|gone| *gone).await;
-        };
-        let ended = async {
-            let code = state.wait_for(reached).await.map(|state| state.exit_code).ok();
-            if code.is_none() {
-                // The container runtime has removed the container. Block here, so that the `removed` future ends the
-                // wait once the engine has finished its own cleanup.
-                std::future::pending::<()>().await;
-            }
-            code
-        };
-        let code = tokio::select! {
-            // A forced removal kills the container, so both futures can be ready at once. Poll `ended` first, so that
+
+        tokio::select! {
+            // A forced removal kills the container, so both futures can be ready at once. Poll the state first, so that
             // the container's exit code is returned.
             biased;
-            code = ended => code,
-            () = removed => None,
-        };
-        code.unwrap_or_else(|| state.borrow().exit_code)
+            // This branch is disabled if the runtime has removed the container. The other one then ends the wait, once
+            // the engine has finished its own cleanup.
+            Ok(state) = state.wait_for(reached) => return state.exit_code,
+            _ = gone.wait_for(|gone| *gone) => {}
+        }
+        state.borrow().exit_code
     }
 }

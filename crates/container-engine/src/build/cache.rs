@@ -32,6 +32,7 @@ impl Secret {
         if read.is_ok() && text.len() as u64 == DIGITS {
             return Ok(Self(text));
         }
+
         let text = random_id()?;
         let _ = fs::remove_file(file);
         let written = File::options().write(true).create_new(true).mode(0o600).open(file);
@@ -74,18 +75,21 @@ impl Cache {
     /// with the history and layers of `draft`, and continues with that step. Returns the step's creation time and
     /// layer, if any.
     pub fn find(&self, draft: &Draft, key: &str) -> Option<(String, Option<String>)> {
-        let (steps, layers) = (draft.history.len(), draft.layers.len());
+        let steps = draft.history.len();
+        let layers = draft.layers.len();
         self.images.iter().find_map(|image| {
             let entry = image.history.get(steps)?;
             if image.history[..steps] != draft.history || image.layers.get(..layers) != Some(&draft.layers) {
                 return None;
             }
+
             let layer = match entry["empty_layer"].as_bool() {
                 Some(true) => None,
                 _ => Some(image.layers.get(layers)?.clone()),
             };
             let sealed = entry.get(SEAL).and_then(Value::as_str) == Some(&self.seal(key, layer.as_deref()));
-            Some((entry["created"].as_str()?.to_owned(), layer)).filter(|_| sealed)
+            let created = entry["created"].as_str()?;
+            sealed.then(|| (created.to_owned(), layer))
         })
     }
 }
@@ -106,6 +110,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let secret = Secret::open(&dir.path().join("secret")).unwrap();
         assert!(secret == Secret::open(&dir.path().join("secret")).unwrap());
+
         let mut cache = Cache { images: Vec::new(), secret };
         let mut base = Draft { layers: vec!["base".into()], ..Draft::default() };
         step(&mut base, &cache, "1", "a", None);
@@ -113,11 +118,13 @@ mod tests {
         step(&mut image, &cache, "2", "b", Some("layer"));
         step(&mut image, &cache, "3", "c", None);
         cache.images = vec![image.clone()];
+
         assert_eq!(cache.find(&base, "b"), Some(("2".into(), Some("layer".into()))));
         assert_eq!(cache.find(&base, "c"), None);
         assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&image, "d"), None);
+
         // Replace the layer but keep the cache entry's keyed hash. The entry must no longer match.
         cache.images[0].layers[1] = "forged".into();
         assert_eq!(cache.find(&base, "b"), None);

@@ -18,7 +18,7 @@ use std::io::Read;
 use container_runtime::config::HostEntry;
 use container_runtime::image::ImageImport;
 use container_runtime::{Error, Kind, Result};
-use dockerfile::{Command, Dockerfile};
+use dockerfile::{Command, Dockerfile, InstructionError};
 use image_reference::ImageReference;
 use registry_client::Login;
 use serde_json::{Value, json};
@@ -72,6 +72,12 @@ impl From<Error> for BuildError {
     }
 }
 
+impl From<InstructionError> for BuildError {
+    fn from(error: InstructionError) -> Self {
+        error.to_string().into()
+    }
+}
+
 impl From<String> for BuildError {
     fn from(message: String) -> Self {
         Self { message, code: None }
@@ -97,8 +103,10 @@ pub struct Build {
     /// For each stage, the index in `stored` at which the stage's images start.
     stage_starts: Vec<usize>,
     cache: Cache,
-    /// The network mode of the containers that execute `RUN`, and their additional `/etc/hosts` entries.
-    network: (String, Vec<HostEntry>),
+    /// The network mode of the containers that execute `RUN`.
+    network_mode: String,
+    /// The additional `/etc/hosts` entries of those containers.
+    extra_hosts: Vec<HostEntry>,
 }
 
 /// A build stage.
@@ -113,20 +121,16 @@ impl Engine {
         let import = self.inner.runtime.images().begin_import()?;
         let folder = import.dir().join("context");
         self.inner.runtime.unpack_context(context, &folder)?;
+
         let text = self.inner.runtime.read_context(&folder, &request.dockerfile, dockerfile::MAX_DOCKERFILE)?;
-        let invalid = |message: String| Error::new(Kind::InvalidArgument, message);
-        let mut file = dockerfile::parse(&text, &request.dockerfile).map_err(|error| invalid(error.to_string()))?;
+        let mut file = dockerfile::parse(&text, &request.dockerfile)
+            .map_err(|error| Error::new(Kind::InvalidArgument, error.to_string()))?;
         request.target = request.target.to_lowercase();
-        truncate_to_target(&mut file, &request.target).map_err(invalid)?;
+        truncate_to_target(&mut file, &request.target)?;
         if !request.labels.is_empty() {
-            let labels = std::mem::take(&mut request.labels);
-            let shown: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            // Quote the labels, so that quotes and variables in them are taken literally.
-            let quoted = |text: String| format!("'{}'", text.replace('\'', "'\"'\"'"));
-            let labels = labels.into_iter().map(|(name, value)| (quoted(name), quoted(value))).collect();
-            let text = format!("LABEL {}", shown.join(" "));
-            file.steps.push(dockerfile::Step { line: 0, text, command: Command::Label(labels) });
+            file.steps.push(label_step(&request.labels));
         }
+
         let cache = Cache::of(self.inner.runtime.images(), self.inner.build_secret.clone(), !request.no_cache);
         let engine = self.clone();
         Ok(Build {
@@ -138,28 +142,43 @@ impl Engine {
             used: BTreeSet::new(),
             stored: Vec::new(),
             stage_starts: Vec::new(),
-            network: ("bridge".into(), Vec::new()),
+            network_mode: "bridge".into(),
+            extra_hosts: Vec::new(),
             cache,
         })
     }
 }
 
+/// Returns a `LABEL` step for the labels of `docker build --label`.
+fn label_step(labels: &[(String, String)]) -> dockerfile::Step {
+    let shown: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    // Quote the labels, so that quotes and variables in them are taken literally.
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', "'\"'\"'"));
+    let labels = labels.iter().map(|(name, value)| (quoted(name), quoted(value))).collect();
+    dockerfile::Step { line: 0, text: format!("LABEL {}", shown.join(" ")), command: Command::Label(labels) }
+}
+
 /// Drops all steps after the target stage.
-fn truncate_to_target(file: &mut Dockerfile, target: &str) -> std::result::Result<(), String> {
+fn truncate_to_target(file: &mut Dockerfile, target: &str) -> Result<()> {
     if target.is_empty() {
         return Ok(());
     }
-    let is_from = |command: &Command| matches!(command, Command::From { .. });
-    let stages = file.steps.iter().enumerate().filter(|(_, step)| is_from(&step.command));
-    let wanted = stages.enumerate().find(|(number, (_, step))| {
-        matches!(&step.command, Command::From { name: Some(name), .. } if name == target)
-            || number.to_string() == target
-    });
-    let Some((_, (begin, _))) = wanted else {
-        return Err(format!("failed to reach build target {target} in Dockerfile"));
-    };
-    let end = file.steps.iter().skip(begin + 1).position(|step| is_from(&step.command));
-    file.steps.truncate(end.map_or(file.steps.len(), |end| begin + 1 + end));
+
+    let mut stage_number = 0;
+    let mut reached = false;
+    for (index, step) in file.steps.iter().enumerate() {
+        let Command::From { name, .. } = &step.command else { continue };
+        if reached {
+            file.steps.truncate(index);
+            break;
+        }
+        reached = name.as_deref() == Some(target) || stage_number.to_string() == target;
+        stage_number += 1;
+    }
+
+    if !reached {
+        return Err(Error::new(Kind::InvalidArgument, format!("failed to reach build target {target} in Dockerfile")));
+    }
     Ok(())
 }
 
@@ -167,22 +186,19 @@ impl Build {
     /// Sets the network mode for `RUN`, which is `bridge` by default, and additional entries for its `/etc/hosts`.
     #[must_use]
     pub fn on_network(self, mode: String, extra_hosts: Vec<HostEntry>) -> Self {
-        Self { network: (mode, extra_hosts), ..self }
+        Self { network_mode: mode, extra_hosts, ..self }
     }
 
     /// Runs the build and returns the image ID. Intermediate images are removed afterwards. If the build succeeds or a
     /// `RUN` command fails, the last image of each stage is kept.
     pub async fn run(mut self) -> std::result::Result<String, BuildError> {
-        let done = self.stages().await;
+        let done = self.build().await;
         let kept = match &done {
             Ok((_, kept)) => kept.clone(),
-            Err(BuildError { code: Some(_), .. }) => {
-                let ends = self.stage_starts.iter().skip(1).copied().chain([self.stored.len()]);
-                let stages = self.stage_starts.iter().copied().zip(ends);
-                stages.filter_map(|(begin, end)| self.stored.get(begin..end)?.last().cloned()).collect()
-            }
+            Err(BuildError { code: Some(_), .. }) => self.last_image_of_each_stage(),
             Err(_) => Vec::new(),
         };
+
         for id in self.stored.iter().rev() {
             self.engine.release_image(id, kept.contains(id));
         }
@@ -191,6 +207,12 @@ impl Build {
             Err(_) => lock(&self.engine.inner.unfinished).extend(kept),
         }
         done.map(|(id, _)| id)
+    }
+
+    fn last_image_of_each_stage(&self) -> Vec<String> {
+        let ends = self.stage_starts.iter().skip(1).copied().chain([self.stored.len()]);
+        let stages = self.stage_starts.iter().copied().zip(ends);
+        stages.filter_map(|(begin, end)| self.stored.get(begin..end)?.last().cloned()).collect()
     }
 
     async fn print(&self, text: impl Into<String>) -> std::result::Result<(), BuildError> {
@@ -204,56 +226,68 @@ impl Build {
         self.output.send(line).await.map_err(|_| "the build was cancelled".to_owned().into())
     }
 
-    /// Runs all stages. Returns the final image's ID and the images to keep. The last image of each stage is kept for
-    /// the build cache.
-    async fn stages(&mut self) -> std::result::Result<(String, Vec<String>), BuildError> {
+    /// Runs the Dockerfile's steps in order, and returns the finished stages.
+    async fn run_steps(&mut self) -> std::result::Result<Vec<Stage>, BuildError> {
         let steps = std::mem::take(&mut self.file.steps);
         let mut stages: Vec<Stage> = Vec::new();
         let mut global_args = platform_arguments();
         let mut arguments = BTreeMap::new();
+
         for (number, step) in steps.iter().enumerate() {
             self.print(format!("Step {}/{} : {}\n", number + 1, steps.len(), step.text)).await?;
-            match (&step.command, stages.is_empty()) {
-                (Command::From { image, name }, _) => {
+            match &step.command {
+                Command::From { image, name } => {
                     let mut draft = self.base(image, &stages, &global_args).await?;
-                    let is_scratch = draft.history.is_empty() && draft.layers.is_empty();
+                    let is_scratch = draft.is_scratch();
                     self.stage_starts.push(self.stored.len());
                     arguments.clear();
-                    self.triggers(&mut draft, &stages, &global_args, &mut arguments).await?;
+                    self.run_triggers(&mut draft, &stages, &global_args, &mut arguments).await?;
                     self.print(if is_scratch { " ---> \n".to_owned() } else { arrow(&draft) }).await?;
                     stages.push(Stage { name: name.clone(), draft });
                 }
-                (Command::Arg(pairs), true) => {
+                // An argument before the first `FROM` is global.
+                Command::Arg(pairs) if stages.is_empty() => {
                     for (name, default) in pairs {
                         let known = |name: &str| global_args.get(name).cloned();
                         let value = self.argument(name, default.as_deref(), &known)?;
                         global_args.extend(value.map(|value| (name.clone(), value)));
                     }
                 }
-                (command, _) => {
+                command => {
                     let Some((stage, before)) = stages.split_last_mut() else { continue };
                     self.step(&mut stage.draft, command, before, &global_args, &mut arguments).await?;
                     self.print(arrow(&stage.draft)).await?;
                 }
             }
         }
+        Ok(stages)
+    }
+
+    /// Builds and tags the image. Returns its ID and the images to keep. The last image of each stage is kept for the
+    /// build cache.
+    async fn build(&mut self) -> std::result::Result<(String, Vec<String>), BuildError> {
+        let stages = self.run_steps().await?;
+
         let unused: Vec<&str> =
             self.request.arguments.keys().filter(|name| !self.used.contains(*name)).map(String::as_str).collect();
         if !unused.is_empty() {
             self.print(format!("[Warning] One or more build-args {unused:?} were not consumed\n")).await?;
         }
-        let mut kept = Vec::new();
+
         let Some((last, before)) = stages.split_last() else {
             return Err("no build stage in current context".to_owned().into());
         };
-        if last.draft.history.is_empty() && last.draft.layers.is_empty() {
+        if last.draft.is_scratch() {
             return Err("No image was generated. Is your Dockerfile empty?".to_owned().into());
         }
+
+        let mut kept = Vec::new();
         for stage in before.iter().filter(|stage| !stage.draft.history.is_empty()) {
             kept.push(self.store(&stage.draft)?);
         }
         let id = self.store(&last.draft)?;
         kept.push(id.clone());
+
         if !self.request.quiet {
             self.line(json!({"aux": {"ID": id}})).await?;
         }
@@ -273,7 +307,7 @@ impl Build {
         stages: &[Stage],
         global_args: &BTreeMap<String, String>,
     ) -> std::result::Result<Draft, BuildError> {
-        let name = dockerfile::expand(image, self.file.escape, &|name| global_args.get(name).cloned())?;
+        let name = dockerfile::expand_word(image, self.file.escape, &|name| global_args.get(name).cloned())?;
         if name.trim().is_empty() {
             return Err(format!("base name ({image}) should not be blank").into());
         }
@@ -287,7 +321,7 @@ impl Build {
     }
 
     /// Runs the base image's `ONBUILD` triggers.
-    async fn triggers(
+    async fn run_triggers(
         &mut self,
         draft: &mut Draft,
         before: &[Stage],
@@ -302,7 +336,7 @@ impl Build {
         };
         self.print(format!("# Executing {} build trigger{plural}\n", triggers.len())).await?;
         for text in triggers {
-            self.step(draft, &dockerfile::trigger(&text)?, before, global_args, arguments).await?;
+            self.step(draft, &dockerfile::parse_trigger(&text)?, before, global_args, arguments).await?;
         }
         Ok(())
     }
@@ -310,9 +344,10 @@ impl Build {
     /// Starts a draft image on top of the named image, which is pulled first if necessary.
     async fn image(&self, name: &str) -> Result<Draft> {
         let images = self.engine.runtime().images();
-        let remote = ImageReference::tagged(name).ok().filter(|image| !is_builtin(image));
-        if let Some(image) = remote
-            .filter(|_| self.request.pull || images.resolve(name).map_or(true, |found| images.has_lost_layers(&found)))
+        let is_local = || images.resolve(name).is_ok_and(|found| !images.has_lost_layers(&found));
+        if let Ok(image) = ImageReference::tagged(name)
+            && !is_builtin(&image)
+            && (self.request.pull || !is_local())
         {
             let login = self.request.logins.get(&image.domain).cloned();
             let progress = if self.request.quiet { Progress::default() } else { Progress::to(self.output.clone()) };
@@ -332,7 +367,7 @@ impl Build {
         if let Some(value) = self.request.arguments.get(name) {
             return Ok(Some(value.clone()));
         }
-        Ok(default.map(|default| dockerfile::expand(default, self.file.escape, known)).transpose()?)
+        Ok(default.map(|default| dockerfile::expand_word(default, self.file.escape, known)).transpose()?)
     }
 
     /// Stores a draft as an image, so that containers can be created from it.
@@ -373,12 +408,6 @@ impl Engine {
         lock(&self.inner.in_progress).contains_key(image)
     }
 
-    /// Deprecated alias for [`is_used_by_build`](Self::is_used_by_build).
-    #[deprecated(since = "0.2.0", note = "renamed to `is_used_by_build`")]
-    pub fn is_underway(&self, image: &str) -> bool {
-        self.is_used_by_build(image)
-    }
-
     /// Removes images that failed builds left behind, once a successful build has replaced them. A leftover image is
     /// replaced if its steps are the first steps of one of `images`.
     fn remove_superseded_images(&self, images: &[String]) {
@@ -387,6 +416,7 @@ impl Engine {
         let newer: Vec<Draft> = newer.map(|image| Draft::based_on(&image)).collect();
         lock(&self.inner.unfinished).retain(|id| {
             let Ok(old) = store.inspect(id) else { return false };
+
             let draft = Draft::based_on(&old.image);
             let is_part =
                 |image: &Draft| image.history.starts_with(&draft.history) && image.layers.starts_with(&draft.layers);
@@ -405,6 +435,7 @@ impl Engine {
         if *builds > 0 && !keep {
             return;
         }
+
         in_progress.remove(id);
         let images = self.inner.runtime.images();
         // Don't remove an image that has been tagged since the build stored it.

@@ -40,29 +40,40 @@ pub fn attributes(options: &Value, container: Origin<'_>) -> BTreeMap<String, St
     let option = |name: &str| options.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
     let env = container.env.iter().filter_map(|entry| entry.split_once('='));
     let labels = container.labels.into_iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()));
-    let mut notes = BTreeMap::new();
-    for (names, pattern, all) in [
-        (option("labels"), option("labels-regex"), labels.collect::<Vec<_>>()),
-        (option("env"), option("env-regex"), env.collect()),
-    ] {
-        let pattern = pattern.and_then(|pattern| Regex::new(pattern).ok());
-        let chosen = |name: &str| {
-            names.is_some_and(|names| names.split(',').any(|listed| listed == name))
-                || pattern.as_ref().is_some_and(|pattern| pattern.is_match(name))
-        };
-        notes
-            .extend(all.iter().filter(|(name, _)| chosen(name)).map(|(name, value)| ((*name).into(), (*value).into())));
+
+    let mut attributes = select(labels, option("labels"), option("labels-regex"));
+    attributes.extend(select(env, option("env"), option("env-regex")));
+    if let Some(template) = option("tag") {
+        attributes.insert("tag".into(), render_tag(template, container));
     }
-    if let Some(tag) = option("tag") {
-        let image_id = container.image_id;
-        let short = |id: &str| id.trim_start_matches("sha256:").chars().take(12).collect::<String>();
-        let fields = json!({
-            "ID": short(container.id), "FullID": container.id, "Name": container.name,
-            "ImageID": short(image_id), "ImageFullID": image_id, "ImageName": container.image,
-            "DaemonName": "docker",
-        });
-        let filled = Template::parse(tag).and_then(|tag| tag.execute(&fields, Absent::Error("loggerutils.Info")));
-        notes.insert("tag".into(), filled.unwrap_or_else(|_| tag.to_owned()));
+    attributes
+}
+
+/// Returns the pairs whose name is among the comma-separated `names` or matches `pattern`.
+fn select<'a>(
+    pairs: impl Iterator<Item = (&'a str, &'a str)>,
+    names: Option<&str>,
+    pattern: Option<&str>,
+) -> BTreeMap<String, String> {
+    let pattern = pattern.and_then(|pattern| Regex::new(pattern).ok());
+    let mut selected = BTreeMap::new();
+    for (name, value) in pairs {
+        let is_listed = names.is_some_and(|names| names.split(',').any(|listed| listed == name));
+        if is_listed || pattern.as_ref().is_some_and(|pattern| pattern.is_match(name)) {
+            selected.insert(name.to_owned(), value.to_owned());
+        }
     }
-    notes
+    selected
+}
+
+/// Fills in the Go template of the `tag` option. An invalid template is used as it is.
+fn render_tag(template: &str, container: Origin<'_>) -> String {
+    let short = |id: &str| id.trim_start_matches("sha256:").chars().take(12).collect::<String>();
+    let fields = json!({
+        "ID": short(container.id), "FullID": container.id, "Name": container.name,
+        "ImageID": short(container.image_id), "ImageFullID": container.image_id, "ImageName": container.image,
+        "DaemonName": "docker",
+    });
+    let filled = Template::parse(template).and_then(|tag| tag.execute(&fields, Absent::Error("loggerutils.Info")));
+    filled.unwrap_or_else(|_| template.to_owned())
 }

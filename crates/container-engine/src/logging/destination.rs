@@ -42,54 +42,24 @@ pub(super) enum Connection {
     Unix(UnixDatagram),
 }
 
+/// A collector couldn't be reached.
+#[derive(Debug, thiserror::Error)]
+#[error("dial {address}: {source}")]
+pub(super) struct DialError {
+    address: String,
+    source: io::Error,
+}
+
 impl Destination {
     /// Parses a driver's options. Returns `None` for a driver that only keeps a local log.
     pub fn read(driver: &str, options: &BTreeMap<String, String>) -> Result<Option<Self>> {
         let option = |name: &str| options.get(&format!("{driver}-{name}")).map_or("", String::as_str);
-        let invalid = |why: String| Error::new(Kind::InvalidArgument, why);
         let format = match driver {
-            "gelf" => Format::Gelf(match option("compression-type") {
-                "" | "gzip" => Compression::Gzip,
-                "zlib" => Compression::Zlib,
-                "none" => Compression::None,
-                other => {
-                    return Err(invalid(format!(
-                        "unknown value {other:?} for log opt \"gelf-compression-type\" for gelf log driver"
-                    )));
-                }
-            }),
-            "syslog" => {
-                let name = Some(option("facility")).filter(|name| !name.is_empty()).unwrap_or("daemon");
-                let named = FACILITIES.split_whitespace().position(|known| known == name && name != "-");
-                let facility = named.or_else(|| name.parse().ok().filter(|number| *number < 24));
-                let header = match option("format") {
-                    "" => SyslogHeader::Unix,
-                    "rfc3164" => SyslogHeader::Rfc3164,
-                    "rfc5424" => SyslogHeader::Rfc5424 { micros: false },
-                    "rfc5424micro" => SyslogHeader::Rfc5424 { micros: true },
-                    _ => return Err(invalid("Invalid syslog format".into())),
-                };
-                Format::Syslog { facility: facility.ok_or_else(|| invalid("invalid syslog facility".into()))?, header }
-            }
+            "gelf" => gelf_format(option("compression-type"))?,
+            "syslog" => syslog_format(option("format"), option("facility"))?,
             _ => return Ok(None),
         };
-        let with_port = |host: &str| match host.rsplit(']').next().is_some_and(|end| end.contains(':')) {
-            true => Ok(host.to_owned()),
-            false if driver == "syslog" => Ok(format!("{host}:514")),
-            false => Err(invalid("gelf: please provide gelf-address as proto://host:port".into())),
-        };
-        let address = match (driver, option("address").split_once("://").unwrap_or((option("address"), ""))) {
-            (_, ("udp", host)) => Address::Udp(with_port(host)?),
-            (_, ("tcp", host)) => Address::Tcp(with_port(host)?),
-            ("syslog", ("unix" | "unixgram", path)) => Address::Unix(path.to_owned()),
-            ("syslog", ("", "")) => Address::Unix("/dev/log".into()),
-            ("gelf", ("", "")) => return Err(invalid("gelf-address is a required parameter".into())),
-            (_, (other, _)) => {
-                return Err(invalid(format!(
-                    "{driver}-address: {other} is not supported by this engine; use udp:// or tcp://"
-                )));
-            }
-        };
+        let address = Address::parse(driver, option("address"))?;
         Ok(Some(Self { address, format }))
     }
 
@@ -98,29 +68,44 @@ impl Destination {
         matches!(self.address, Address::Tcp(_))
     }
 
-    pub(super) async fn connect(&self, host: Option<Host>) -> std::result::Result<Connection, String> {
-        let connect = async {
-            Ok::<_, io::Error>(match &self.address {
-                Address::Tcp(address) => Connection::Tcp(TcpStream::connect(address).await?),
-                Address::Udp(address) => {
-                    let peer = tokio::net::lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
-                    let socket = UdpSocket::bind(if peer.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await?;
-                    socket.connect(peer).await?;
-                    Connection::Udp(socket)
-                }
-                Address::Unix(path) => {
-                    // The path is the node's, and must not lead to one of the daemon's own sockets.
-                    let socket = UnixDatagram::unbound()?;
-                    on_host(host, || socket.connect(path)).map_err(io::Error::other)??;
-                    Connection::Unix(socket)
-                }
-            })
-        };
-        let (Address::Udp(name) | Address::Tcp(name) | Address::Unix(name)) = &self.address;
-        timeout(TIMEOUT, connect)
-            .await
-            .unwrap_or_else(|late| Err(late.into()))
-            .map_err(|error| format!("dial {name}: {error}"))
+    pub(super) async fn connect(&self, host: Option<Host>) -> std::result::Result<Connection, DialError> {
+        let connected = timeout(TIMEOUT, self.address.connect(host)).await.unwrap_or_else(|late| Err(late.into()));
+        let (Address::Udp(address) | Address::Tcp(address) | Address::Unix(address)) = &self.address;
+        connected.map_err(|source| DialError { address: address.clone(), source })
+    }
+}
+
+impl Address {
+    fn parse(driver: &str, url: &str) -> Result<Self> {
+        let (scheme, rest) = url.split_once("://").unwrap_or((url, ""));
+        match (driver, scheme) {
+            (_, "udp") => with_port(driver, rest).map(Address::Udp),
+            (_, "tcp") => with_port(driver, rest).map(Address::Tcp),
+            ("syslog", "unix" | "unixgram") => Ok(Address::Unix(rest.to_owned())),
+            ("syslog", "") if rest.is_empty() => Ok(Address::Unix("/dev/log".into())),
+            ("gelf", "") if rest.is_empty() => Err(invalid("gelf-address is a required parameter")),
+            _ => Err(invalid(format!(
+                "{driver}-address: {scheme} is not supported by this engine; use udp:// or tcp://"
+            ))),
+        }
+    }
+
+    async fn connect(&self, host: Option<Host>) -> io::Result<Connection> {
+        Ok(match self {
+            Address::Tcp(address) => Connection::Tcp(TcpStream::connect(address).await?),
+            Address::Udp(address) => {
+                let peer = tokio::net::lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
+                let socket = UdpSocket::bind(if peer.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await?;
+                socket.connect(peer).await?;
+                Connection::Udp(socket)
+            }
+            Address::Unix(path) => {
+                // The path is the node's, and must not lead to one of the daemon's own sockets.
+                let socket = UnixDatagram::unbound()?;
+                on_host(host, || socket.connect(path)).map_err(io::Error::other)??;
+                Connection::Unix(socket)
+            }
+        })
     }
 }
 
@@ -135,4 +120,48 @@ impl Connection {
         };
         timeout(TIMEOUT, send).await?
     }
+}
+
+fn gelf_format(compression: &str) -> Result<Format> {
+    match compression {
+        "" | "gzip" => Ok(Format::Gelf(Compression::Gzip)),
+        "zlib" => Ok(Format::Gelf(Compression::Zlib)),
+        "none" => Ok(Format::Gelf(Compression::None)),
+        other => {
+            Err(invalid(format!("unknown value {other:?} for log opt \"gelf-compression-type\" for gelf log driver")))
+        }
+    }
+}
+
+fn syslog_format(format: &str, facility: &str) -> Result<Format> {
+    let header = match format {
+        "" => SyslogHeader::Unix,
+        "rfc3164" => SyslogHeader::Rfc3164,
+        "rfc5424" => SyslogHeader::Rfc5424 { micros: false },
+        "rfc5424micro" => SyslogHeader::Rfc5424 { micros: true },
+        _ => return Err(invalid("Invalid syslog format")),
+    };
+
+    let name = if facility.is_empty() { "daemon" } else { facility };
+    let by_name = FACILITIES.split_whitespace().position(|known| known == name && name != "-");
+    let by_number = name.parse().ok().filter(|number| *number < 24);
+    let facility = by_name.or(by_number).ok_or_else(|| invalid("invalid syslog facility"))?;
+    Ok(Format::Syslog { facility, header })
+}
+
+/// Returns `host` with a port. Only syslog has a default port.
+fn with_port(driver: &str, host: &str) -> Result<String> {
+    // The colons of an IPv6 address are inside brackets.
+    let has_port = host.rsplit(']').next().is_some_and(|end| end.contains(':'));
+    if has_port {
+        Ok(host.to_owned())
+    } else if driver == "syslog" {
+        Ok(format!("{host}:514"))
+    } else {
+        Err(invalid("gelf: please provide gelf-address as proto://host:port"))
+    }
+}
+
+fn invalid(message: impl Into<String>) -> Error {
+    Error::new(Kind::InvalidArgument, message)
 }

@@ -67,26 +67,38 @@ impl Encoder {
     /// Returns the messages for a line. There is none for an empty line, and several for a long GELF datagram.
     pub fn encode(&self, line: &LogLine, is_stream: bool) -> Vec<Vec<u8>> {
         let text = String::from_utf8_lossy(line.bytes.strip_suffix(b"\n").unwrap_or(&line.bytes));
-        let (at, severity) = (time(line.at), if line.stream == Stream::Stderr { 3 } else { 6 });
+        if text.is_empty() {
+            return Vec::new();
+        }
+
+        // Both formats use syslog's severities: 3 is "error" and 6 is "informational".
+        let severity = if line.stream == Stream::Stderr { 3 } else { 6 };
         match self.format {
-            _ if text.is_empty() => Vec::new(),
             Format::Syslog { facility, header } => {
-                let (Self { host, tag, .. }, pid) = (self, std::process::id());
-                let header = match header {
-                    SyslogHeader::Unix => format!("{} {tag}[{pid}]:", at.strftime("%b %e %T")),
-                    SyslogHeader::Rfc3164 => format!("{} {host} {tag}[{pid}]:", at.strftime("%b %e %T")),
-                    SyslogHeader::Rfc5424 { micros: false } => format!("1 {at:.0} {host} {tag} {pid} {tag} -"),
-                    SyslogHeader::Rfc5424 { micros: true } => format!("1 {at:.6} {host} {tag} {pid} {tag} -"),
-                };
+                let header = self.syslog_header(header, time(line.at));
                 vec![format!("<{}>{header} {text}\n", facility * 8 + severity).into()]
             }
             Format::Gelf(compression) => {
                 let mut message = self.fields.clone();
-                (message["short_message"], message["level"]) = (text.into(), severity.into());
+                message["short_message"] = text.into();
+                message["level"] = severity.into();
                 message["timestamp"] = ((line.at / 1_000_000) as f64 / 1000.0).into();
                 let message = message.to_string().into_bytes();
+
+                // In a stream, a NUL byte ends each message.
                 if is_stream { vec![[message, vec![0]].concat()] } else { chunks(compress(message, compression)) }
             }
+        }
+    }
+
+    fn syslog_header(&self, header: SyslogHeader, at: Timestamp) -> String {
+        let Self { host, tag, .. } = self;
+        let pid = std::process::id();
+        match header {
+            SyslogHeader::Unix => format!("{} {tag}[{pid}]:", at.strftime("%b %e %T")),
+            SyslogHeader::Rfc3164 => format!("{} {host} {tag}[{pid}]:", at.strftime("%b %e %T")),
+            SyslogHeader::Rfc5424 { micros: false } => format!("1 {at:.0} {host} {tag} {pid} {tag} -"),
+            SyslogHeader::Rfc5424 { micros: true } => format!("1 {at:.6} {host} {tag} {pid} {tag} -"),
         }
     }
 }
@@ -96,7 +108,8 @@ fn time(nanos: i64) -> Timestamp {
 }
 
 fn compress(message: Vec<u8>, compression: Compression) -> Vec<u8> {
-    let (mut packed, level) = (Vec::new(), flate2::Compression::fast());
+    let mut packed = Vec::new();
+    let level = flate2::Compression::fast();
     // An encoder finishes when it is dropped, and writing to memory can't fail.
     let _ = match compression {
         Compression::Gzip => GzEncoder::new(&mut packed, level).write_all(&message),

@@ -23,13 +23,15 @@ impl Engine {
         let driver = entry.record().log.clone();
         let options = entry.record().log_options();
         let Some(destination) = Destination::read(&driver.name, &driver.options)? else { return Ok(()) };
-        let (runtime, id) = (self.runtime(), id.clone());
-        let failed = |why| Error::new(Kind::Internal, format!("failed to initialize logging driver: {why}"));
-        let mut connection = destination.connect(runtime.host()).await.map_err(failed)?;
-        let encoder = Encoder::new(destination.format, &runtime.inspect(&id)?, &options);
-        let mut lines =
-            runtime.logs(&id, LogOptions { follow: true, since: Some(now_nanos()), ..LogOptions::default() }).await?;
+
+        let runtime = self.runtime();
         let host = runtime.host();
+        let failed = |why| Error::new(Kind::Internal, format!("failed to initialize logging driver: {why}"));
+        let mut connection = destination.connect(host).await.map_err(failed)?;
+        let encoder = Encoder::new(destination.format, &runtime.inspect(id)?, &options);
+        let from_now = LogOptions { follow: true, since: Some(now_nanos()), ..LogOptions::default() };
+        let mut lines = runtime.logs(id, from_now).await?;
+
         tokio::spawn(async move {
             while let Some(Ok(line)) = lines.recv().await {
                 for message in encoder.encode(&line, destination.is_stream()) {

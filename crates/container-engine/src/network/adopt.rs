@@ -9,9 +9,9 @@ use super::super::{Engine, Entry};
 impl Engine {
     /// Restores the endpoints of running containers and discards the rest.
     pub(in super::super) async fn adopt_endpoints(&self) {
-        let live = |status: Status| matches!(status, Status::Running | Status::SetUp);
-        let all = self.inner.runtime.list();
-        let running: Vec<&ContainerId> = all.iter().filter(|one| live(one.state.status)).map(|one| &one.id).collect();
+        let mut live = self.inner.runtime.list();
+        live.retain(|container| matches!(container.state.status, Status::Running | Status::SetUp));
+        let running: Vec<&ContainerId> = live.iter().map(|container| &container.id).collect();
         for (id, entry) in self.inner.runtime.all_metadata() {
             if !running.contains(&&id) {
                 let mut record = entry.record();
@@ -19,13 +19,17 @@ impl Engine {
                 record.published.clear();
             }
         }
+
         self.adopt_leases(&running).await;
-        for inspect in all.iter().filter(|one| live(one.state.status)) {
+        for inspect in &live {
             let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
-            if let (Ok(entry), Some(pid)) = (self.entry(&inspect.id), pid) {
+            if let Ok(entry) = self.entry(&inspect.id)
+                && let Some(pid) = pid
+            {
                 self.restore_networking(&inspect.id, &entry, pid).await;
             }
         }
+
         let driver = self.inner.networks.driver.lock().await;
         if let Ok(driver) = &*driver {
             self.inner.networks.apply_rules(driver).await;
@@ -38,6 +42,7 @@ impl Engine {
         if let Err(error) = driver.reconcile(|_, owner| running.iter().any(|id| id.as_str() == owner)).await {
             tracing::warn!("failed to clean up the local networks: {error}");
         }
+
         for id in running {
             let Ok(entry) = self.entry(id) else { continue };
             let endpoints = entry.record().endpoints.clone();
@@ -55,18 +60,21 @@ impl Engine {
     async fn restore_networking(&self, id: &ContainerId, entry: &Entry, pid: u32) {
         self.republish(id, entry);
         self.sync_port_rules(id, entry).await;
+
         let record = entry.record().clone();
-        let interface = |network: String| record.endpoints.iter().find(|one| one.network_id == network);
-        let attachments: Vec<_> = record
-            .swarm
-            .iter()
-            .filter_map(|one| Some((one.clone(), interface(one.network.to_string())?.interface.clone())))
-            .collect();
+        let mut attachments = Vec::new();
+        for attachment in &record.swarm {
+            let network_id = attachment.network.to_string();
+            if let Some(endpoint) = record.endpoints.iter().find(|endpoint| endpoint.network_id == network_id) {
+                attachments.push((attachment.clone(), endpoint.interface.clone()));
+            }
+        }
         if !attachments.is_empty()
             && let Err(error) = self.join_swarm(id, entry, pid, attachments, self.is_serving(id)).await
         {
             tracing::warn!(container = %id, "failed to restore the container's swarm networks: {error}");
         }
+
         if let Err(error) = self.start_dns(id, entry, pid).await {
             tracing::warn!(container = %id, "failed to restart the container's DNS server: {error}");
         }

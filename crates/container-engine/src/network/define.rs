@@ -55,16 +55,18 @@ impl Definition {
         if !["", "default"].contains(&ipam.driver.name.as_str()) {
             return Err(Error::new(Kind::NotFound, format!("plugin \"{}\" not found", ipam.driver.name)));
         }
-        let mut options = Options(&driver.options);
+
+        let options = Options(&driver.options);
         let ipv6 = spec.ipv6 || options.boolean("enable_ipv6", false)?;
         let given = check_ipam(&ipam.configs, ipv6)?;
-        let subnets_for = |want_ipv6: bool| {
-            given.iter().filter(move |one| one.subnet.is_ipv6() == want_ipv6).cloned().collect::<Vec<_>>()
-        };
-        let (v4, v6) = (single(subnets_for(false))?, single(if ipv6 { subnets_for(true) } else { Vec::new() })?);
+        let (given_v6, given_v4) = given.into_iter().partition(|config| config.subnet.is_ipv6());
+        let v4 = at_most_one(given_v4)?;
+        let v6 = at_most_one(given_v6)?;
+
         let mut bridge = BridgeNetwork::new(&id, BridgeNetwork::bridge_name(&id), Vec::new());
         bridge.internal = spec.internal;
         options.apply(&mut bridge)?;
+
         let network = LocalNetwork {
             id,
             name,
@@ -112,6 +114,8 @@ impl Definition {
             }
             None => {}
         }
+
+        // No two networks may share addresses or a bridge.
         for other in others {
             let Some(known) = &other.bridge else { continue };
             let mut pools = known.pools.iter().map(|pool| pool.subnet);
@@ -125,6 +129,7 @@ impl Definition {
                 )));
             }
         }
+
         bridge.pools = wanted.iter().map(SubnetConfig::pool).collect::<Result<_>>()?;
         network.ipam = wanted.iter().zip(&bridge.pools).map(|(given, pool)| given.shown(pool)).collect();
         network.bridge = Some(bridge);
@@ -143,7 +148,7 @@ impl Definition {
     }
 }
 
-fn single(mut given: Vec<SubnetConfig>) -> Result<Option<SubnetConfig>> {
+fn at_most_one(mut given: Vec<SubnetConfig>) -> Result<Option<SubnetConfig>> {
     match given.len() {
         0 | 1 => Ok(given.pop()),
         _ => Err(forbidden("bridge driver doesn't support multiple subnets")),
@@ -183,12 +188,14 @@ impl SubnetConfig {
 
 /// Validates IPAM configurations as Docker does, reporting all errors together.
 fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<SubnetConfig>> {
-    let (mut errors, mut given) = (Vec::new(), Vec::new());
+    let mut errors = Vec::new();
+    let mut given = Vec::new();
     for config in configs {
         let nothing = config.subnet.is_empty() && config.range.is_empty() && config.gateway.is_empty();
         if nothing && config.reserved.is_empty() {
             continue;
         }
+
         let Ok(subnet) = config.subnet.parse::<Cidr>() else {
             errors.push(format!("invalid subnet {}: invalid CIDR block notation", config.subnet));
             continue;
@@ -199,31 +206,26 @@ fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<SubnetConfig>> {
         if subnet != subnet.network() {
             errors.push(format!("invalid subnet {subnet}: it should be {}", subnet.network()));
         }
+
         let range = check_range(&config.range, subnet, &mut errors);
-        let mut address = |what: &str, text: &str| match check_address(text, subnet) {
-            Ok(ip) => Some(ip),
-            Err(why) => {
-                errors.push(format!("invalid {what}: {why}"));
-                None
+        let gateway = check_gateway(&config.gateway, subnet, &mut errors);
+        let mut reserved = Vec::new();
+        for (name, text) in &config.reserved {
+            match check_address(text, subnet) {
+                Ok(address) => reserved.push(address),
+                Err(why) => errors.push(format!("invalid auxiliary address {name}: {why}")),
             }
-        };
-        let gateway = match config.gateway.as_str() {
-            "" => None,
-            text => address(&format!("gateway {text}"), text),
-        };
-        let reserved = config
-            .reserved
-            .iter()
-            .filter_map(|(name, text)| address(&format!("auxiliary address {name}"), text))
-            .collect();
+        }
         given.push(SubnetConfig { subnet, range, gateway, reserved });
     }
+
     match errors.is_empty() {
         true => Ok(given),
         false => Err(invalid(format!("invalid network config:\n{}", errors.join("\n")))),
     }
 }
 
+/// Parses an optional `--ip-range`, and adds whatever is wrong with it to `errors`.
 fn check_range(text: &str, subnet: Cidr, errors: &mut Vec<String>) -> Option<Cidr> {
     if text.is_empty() {
         return None;
@@ -233,10 +235,10 @@ fn check_range(text: &str, subnet: Cidr, errors: &mut Vec<String>) -> Option<Cid
         return None;
     };
     if range.is_ipv6() != subnet.is_ipv6() {
-        let family = if subnet.is_ipv6() { "IPv6" } else { "IPv4" };
-        errors.push(format!("invalid ip-range {text}: parent subnet is an {family} block"));
+        errors.push(format!("invalid ip-range {text}: parent subnet is an {} block", family(subnet)));
         return None;
     }
+
     if range.prefix < subnet.prefix {
         errors.push(format!("invalid ip-range {text}: CIDR block is bigger than its parent subnet {subnet}"));
     }
@@ -249,14 +251,36 @@ fn check_range(text: &str, subnet: Cidr, errors: &mut Vec<String>) -> Option<Cid
     Some(range)
 }
 
-fn check_address(text: &str, subnet: Cidr) -> std::result::Result<IpAddr, String> {
-    let ip: IpAddr = text.parse().map_err(|_| "invalid address".to_owned())?;
+fn check_gateway(text: &str, subnet: Cidr, errors: &mut Vec<String>) -> Option<IpAddr> {
+    if text.is_empty() {
+        return None;
+    }
+    check_address(text, subnet).inspect_err(|why| errors.push(format!("invalid gateway {text}: {why}"))).ok()
+}
+
+/// Why an address can't be used in a subnet.
+#[derive(Debug, thiserror::Error)]
+enum AddressError {
+    #[error("invalid address")]
+    Malformed(#[from] std::net::AddrParseError),
+    #[error("parent subnet is an {} block", family(*.0))]
+    OtherFamily(Cidr),
+    #[error("parent subnet {0} doesn't contain this address")]
+    Outside(Cidr),
+}
+
+fn family(subnet: Cidr) -> &'static str {
+    if subnet.is_ipv6() { "IPv6" } else { "IPv4" }
+}
+
+fn check_address(text: &str, subnet: Cidr) -> std::result::Result<IpAddr, AddressError> {
+    let ip: IpAddr = text.parse()?;
     if ip.is_ipv6() != subnet.is_ipv6() {
-        return Err(format!("parent subnet is an {} block", if subnet.is_ipv6() { "IPv6" } else { "IPv4" }));
+        return Err(AddressError::OtherFamily(subnet));
     }
     match subnet.contains(ip) {
         true => Ok(ip),
-        false => Err(format!("parent subnet {subnet} doesn't contain this address")),
+        false => Err(AddressError::Outside(subnet)),
     }
 }
 
@@ -284,7 +308,8 @@ impl Options<'_> {
         }
     }
 
-    fn apply(&mut self, bridge: &mut BridgeNetwork) -> Result<()> {
+    /// Validates the options and applies them to a bridge.
+    fn apply(&self, bridge: &mut BridgeNetwork) -> Result<()> {
         for unsupported in
             ["bridge.gateway_mode_ipv4", "bridge.gateway_mode_ipv6", "bridge.inhibit_ipv4", "container_iface_prefix"]
         {
@@ -292,8 +317,10 @@ impl Options<'_> {
                 return Err(invalid(format!("network option {PREFIX}{unsupported} is not supported by this engine")));
             }
         }
+
         bridge.icc = self.boolean("bridge.enable_icc", true)?;
         bridge.masquerade = self.boolean("bridge.enable_ip_masquerade", true)?;
+
         if let Some(name) = self.get("bridge.name").filter(|name| !name.is_empty()) {
             let fits = name.len() <= MAX_INTERFACE_NAME_LEN
                 && !name.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control())
@@ -306,6 +333,7 @@ impl Options<'_> {
             }
             bridge.bridge = name.to_owned();
         }
+
         if let Some(mtu) = self.get("driver.mtu").filter(|mtu| !mtu.is_empty()) {
             let number: i64 = mtu.parse().map_err(|_| {
                 Self::invalid_option("driver.mtu", mtu, &format!("strconv.Atoi: parsing {mtu:?}: invalid syntax"))
@@ -318,6 +346,7 @@ impl Options<'_> {
                 _ => return Err(invalid(format!("invalid MTU number: {mtu}"))),
             }
         }
+
         if let Some(ip) = self.get("bridge.host_binding_ipv4").filter(|ip| !ip.is_empty())
             && ip.parse::<std::net::Ipv4Addr>().is_err()
         {
@@ -402,6 +431,7 @@ mod tests {
         ] {
             assert_eq!(error_message(spec(&[config])), format!("invalid network config:\n{message}"));
         }
+
         let two = spec(&[("10.0.0.0/24", "", ""), ("10.0.1.0/24", "", "")]);
         assert_eq!(error_message(two), "bridge driver doesn't support multiple subnets");
     }
@@ -425,11 +455,13 @@ mod tests {
             spec.driver = Some(Driver { name: "bridge".into(), options });
             spec
         };
+
         let bridge = |key: &str, value: &str| define(with(key, value), &[]).unwrap().bridge.unwrap();
         assert!(!bridge("bridge.enable_icc", "false").icc);
         assert!(!bridge("bridge.enable_ip_masquerade", "0").masquerade);
         assert_eq!(bridge("bridge.name", "mybr").bridge, "mybr");
         assert_eq!(bridge("driver.mtu", "1400").mtu, 1400);
+
         for (key, value, message) in [
             (
                 "driver.mtu",

@@ -11,7 +11,6 @@ use overlay_network::{
 };
 
 use super::super::{Engine, lock};
-use super::manage::no_bridge;
 use super::{NetworkMember, Networks, internal, of_net};
 use crate::attachment::endpoint_id;
 
@@ -24,7 +23,7 @@ impl Networks {
     pub(super) async fn gateway_attach(&self, container: &str, pid: u32, interface: &str) -> Result<EndpointInfo> {
         let network = self.ensure_gateway().await?;
         let mut driver = self.driver.lock().await;
-        let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
+        let driver = driver.as_mut().map_err(|unavailable| unavailable.clone())?;
         // Reserve the ingress namespace's address on the bridge first, so that no container can take that address.
         driver.reserve_ingress(&network.id).map_err(of_net)?;
         let desired = EndpointRequest::default();
@@ -35,7 +34,8 @@ impl Networks {
     pub(super) async fn gateway_detach(&self, container: &str) {
         let known = lock(&self.registry).by_name(GATEWAY_BRIDGE).map(|network| network.id.clone());
         let mut driver = self.driver.lock().await;
-        if let (Some(id), Ok(driver)) = (known, &mut *driver)
+        if let Some(id) = known
+            && let Ok(driver) = &mut *driver
             && let Err(error) = driver.detach(&id, container).await
         {
             tracing::warn!(container, "failed to detach the container from {GATEWAY_BRIDGE}: {error}");
@@ -50,7 +50,7 @@ impl Networks {
         self.has_ingress.store(true, Ordering::Relaxed);
         let network = self.ensure_gateway().await?;
         let mut driver = self.driver.lock().await;
-        let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
+        let driver = driver.as_mut().map_err(|unavailable| unavailable.clone())?;
         let info = driver.reserve_ingress(&network.id).map_err(of_net)?;
         match (info.addresses.first(), info.gateways.first()) {
             (Some(address), Some(gateway)) => {
@@ -72,23 +72,26 @@ impl Networks {
     pub async fn hand_over(&self, rules: Option<IngressRules>) -> Result<()> {
         let mut driver = self.driver.lock().await;
         let before = self.filter.lock().await.set_ingress(rules.clone());
-        let ports_of = |rules: Option<IngressRules>| rules.map(|rules| rules.ports).unwrap_or_default();
-        let to = rules.as_ref().and_then(|rules| rules.to.first().copied());
-        let (old, new) = (ports_of(before), ports_of(rules));
+
+        let ingress_address = rules.as_ref().and_then(|rules| rules.to.first().copied());
+        let old = before.map(|rules| rules.ports).unwrap_or_default();
+        let new = rules.map(|rules| rules.ports).unwrap_or_default();
         for (protocol, port) in old.difference(&new) {
             self.ports.release_port(INGRESS, *protocol, *port);
         }
         for (protocol, port) in new.difference(&old) {
-            let (everywhere, wanted) = (PortAllocator::any_address(), HostPorts::Range(*port, *port));
+            let everywhere = PortAllocator::any_address();
+            let wanted = HostPorts::Range(*port, *port);
             if let Err(error) = self.ports.reserve(INGRESS, *protocol, &everywhere, wanted) {
                 tracing::warn!("failed to reserve a port for the routing mesh on this node: {error}");
-            } else if let Some(to) = to {
+            } else if let Some(to) = ingress_address {
                 self.ports.forward(INGRESS, *protocol, *port, SocketAddr::new(to, *port));
             }
         }
+
         match &mut *driver {
             Ok(driver) => self.sync_rules(driver).await.map_err(internal),
-            Err(reason) => Err(internal(no_bridge(reason))),
+            Err(unavailable) => Err(unavailable.clone()),
         }
     }
 }
@@ -129,14 +132,17 @@ mod tests {
         if !test_skip::require_root() {
             return;
         }
+
         // Use a new network namespace, so that the test doesn't change the machine's network.
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
         let dir = tempfile::tempdir().unwrap();
         let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();
         assert!(lock(&networks.registry).by_name(GATEWAY_BRIDGE).is_none());
+
         let link = networks.ingress_link().await.unwrap();
         assert_eq!((link.bridge.as_str(), link.address.to_string().as_str()), ("docker_gwbridge", "172.18.0.2/16"));
         assert_eq!(link.gateway.to_string(), "172.18.0.1");
+
         let rules = |ports: &[u16]| IngressRules {
             bridge: GATEWAY_BRIDGE.into(),
             to: vec![link.address.address],
@@ -149,6 +155,7 @@ mod tests {
         assert!(free(8080) && !free(8081));
         networks.hand_over(None).await.unwrap();
         assert!(free(8081));
+
         drop(networks);
         let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();
         assert_eq!(networks.ingress_link().await.unwrap(), link, "the link is unchanged after a restart");

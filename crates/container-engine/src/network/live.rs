@@ -3,7 +3,7 @@
 
 use container_runtime::{ContainerId, Error, Kind, Result, Status};
 
-use super::super::{Engine, Entry, lock};
+use super::super::{Engine, Entry, Record, lock};
 use super::define::{forbidden, invalid};
 use super::internal;
 use super::options::EndpointOptions;
@@ -17,6 +17,34 @@ const TO_HOST: &str = "cannot connect container to host network - container must
 const FROM_HOST: &str = "cannot disconnect container from host network - container was created in host network mode";
 const WITH_NONE: &str =
     "container cannot be connected to multiple networks with one of the networks in private (none) mode";
+
+/// Recognizes the network that a user named among a container's attachments and endpoints.
+struct NetworkSelector<'a> {
+    /// The name of the local network, or else what the user gave.
+    name: &'a str,
+    /// What the user gave, which may be the ID of a swarm network.
+    term: &'a str,
+    local: Option<&'a LocalNetwork>,
+}
+
+impl NetworkSelector<'_> {
+    fn matches(&self, name: &str, id: &str) -> bool {
+        let same_id = id == self.term || self.local.is_some_and(|local| local.id == id);
+        name == self.name || (!id.is_empty() && same_id)
+    }
+
+    fn find_endpoint<'e>(&self, endpoints: &'e [Endpoint]) -> Option<&'e Endpoint> {
+        endpoints
+            .iter()
+            .find(|endpoint| !endpoint.is_added_gateway() && self.matches(&endpoint.network, &endpoint.network_id))
+    }
+
+    /// Returns the attachments to all other networks.
+    fn others(&self, mut attachments: Vec<Attachment>) -> Vec<Attachment> {
+        attachments.retain(|attachment| !self.matches(&attachment.network, &attachment.network_id));
+        attachments
+    }
+}
 
 impl Engine {
     /// Connects a container to a network. `wanted.network` is the network's name, ID or unique ID prefix.
@@ -37,6 +65,7 @@ impl Engine {
         let _busy = entry.busy.lock().await;
         let inspect = self.inner.runtime.inspect(&id)?;
         let record = entry.record().clone();
+
         let running = inspect.state.status == Status::Running;
         if running && record.network.starts_with("container:") {
             return Err(invalid(SHARED));
@@ -48,26 +77,30 @@ impl Engine {
         }
         let name = local.as_ref().map_or(wanted.network.clone(), |local| local.name.clone());
         check_endpoint(&name, local.as_ref(), &wanted)?;
+
         if !running {
             // As in Docker, accept an unknown network, because it may be created before the container starts.
             let wanted = local.map_or(wanted.clone(), |local| ResolvedNetwork::Local(local).named(&wanted));
             return self.record_attachment(&id, &entry, wanted, options);
         }
-        let on = |one: &&Endpoint| {
-            one.network == name || one.network_id == name || local.as_ref().is_some_and(|l| l.id == one.network_id)
-        };
-        if let Some(endpoint) = record.endpoints.iter().filter(|one| !one.is_added_gateway()).find(on) {
+
+        let selector = NetworkSelector { name: &name, term: &name, local: local.as_ref() };
+        if let Some(endpoint) = selector.find_endpoint(&record.endpoints) {
             return Err(forbidden(format!(
                 "endpoint with name {} already exists in network {}",
                 inspect.name, endpoint.network
             )));
         }
+
         let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
         let pid = pid.ok_or_else(|| internal("cannot connect the container to the network: its PID is unknown"))?;
-        let found = self.find_for(&id, &entry, &wanted).await?;
-        let (name, interface) = (found.name().to_owned(), options.interface().unwrap_or_default());
+        let network = self.find_for(&id, &entry, &wanted).await?;
+        let name = network.name().to_owned();
+        let interface = options.interface().unwrap_or_default();
+        let planned = PlannedEndpoint { attachment: network.named(&wanted), network, interface };
+
         lock(&entry.network_options).set(&name, options);
-        let joined = self.join_one(&id, &entry, pid, (found.named(&wanted), found, interface)).await;
+        let joined = self.join_one(&id, &entry, pid, planned).await;
         joined.inspect_err(|_| lock(&entry.network_options).remove(&name, ""))
     }
 
@@ -92,24 +125,23 @@ impl Engine {
         self.save(id)
     }
 
+    /// Connects a running container to one more network. A failure restores its record.
     async fn join_one(&self, id: &ContainerId, entry: &Entry, pid: u32, mut new: PlannedEndpoint) -> Result<()> {
         let before = entry.record().clone();
-        let used: Vec<String> = before.endpoints.iter().map(|one| one.interface.clone()).collect();
-        if new.2.is_empty() {
-            new.2 = free_interface(&used);
+        if new.interface.is_empty() {
+            let used: Vec<String> = before.endpoints.iter().map(|endpoint| endpoint.interface.clone()).collect();
+            new.interface = free_interface(&used);
         }
-        let (wanted, network_id) = (new.0.clone(), new.1.id());
-        let mut all = vec![new];
-        if matches!(all[0].1, ResolvedNetwork::Swarm(_)) {
-            // A request to join a swarm network must list all of the container's swarm networks, so add the existing
-            // ones.
-            for endpoint in before.endpoints.iter().filter(|one| one.is_swarm()) {
-                let attachment = before.attachments().into_iter().find(|one| one.network_id == endpoint.network_id);
-                let attachment = attachment.unwrap_or_else(|| Attachment::to(&endpoint.network_id));
-                let found = self.find_for(id, entry, &attachment).await?;
-                all.push((attachment, found, endpoint.interface.clone()));
-            }
+        let wanted = new.attachment.clone();
+        let network_id = new.network.id();
+
+        // A request to join a swarm network must list all of the container's swarm networks.
+        let is_swarm = matches!(new.network, ResolvedNetwork::Swarm(_));
+        let mut planned = vec![new];
+        if is_swarm {
+            planned.extend(self.current_overlays(id, entry, &before).await?);
         }
+
         {
             let mut record = entry.record();
             let mut attachments = record.attachments();
@@ -117,26 +149,47 @@ impl Engine {
             attachments.push(wanted);
             record.attachments = Some(attachments);
         }
-        let joined = async {
-            let mut endpoints = self.join_all(id, entry, pid, &all, self.is_serving(id)).await?;
-            endpoints.retain(|new| !before.endpoints.iter().any(|old| old.network_id == new.network_id));
-            entry.record().endpoints.extend(endpoints.clone());
-            self.configure_interfaces(entry, pid, &endpoints).await?;
-            self.update_default_route(id, entry, pid).await?;
-            self.configure_dns(id, entry, pid).await
-        };
-        if let Err(error) = joined.await {
+        if let Err(error) = self.add_endpoints(id, entry, pid, &planned, &before.endpoints).await {
             self.leave_one(id, entry, &network_id).await;
             let mut record = entry.record();
-            (record.endpoints, record.attachments) = (before.endpoints, before.attachments);
+            record.endpoints = before.endpoints;
+            record.attachments = before.attachments;
             return Err(error);
         }
+
         self.save(id)?;
         let endpoint = entry.record().endpoints.iter().find(|one| one.network_id == network_id).cloned();
         if let Some(endpoint) = endpoint {
             self.emit_endpoint_event(id, &endpoint, "connect");
         }
         Ok(())
+    }
+
+    /// Returns the container's existing overlay endpoints, in the form in which they can be requested again.
+    async fn current_overlays(&self, id: &ContainerId, entry: &Entry, record: &Record) -> Result<Vec<PlannedEndpoint>> {
+        let mut overlays = Vec::new();
+        for endpoint in record.endpoints.iter().filter(|endpoint| endpoint.is_swarm()) {
+            let attachment = record.attachments().into_iter().find(|known| known.network_id == endpoint.network_id);
+            let attachment = attachment.unwrap_or_else(|| Attachment::to(&endpoint.network_id));
+            let network = self.find_for(id, entry, &attachment).await?;
+            overlays.push(PlannedEndpoint { attachment, network, interface: endpoint.interface.clone() });
+        }
+        Ok(overlays)
+    }
+
+    /// Joins the planned networks, and records and configures the endpoints that aren't among the `existing` ones.
+    async fn add_endpoints(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        pid: u32,
+        planned: &[PlannedEndpoint],
+        existing: &[Endpoint],
+    ) -> Result<()> {
+        let mut endpoints = self.join_all(id, entry, pid, planned, self.is_serving(id)).await?;
+        endpoints.retain(|new| !existing.iter().any(|old| old.network_id == new.network_id));
+        entry.record().endpoints.extend(endpoints.clone());
+        self.configure_endpoints(id, entry, pid, &endpoints).await
     }
 
     async fn leave_one(&self, id: &ContainerId, entry: &Entry, network_id: &str) {
@@ -159,23 +212,21 @@ impl Engine {
         let local = self.find_network(network)?;
         let record = entry.record().clone();
         let name = local.as_ref().map_or(network, |local| &local.name);
-        let is_meant = |name_of: &str, id_of: &str| {
-            name_of == name
-                || (!id_of.is_empty() && (id_of == network || local.as_ref().is_some_and(|l| l.id == id_of)))
-        };
-        let endpoint = record.endpoints.iter().filter(|one| !one.is_added_gateway());
-        let endpoint = endpoint.into_iter().find(|one| is_meant(&one.network, &one.network_id)).cloned();
-        if inspect.state.status != Status::Running || (local.is_none() && endpoint.is_none() && force) {
-            let mut attachments = record.attachments();
-            let before = attachments.len();
-            attachments.retain(|one| !is_meant(&one.network, &one.network_id));
-            if attachments.len() == before {
+        let selector = NetworkSelector { name, term: network, local: local.as_ref() };
+        let endpoint = selector.find_endpoint(&record.endpoints);
+
+        // If the container is stopped or the network is gone, only the container's record changes.
+        let network_is_gone = local.is_none() && endpoint.is_none();
+        if inspect.state.status != Status::Running || (network_is_gone && force) {
+            let attachments = selector.others(record.attachments());
+            if attachments.len() == record.attachments().len() {
                 return Err(internal(format!("container {id} is not connected to the network {name}")));
             }
             entry.record().attachments = Some(attachments);
             lock(&entry.network_options).remove(name, local.as_ref().map_or("", |local| &local.id));
             return self.save(&id);
         }
+
         if record.network == "host" && local.as_ref().is_some_and(|local| local.driver == "host") {
             return Err(invalid(FROM_HOST));
         }
@@ -185,31 +236,41 @@ impl Engine {
                 None => Error::new(Kind::NotFound, format!("network {network} not found")),
             });
         };
-        self.leave_one(&id, &entry, &endpoint.network_id).await;
+        let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
+        self.remove_endpoint(&id, &entry, pid, endpoint, &selector).await
+    }
+
+    /// Removes one endpoint of a running container, and updates its default route and DNS for the remaining ones.
+    async fn remove_endpoint(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        pid: Option<u32>,
+        endpoint: &Endpoint,
+        selector: &NetworkSelector<'_>,
+    ) -> Result<()> {
+        self.leave_one(id, entry, &endpoint.network_id).await;
         lock(&entry.network_options).remove(&endpoint.network, &endpoint.network_id);
-        let orphaned = {
+        let gateway_removed = {
             let mut record = entry.record();
-            record.endpoints.retain(|one| one.id != endpoint.id);
-            let kept = record.attachments().into_iter().filter(|one| !is_meant(&one.network, &one.network_id));
-            record.attachments = Some(kept.collect());
-            // The `docker_gwbridge` endpoint is only needed while the container is on an overlay network.
-            let orphaned = !record.endpoints.iter().any(Endpoint::is_swarm);
-            let count_before = record.endpoints.len();
-            record.endpoints.retain(|one| !(orphaned && one.is_added_gateway()));
-            record.endpoints.len() < count_before
+            record.endpoints.retain(|other| other.id != endpoint.id);
+            record.attachments = Some(selector.others(record.attachments()));
+            remove_unneeded_gateway(&mut record.endpoints)
         };
-        if orphaned {
+        if gateway_removed {
             self.inner.networks.gateway_detach(id.as_str()).await;
         }
-        if let Some(pid) = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok()) {
-            self.update_default_route(&id, &entry, pid).await?;
-            self.configure_dns(&id, &entry, pid).await?;
+
+        if let Some(pid) = pid {
+            self.update_default_route(id, entry, pid).await?;
+            self.configure_dns(id, entry, pid).await?;
         }
         if endpoint.has_names() && !endpoint.is_swarm() {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
-        self.save(&id)?;
-        self.emit_endpoint_event(&id, &endpoint, "disconnect");
+
+        self.save(id)?;
+        self.emit_endpoint_event(id, endpoint, "disconnect");
         Ok(())
     }
 
@@ -257,20 +318,31 @@ impl Engine {
     }
 }
 
+/// Removes the `docker_gwbridge` endpoint if no overlay endpoint is left to need it. Returns whether it did.
+fn remove_unneeded_gateway(endpoints: &mut Vec<Endpoint>) -> bool {
+    if endpoints.iter().any(Endpoint::is_swarm) {
+        return false;
+    }
+    let had_gateway = endpoints.iter().any(Endpoint::is_added_gateway);
+    endpoints.retain(|endpoint| !endpoint.is_added_gateway());
+    had_gateway
+}
+
 /// Validates endpoint settings against a network, reporting all errors together.
 fn check_endpoint(name: &str, network: Option<&LocalNetwork>, wanted: &Attachment) -> Result<()> {
     let mut errors = Vec::new();
-    let (v4, v6) = (wanted.wish.ipv4, wanted.wish.ipv6);
+    let addresses = wanted.requested_addresses();
     if PREDEFINED.contains(&name) || name == "default" {
-        if v4.is_some() || v6.is_some() {
+        if !addresses.is_empty() {
             errors.push("user specified IP address is supported on user defined networks only".to_owned());
         }
         if !wanted.aliases.is_empty() {
             errors.push("network-scoped alias is supported only for containers in user defined networks".to_owned());
         }
     }
+
     if let Some(network) = network {
-        for ip in v4.map(std::net::IpAddr::V4).into_iter().chain(v6.map(std::net::IpAddr::V6)) {
+        for ip in addresses {
             let mut subnets = network.configured.iter().filter(|subnet| subnet.is_ipv6() == ip.is_ipv6()).peekable();
             if subnets.peek().is_none() {
                 errors.push(
@@ -282,6 +354,7 @@ fn check_endpoint(name: &str, network: Option<&LocalNetwork>, wanted: &Attachmen
             }
         }
     }
+
     match errors.is_empty() {
         true => Ok(()),
         false => Err(Error::new(Kind::InvalidArgument, format!("invalid endpoint settings:\n{}", errors.join("\n")))),

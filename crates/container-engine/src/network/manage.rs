@@ -34,6 +34,7 @@ impl Engine {
         if PREDEFINED.contains(&name.as_str()) || name == "default" {
             return Err(forbidden(format!("operation is not permitted on predefined {name} network")));
         }
+
         let driver = spec.driver.as_ref().map(|driver| driver.name.as_str()).unwrap_or_default();
         match driver {
             "" | "bridge" => {}
@@ -44,10 +45,11 @@ impl Engine {
             }
             other => return Err(Error::new(Kind::NotFound, format!("plugin \"{other}\" not found"))),
         }
+
         self.apply_config_network(&mut spec)?;
         let requested = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
         let definition = Definition::read(spec, id)?;
-        Ok(self.inner.networks.make(definition, &name, &requested).await?.id)
+        Ok(self.inner.networks.create(definition, &name, &requested).await?.id)
     }
 
     /// Removes a network. Fails if a running container is connected to it.
@@ -55,10 +57,12 @@ impl Engine {
         if network.is_predefined() {
             return Err(forbidden(format!("{} is a pre-defined network and cannot be removed", network.name)));
         }
+
         let networks = &self.inner.networks;
         let mut driver = networks.driver.lock().await;
-        let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
+        let driver = driver.as_mut().map_err(|unavailable| unavailable.clone())?;
         self.check_no_dependents(network)?;
+
         let mut active: Vec<String> = self
             .network_endpoints(&network.id)
             .iter()
@@ -74,6 +78,7 @@ impl Engine {
                 active.join(", ")
             )));
         }
+
         driver.remove(&network.id).await.map_err(internal)?;
         lock(&networks.registry).remove(&network.id);
         self.dns().update(|names| names.remove_network(&network.id));
@@ -89,12 +94,14 @@ impl Networks {
     }
 
     /// Creates a network. This holds the bridge driver's lock, so that no two networks get the same name or subnet.
-    async fn make(&self, definition: Definition, name: &str, requested: &[IpamConfig]) -> Result<LocalNetwork> {
+    async fn create(&self, definition: Definition, name: &str, requested: &[IpamConfig]) -> Result<LocalNetwork> {
         let mut driver = self.driver.lock().await;
-        let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
+        let driver = driver.as_mut().map_err(|unavailable| unavailable.clone())?;
         if lock(&self.registry).by_name(name).is_some() {
             return Err(Error::new(Kind::Conflict, format!("network with name {name} already exists")));
         }
+
+        // Don't take over an interface that something else has created.
         let others = self.all();
         let bridge = definition.bridge();
         let known = others.iter().any(|one| one.bridge.as_ref().is_some_and(|known| known.bridge == bridge));
@@ -103,12 +110,14 @@ impl Networks {
                 "cannot create network {name}: the interface {bridge} already exists on this node and doesn't belong to a network"
             )));
         }
+
         let chosen = match definition.needs_subnet() {
             true => driver.choose_subnet().await.map_err(internal)?,
             false => None,
         };
         let network = definition.complete(chosen, &random_id()?, &others)?;
         let network = Definition::with_requested_ipam(network, requested);
+
         if let Some(bridge) = &network.bridge {
             // Persist the network before creating the bridge, so that a crash can't leave an untracked bridge.
             lock(&self.registry).insert(network.clone())?;
@@ -118,6 +127,7 @@ impl Networks {
                 return Err(internal(error));
             }
         }
+
         self.apply_rules(driver).await;
         self.events.emit("network", "create", &network.id, &[("name", &network.name), ("type", &network.driver)]);
         Ok(network)
@@ -129,6 +139,7 @@ impl Networks {
         if let Some(known) = known {
             return Ok(known);
         }
+
         let mut options = Labels::new();
         for (key, value) in [("enable_icc", "false"), ("enable_ip_masquerade", "true"), ("name", GATEWAY_BRIDGE)] {
             options.insert(format!("com.docker.network.bridge.{key}"), value.into());
@@ -138,8 +149,9 @@ impl Networks {
             driver: Some(swarm_types::Driver { name: "bridge".into(), options }),
             ..NetworkSpec::default()
         };
+
         let definition = Definition::read(spec, random_id()?)?;
-        match self.make(definition, GATEWAY_BRIDGE, &[]).await {
+        match self.create(definition, GATEWAY_BRIDGE, &[]).await {
             // A concurrent call has just created the network.
             Err(error) if error.kind == Kind::Conflict => {
                 lock(&self.registry).by_name(GATEWAY_BRIDGE).cloned().ok_or(error)
@@ -147,8 +159,4 @@ impl Networks {
             result => result,
         }
     }
-}
-
-pub(super) fn no_bridge(reason: &str) -> String {
-    format!("bridge networks are unavailable on this node: {reason}; use --network none or host")
 }

@@ -26,7 +26,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use container_runtime::{Error, Kind, Result};
-use overlay_network::{BridgeDriver, DnsServers, NetNamespace, PortAllocator};
+use overlay_network::{BridgeDriver, DnsServers, NetError, NetNamespace, PortAllocator};
 
 use super::EventHub;
 
@@ -56,10 +56,9 @@ use registry::Registry;
 
 /// The node's local networks. The engine shares them with the swarm networking code, which needs `docker_gwbridge`.
 pub struct Networks {
-    /// The bridge driver, or an error message if this machine can't create bridges. The message is reported when a
-    /// container needs a bridge. This lock guards all changes to networks and endpoints, and must be taken before any
-    /// other lock.
-    driver: tokio::sync::Mutex<std::result::Result<BridgeDriver, String>>,
+    /// The bridge driver, or the error to report when a bridge is needed and this machine can't create one. This lock
+    /// guards all changes to networks and endpoints, and must be taken before any other lock.
+    driver: tokio::sync::Mutex<Result<BridgeDriver>>,
     registry: Mutex<Registry>,
     ports: PortAllocator,
     /// The firewall rules in the node's namespace.
@@ -74,26 +73,15 @@ pub struct Networks {
 impl Networks {
     /// Loads the stored networks and creates their bridges.
     pub(super) async fn open(state_dir: &Path, events: Arc<EventHub>) -> Result<Arc<Self>> {
-        let registry = Registry::open(&state_dir.join("networks"))?;
-        let bridges = registry.all().into_iter().filter_map(|network| network.bridge);
-        let driver = async {
-            let mut driver = BridgeDriver::open(&state_dir.join("networks")).await?;
-            for bridge in bridges {
-                if bridge.bridge == "docker0" {
-                    driver.ensure(&bridge).await?;
-                } else if let Err(error) = driver.ensure(&bridge).await {
-                    // Continue, because the other networks still work without this bridge.
-                    tracing::error!(bridge = bridge.bridge, "failed to create a network's bridge: {error}");
-                }
-            }
-            Ok::<_, overlay_network::NetError>(driver)
-        };
-        let driver = driver.await;
-        if let Err(error) = &driver {
+        let dir = state_dir.join("networks");
+        let registry = Registry::open(&dir)?;
+        let driver = open_driver(&dir, &registry).await.map_err(|error| {
             tracing::warn!("bridge networks are unavailable on this machine: {error}");
-        }
+            internal(format!("bridge networks are unavailable on this node: {error}; use --network none or host"))
+        });
+
         Ok(Arc::new(Self {
-            driver: tokio::sync::Mutex::new(driver.map_err(|error| error.to_string())),
+            driver: tokio::sync::Mutex::new(driver),
             registry: Mutex::new(registry),
             ports: PortAllocator::default(),
             filter: tokio::sync::Mutex::default(),
@@ -112,6 +100,20 @@ impl Networks {
     pub(super) fn events(&self) -> &Arc<EventHub> {
         &self.events
     }
+}
+
+/// Opens the bridge driver and creates the stored networks' bridges, of which only `docker0` is required.
+async fn open_driver(dir: &Path, registry: &Registry) -> std::result::Result<BridgeDriver, NetError> {
+    let mut driver = BridgeDriver::open(dir).await?;
+    for bridge in registry.all().into_iter().filter_map(|network| network.bridge) {
+        if bridge.bridge == "docker0" {
+            driver.ensure(&bridge).await?;
+        } else if let Err(error) = driver.ensure(&bridge).await {
+            // Continue, because the other networks still work without this bridge.
+            tracing::error!(bridge = bridge.bridge, "failed to create a network's bridge: {error}");
+        }
+    }
+    Ok(driver)
 }
 
 /// Removes the bridges and firewall rules that a stopped daemon left in this process's network namespace.
@@ -133,17 +135,12 @@ fn internal(error: impl std::fmt::Display) -> Error {
 
 /// Adds Docker's message prefix to a networking error that prevented a container from starting.
 fn setup_failed(error: Error) -> Error {
-    let already = error.message.starts_with("failed to set up container networking");
-    match already {
-        true => error,
-        false => Error::new(error.kind, format!("failed to set up container networking: {}", error.message)),
-    }
+    Error::new(error.kind, format!("failed to set up container networking: {error}"))
 }
 
 /// Converts a network error into an engine error. A request for an address that is in use or outside the subnet is
 /// reported as a client error.
-fn of_net(error: overlay_network::NetError) -> Error {
-    use overlay_network::NetError;
+fn of_net(error: NetError) -> Error {
     use overlay_network::plan::IpamError;
     let kind = match &error {
         NetError::Ipam(IpamError::InUse(_)) => Kind::Forbidden,

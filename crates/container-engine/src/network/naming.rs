@@ -20,6 +20,7 @@ impl Engine {
     pub(super) async fn configure_dns(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         self.write_hosts(id, entry)?;
+
         // This container may be the target of links, and have a new address.
         for (other, linking) in self.inner.runtime.all_metadata() {
             if !linking.options_on("bridge", "").links.is_empty() {
@@ -27,6 +28,7 @@ impl Engine {
                 let _ = self.write_hosts(&other, &linking);
             }
         }
+
         if endpoints.iter().any(Endpoint::has_server) {
             self.inner.runtime.set_name_service(id, NameService::Embedded)?;
             self.start_dns(id, entry, pid).await?;
@@ -61,19 +63,29 @@ impl Engine {
         if !endpoints.iter().any(Endpoint::has_server) {
             return Ok(());
         }
-        // As in Docker, swarm networks are searched before local ones.
-        let named = |swarm: bool| endpoints.iter().filter(move |one| one.has_names() && one.is_swarm() == swarm);
-        let networks = named(true).chain(named(false)).map(|one| (one.network_id.clone(), one.network.clone()));
+
         let mut links = Vec::new();
-        for one in endpoints.iter().filter(|one| one.has_names()) {
-            let options = entry.options_on(&one.network, &one.network_id);
-            links.extend(options.links().map(|(target, alias)| (one.network_id.clone(), target.into(), alias.into())));
+        for endpoint in endpoints.iter().filter(|endpoint| endpoint.has_names()) {
+            let options = entry.options_on(&endpoint.network, &endpoint.network_id);
+            links.extend(
+                options.links().map(|(target, alias)| (endpoint.network_id.clone(), target.into(), alias.into())),
+            );
         }
         self.dns().update(|names| names.set_links(id.as_str(), links));
+
+        // The container's links are searched first, as a network with its ID. Then, as in Docker, swarm networks are
+        // searched before local ones.
+        let (swarm, local): (Vec<_>, Vec<_>) =
+            endpoints.iter().filter(|endpoint| endpoint.has_names()).partition(|endpoint| endpoint.is_swarm());
+        let mut networks = vec![(id.to_string(), id.to_string())];
+        for endpoint in swarm.into_iter().chain(local) {
+            networks.push((endpoint.network_id.clone(), endpoint.network.clone()));
+        }
+
         let view = DnsView {
-            networks: std::iter::once((id.to_string(), id.to_string())).chain(networks).collect(),
+            networks,
             upstream: self.inner.runtime.resolution(id, NameService::Embedded)?.upstream,
-            forward: endpoints.iter().any(|one| one.info.as_ref().is_some_and(|info| !info.gateways.is_empty())),
+            forward: endpoints.iter().any(Endpoint::has_gateway),
         };
         self.dns().start(id.as_str(), pid, view).await.map_err(internal)
     }

@@ -76,30 +76,11 @@ impl EndpointOptions {
 
     /// Returns the requested sysctls, as paths below `/proc/sys` and values.
     fn sysctls(&self, interface: &str) -> Result<Vec<(String, String)>> {
-        let parse = |setting: &str| {
-            let (key, value) = setting.split_once('=').filter(|(key, _)| !key.contains('/'))?;
-            match key.split('.').collect::<Vec<_>>()[..] {
-                ["net", family @ ("ipv4" | "ipv6" | "mpls"), group, "IFNAME" | "ifname", name] => {
-                    Some((format!("net/{family}/{group}/{interface}/{name}"), value.to_owned()))
-                }
-                _ => None,
-            }
-        };
-        let unknown = |setting| {
-            invalid(format!(
-                "unrecognised network interface sysctl '{setting}'; represent 'net.X.Y.ethN.Z=V' as 'net.X.Y.IFNAME.Z=V', \
-                 'X' must be 'ipv4', 'ipv6' or 'mpls'"
-            ))
-        };
         let settings = self.driver_options.get(SYSCTLS).into_iter().flat_map(|list| list.split(','));
-        settings.map(|setting| parse(setting).ok_or_else(|| unknown(setting))).collect()
+        settings.map(|setting| parse_sysctl(setting, interface)).collect()
     }
 
     pub(super) fn check(&self) -> Result<()> {
-        let is_plain = |name: &str| {
-            name.starts_with(|c: char| c.is_ascii_alphanumeric())
-                && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
-        };
         if let Some(name) = self.interface().filter(|name| !is_plain(name) || name.len() > MAX_INTERFACE_NAME) {
             return Err(invalid(format!(
                 "invalid {INTERFACE} {name:?}: use at most {MAX_INTERFACE_NAME} letters, digits, dots, dashes and underscores"
@@ -112,6 +93,27 @@ impl EndpointOptions {
         }
         self.sysctls("").map(drop)
     }
+}
+
+/// Converts `net.X.Y.IFNAME.Z=V` to a path below `/proc/sys` and a value.
+fn parse_sysctl(setting: &str, interface: &str) -> Result<(String, String)> {
+    if let Some((key, value)) = setting.split_once('=')
+        && !key.contains('/')
+    {
+        let parts: Vec<&str> = key.split('.').collect();
+        if let ["net", family @ ("ipv4" | "ipv6" | "mpls"), group, "IFNAME" | "ifname", name] = parts[..] {
+            return Ok((format!("net/{family}/{group}/{interface}/{name}"), value.to_owned()));
+        }
+    }
+    Err(invalid(format!(
+        "unrecognised network interface sysctl '{setting}'; represent 'net.X.Y.ethN.Z=V' as 'net.X.Y.IFNAME.Z=V', \
+        'X' must be 'ipv4', 'ipv6' or 'mpls'"
+    )))
+}
+
+fn is_plain(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
 }
 
 impl Entry {
@@ -163,14 +165,19 @@ impl Engine {
 
     /// Returns the `/etc/hosts` entries for the container's links on the default bridge, which has no DNS.
     pub(super) fn linked_hosts(&self, entry: &Entry) -> Vec<HostEntry> {
-        let host = |(target, alias): (&str, &str)| {
-            let (inspect, record, _) = self.inspect(&self.resolve(target).ok()?).ok()?;
-            let endpoint = record.endpoints.iter().find(|endpoint| endpoint.network == "bridge")?;
-            let address = endpoint.addresses().into_iter().find(IpAddr::is_ipv4)?;
-            let hostname = inspect.config.hostname.unwrap_or_else(|| inspect.id.short().to_owned());
-            let names = [alias.to_owned(), hostname].into_iter().chain(Some(inspect.name).filter(|name| name != alias));
-            Some(HostEntry { address: address.to_string(), names: names.collect() })
-        };
-        entry.options_on("bridge", "").links().filter_map(host).collect()
+        entry.options_on("bridge", "").links().filter_map(|(target, alias)| self.linked_host(target, alias)).collect()
+    }
+
+    fn linked_host(&self, target: &str, alias: &str) -> Option<HostEntry> {
+        let (inspect, record, _) = self.inspect(&self.resolve(target).ok()?).ok()?;
+        let endpoint = record.endpoints.iter().find(|endpoint| endpoint.network == "bridge")?;
+        let address = endpoint.addresses().into_iter().find(IpAddr::is_ipv4)?;
+
+        let hostname = inspect.config.hostname.unwrap_or_else(|| inspect.id.short().to_owned());
+        let mut names = vec![alias.to_owned(), hostname];
+        if inspect.name != alias {
+            names.push(inspect.name);
+        }
+        Some(HostEntry { address: address.to_string(), names })
     }
 }

@@ -6,7 +6,6 @@ use overlay_network::{BridgeDriver, EndpointInfo, GATEWAY_BRIDGE, NetNamespace};
 use swarm_types::SwarmAttachment;
 
 use super::super::{Engine, Entry};
-use super::manage::no_bridge;
 use super::registry::LocalNetwork;
 use super::swarm::info_of;
 use super::{internal, of_net, setup_failed};
@@ -33,8 +32,13 @@ pub(in super::super) enum ResolvedNetwork {
     Swarm(SwarmAttachment),
 }
 
-/// An endpoint to create: the attachment, its network, and the interface name (empty if there is no interface).
-pub(in super::super) type PlannedEndpoint = (Attachment, ResolvedNetwork, String);
+/// An endpoint to create.
+pub(in super::super) struct PlannedEndpoint {
+    pub attachment: Attachment,
+    pub network: ResolvedNetwork,
+    /// The interface name, or empty if there is no interface.
+    pub interface: String,
+}
 
 impl ResolvedNetwork {
     pub(super) fn id(&self) -> String {
@@ -87,9 +91,11 @@ impl Engine {
             network.check_connectable()?;
             return Ok(ResolvedNetwork::Local(network));
         }
-        let (v4, v6) = (attachment.wish.ipv4, attachment.wish.ipv6);
-        let addresses = v4.iter().map(ToString::to_string).chain(v6.iter().map(ToString::to_string)).collect();
+
+        let addresses = attachment.requested_addresses().iter().map(ToString::to_string).collect();
         let mut found = self.swarm_attachment(id, entry, attachment.key(), addresses).await?;
+
+        // The container's hostname is an alias too, except on the ingress network.
         let hostname = self.inner.runtime.inspect(id)?.config.hostname.filter(|_| !found.ingress);
         for alias in attachment.aliases.iter().cloned().chain(hostname) {
             if !found.aliases.contains(&alias) {
@@ -107,16 +113,19 @@ impl Engine {
         entry: &Entry,
     ) -> Result<Vec<PlannedEndpoint>> {
         self.check_linked_containers(id, entry)?;
+
         let mut wanted: Vec<PlannedEndpoint> = Vec::new();
         let attachments = entry.record().attachments();
         for attachment in attachments {
-            let found = self.find_for(id, entry, &attachment).await.map_err(setup_failed)?;
-            let requested = entry.options_on(found.name(), &found.id()).interface();
-            wanted.push((found.named(&attachment), found, requested.unwrap_or_default()));
+            let network = self.find_for(id, entry, &attachment).await.map_err(setup_failed)?;
+            let interface = entry.options_on(network.name(), &network.id()).interface().unwrap_or_default();
+            wanted.push(PlannedEndpoint { attachment: network.named(&attachment), network, interface });
         }
-        let mut used: Vec<String> = wanted.iter().map(|(.., interface)| interface.clone()).collect();
-        for (_, found, interface) in &mut wanted {
-            if matches!(found.driver(), "host" | "null") {
+
+        // Name the remaining interfaces, avoiding the names that were requested.
+        let mut used: Vec<String> = wanted.iter().map(|planned| planned.interface.clone()).collect();
+        for PlannedEndpoint { network, interface, .. } in &mut wanted {
+            if matches!(network.driver(), "host" | "null") {
                 interface.clear();
             } else if interface.is_empty() {
                 *interface = free_interface(&used);
@@ -136,27 +145,47 @@ impl Engine {
         wanted: Vec<PlannedEndpoint>,
     ) -> Result<()> {
         let pid = u32::try_from(pid).map_err(internal)?;
-        let plugged = async {
-            entry.record().attachments = Some(wanted.iter().map(|(attachment, ..)| attachment.clone()).collect());
-            if wanted.iter().any(|(_, found, _)| found.driver() == "null") {
-                loopback(pid).await?;
-            }
-            // A standalone container receives traffic as soon as it starts. A swarm task receives traffic later, once
-            // it is reported as ready.
-            let serving = entry.record().task.is_none();
-            let endpoints = self.join_all(id, entry, pid, &wanted, serving).await?;
-            entry.record().endpoints.clone_from(&endpoints);
-            self.configure_interfaces(entry, pid, &endpoints).await?;
-            self.update_default_route(id, entry, pid).await?;
-            self.configure_dns(id, entry, pid).await
-        };
-        plugged.await.map_err(setup_failed)?;
+        self.create_endpoints(id, entry, pid, &wanted).await.map_err(setup_failed)?;
         self.save(id)?;
+
         let endpoints = entry.record().endpoints.clone();
         for endpoint in endpoints.iter().filter(|one| !one.is_added_gateway()) {
             self.emit_endpoint_event(id, endpoint, "connect");
         }
         Ok(())
+    }
+
+    async fn create_endpoints(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        pid: u32,
+        wanted: &[PlannedEndpoint],
+    ) -> Result<()> {
+        entry.record().attachments = Some(wanted.iter().map(|planned| planned.attachment.clone()).collect());
+        if wanted.iter().any(|planned| planned.network.driver() == "null") {
+            loopback(pid).await?;
+        }
+
+        // A standalone container receives traffic as soon as it starts. A swarm task receives traffic later, once it is
+        // reported as ready.
+        let serving = entry.record().task.is_none();
+        let endpoints = self.join_all(id, entry, pid, wanted, serving).await?;
+        entry.record().endpoints.clone_from(&endpoints);
+        self.configure_endpoints(id, entry, pid, &endpoints).await
+    }
+
+    /// Applies the sysctls of a container's `new` endpoints, and updates its default route, ports and DNS.
+    pub(super) async fn configure_endpoints(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        pid: u32,
+        new: &[Endpoint],
+    ) -> Result<()> {
+        self.configure_interfaces(entry, pid, new).await?;
+        self.update_default_route(id, entry, pid).await?;
+        self.configure_dns(id, entry, pid).await
     }
 
     /// Creates an interface for the container on each network in `wanted`, and returns the endpoints in the same order.
@@ -170,13 +199,14 @@ impl Engine {
         wanted: &[PlannedEndpoint],
         serving: bool,
     ) -> Result<Vec<Endpoint>> {
+        // Bridges are joined one by one. Overlays are collected, and then joined in a single request.
         let mut endpoints = Vec::new();
         let mut swarm = Vec::new();
-        for (attachment, found, interface) in wanted {
-            let info = match found {
+        for PlannedEndpoint { attachment, network, interface } in wanted {
+            let info = match network {
                 ResolvedNetwork::Local(network) if network.driver == "bridge" => {
                     let mut driver = self.inner.networks.driver.lock().await;
-                    let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
+                    let driver = driver.as_mut().map_err(|unavailable| unavailable.clone())?;
                     let info = driver.attach(&network.id, id.as_str(), &attachment.wish, pid, interface).await;
                     Some(info.map_err(of_net)?)
                 }
@@ -187,38 +217,44 @@ impl Engine {
                 }
             };
             endpoints.push(Endpoint {
-                id: endpoint_id(&found.id(), id.as_str()),
-                network: found.name().to_owned(),
-                network_id: found.id(),
-                driver: found.driver().to_owned(),
+                id: endpoint_id(&network.id(), id.as_str()),
+                network: network.name().to_owned(),
+                network_id: network.id(),
+                driver: network.driver().to_owned(),
                 interface: interface.clone(),
                 info,
                 gateway_priority: attachment.gateway_priority,
             });
         }
+
         if swarm.is_empty() {
             return Ok(endpoints);
         }
         let needs_gateway = swarm.iter().any(|(attachment, _)| !attachment.internal);
         self.join_swarm(id, entry, pid, swarm, serving).await?;
+
         let before = entry.record().endpoints.clone();
-        let has_gateway = gateway_endpoint(&endpoints).is_some() || gateway_endpoint(&before).is_some();
+        let has_gateway = endpoints.iter().chain(&before).any(Endpoint::has_gateway);
         if needs_gateway && !has_gateway {
             let used: Vec<String> = endpoints.iter().chain(&before).map(|one| one.interface.clone()).collect();
-            let interface = free_interface(&used);
-            let info = self.inner.networks.gateway_attach(id.as_str(), pid, &interface).await?;
-            let network = self.inner.networks.ensure_gateway().await?;
-            endpoints.push(Endpoint {
-                id: endpoint_id(&network.id, id.as_str()),
-                network: GATEWAY_BRIDGE.into(),
-                network_id: network.id,
-                driver: "bridge".into(),
-                interface,
-                info: Some(info),
-                gateway_priority: i64::MIN,
-            });
+            endpoints.push(self.join_gateway(id, pid, free_interface(&used)).await?);
         }
         Ok(endpoints)
+    }
+
+    /// Connects a container to `docker_gwbridge`, with the lowest priority for its default route.
+    async fn join_gateway(&self, id: &ContainerId, pid: u32, interface: String) -> Result<Endpoint> {
+        let info = self.inner.networks.gateway_attach(id.as_str(), pid, &interface).await?;
+        let network = self.inner.networks.ensure_gateway().await?;
+        Ok(Endpoint {
+            id: endpoint_id(&network.id, id.as_str()),
+            network: GATEWAY_BRIDGE.into(),
+            network_id: network.id,
+            driver: "bridge".into(),
+            interface,
+            info: Some(info),
+            gateway_priority: i64::MIN,
+        })
     }
 
     /// Chooses the endpoint for the container's default route, and forwards the container's published ports to that
@@ -252,6 +288,7 @@ impl Engine {
             record.published.clear();
             std::mem::take(&mut record.endpoints)
         };
+
         let mut driver = networks.driver.lock().await;
         if let Ok(driver) = &mut *driver {
             for network in driver.networks_of(id.as_str()) {
@@ -261,10 +298,12 @@ impl Engine {
             }
         }
         drop(driver);
+
         self.sync_port_rules(id, entry).await;
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.has_names() && !endpoint.is_swarm()) {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
+
         // Skip the save if the container is being removed, because its record no longer exists.
         if self.inner.runtime.inspect(id).is_ok()
             && let Err(error) = self.save(id)
@@ -298,9 +337,8 @@ impl Engine {
 /// Returns the endpoint for the default route: the highest-priority endpoint that has a gateway. In a tie, the first
 /// endpoint wins.
 pub(super) fn gateway_endpoint(endpoints: &[Endpoint]) -> Option<&Endpoint> {
-    let has_gateway = |endpoint: &&Endpoint| endpoint.info.as_ref().is_some_and(|info| !info.gateways.is_empty());
     // `max_by_key` returns the last maximum, so iterate in reverse.
-    endpoints.iter().rev().filter(has_gateway).max_by_key(|endpoint| endpoint.gateway_priority)
+    endpoints.iter().rev().filter(|endpoint| endpoint.has_gateway()).max_by_key(|endpoint| endpoint.gateway_priority)
 }
 
 /// Returns the first interface name in the sequence `eth0`, `eth1`, ... that isn't in `used`.

@@ -28,21 +28,21 @@ impl Engine {
         gateway_endpoint: Option<&Endpoint>,
     ) -> Result<()> {
         let desired = entry.record().ports.all();
-        let info = gateway_endpoint.and_then(|endpoint| Some((endpoint, endpoint.info.as_ref()?)));
-        match info {
-            Some((endpoint, info)) if !desired.is_empty() => {
-                if entry.record().published.is_empty() {
-                    let taken = self.reserve_ports(id, entry, endpoint)?;
-                    entry.record().published = taken;
-                }
-                self.forward(id, &entry.record().published, info);
+        if !desired.is_empty()
+            && let Some(endpoint) = gateway_endpoint
+            && let Some(info) = &endpoint.info
+        {
+            if entry.record().published.is_empty() {
+                let taken = self.reserve_ports(id, entry, endpoint)?;
+                entry.record().published = taken;
             }
+            self.forward(id, &entry.record().published, info);
+        } else {
             // There are no ports to publish, or no endpoint to forward them to.
-            _ => {
-                self.ports().release(id.as_str());
-                entry.record().published.clear();
-            }
+            self.ports().release(id.as_str());
+            entry.record().published.clear();
         }
+
         self.sync_port_rules(id, entry).await;
         Ok(())
     }
@@ -60,21 +60,19 @@ impl Engine {
         }
     }
 
+    /// Reserves a node port for each port that the container publishes. If one is unavailable, all are released.
     fn reserve_ports(&self, id: &ContainerId, entry: &Entry, endpoint: &Endpoint) -> Result<Vec<Published>> {
         let network = self.find_network(&endpoint.network_id)?;
         let binding = network.and_then(|network| network.host_binding());
+
         let mut taken = Vec::new();
         for desired in entry.record().ports.all() {
-            let addresses = match desired.host_ip.filter(|ip| *ip != IpAddr::from([0, 0, 0, 0])).or(binding) {
-                Some(ip) => vec![ip],
-                // `-p 0.0.0.0:80:80` binds IPv4 only.
-                None if desired.host_ip.is_some() => vec![IpAddr::from([0, 0, 0, 0])],
-                None => PortAllocator::any_address(),
-            };
+            let addresses = bind_addresses(desired.host_ip, binding);
             let wanted = match desired.host_ports {
                 (0, _) => HostPorts::Any,
                 (first, last) => HostPorts::Range(first, last),
             };
+
             match self.ports().reserve(id.as_str(), desired.port.protocol, &addresses, wanted) {
                 Ok(host_port) => taken.extend(addresses.into_iter().map(|host_ip| Published {
                     port: desired.port.number,
@@ -151,21 +149,36 @@ impl Networks {
     }
 }
 
+/// Returns the node addresses to publish a port on. `network_default` is the network's `host_binding_ipv4`.
+fn bind_addresses(requested: Option<IpAddr>, network_default: Option<IpAddr>) -> Vec<IpAddr> {
+    let any_ipv4 = IpAddr::from([0, 0, 0, 0]);
+    match (requested, network_default) {
+        (Some(ip), _) if ip != any_ipv4 => vec![ip],
+        (_, Some(ip)) => vec![ip],
+        // `-p 0.0.0.0:80:80` binds IPv4 only.
+        (Some(_), None) => vec![any_ipv4],
+        (None, None) => PortAllocator::any_address(),
+    }
+}
+
 fn published_rules(record: &Record, driver: &BridgeDriver) -> Vec<PublishedPort> {
     let Some(Endpoint { network_id, info: Some(info), .. }) = gateway_endpoint(&record.endpoints) else {
         return Vec::new();
     };
     let Some(bridge) = driver.networks().find(|network| network.id == *network_id) else { return Vec::new() };
-    let rule = |one: &Published| {
-        Some(PublishedPort {
-            protocol: one.protocol,
-            host_ip: Some(one.host_ip).filter(|ip| !ip.is_unspecified()),
-            host_port: one.host_port,
-            to: SocketAddr::new(target(info, one)?, one.port),
+
+    let mut rules = Vec::new();
+    for published in &record.published {
+        let Some(address) = target(info, published) else { continue };
+        rules.push(PublishedPort {
+            protocol: published.protocol,
+            host_ip: Some(published.host_ip).filter(|ip| !ip.is_unspecified()),
+            host_port: published.host_port,
+            to: SocketAddr::new(address, published.port),
             bridge: bridge.bridge.clone(),
-        })
-    };
-    record.published.iter().filter_map(rule).collect()
+        });
+    }
+    rules
 }
 
 /// Returns the container's address in the same IP family as the published address.

@@ -61,7 +61,8 @@ impl LocalNetwork {
 
     /// Builds a predefined network.
     pub(super) fn predefined(name: &str, driver: &str, bridge: Option<BridgeNetwork>) -> Self {
-        let (mut options, mut ipam) = (Labels::new(), Vec::new());
+        let mut options = Labels::new();
+        let mut ipam = Vec::new();
         if let Some(bridge) = &bridge {
             for (key, value) in [
                 ("bridge.default_bridge", "true"),
@@ -79,6 +80,7 @@ impl LocalNetwork {
                 ..IpamConfig::default()
             }));
         }
+
         Self {
             id: local_network_id(name),
             name: name.into(),
@@ -115,6 +117,7 @@ impl Registry {
         let failed =
             |error: std::io::Error| Error::new(Kind::Internal, format!("failed to read {}: {error}", dir.display()));
         std::fs::create_dir_all(dir).map_err(failed)?;
+
         let mut registry = Self { dir: dir.to_owned(), networks: BTreeMap::new() };
         for file in std::fs::read_dir(dir).map_err(failed)? {
             let path = file.map_err(failed)?.path();
@@ -130,6 +133,7 @@ impl Registry {
                 }
             }
         }
+
         let docker0 = BridgeNetwork::docker0(local_network_id("bridge"));
         for (name, driver, bridge) in
             [("bridge", "bridge", Some(docker0)), ("host", "host", None), ("none", "null", None)]

@@ -53,11 +53,12 @@ impl Engine {
         network: &str,
         addresses: Vec<String>,
     ) -> Result<SwarmAttachment> {
-        let has = |one: &&SwarmAttachment| one.name == network || one.network.to_string() == network;
-        let known = entry.record().swarm.iter().find(has).cloned();
+        let is_wanted = |one: &&SwarmAttachment| one.name == network || one.network.to_string() == network;
+        let known = entry.record().swarm.iter().find(is_wanted).cloned();
         if let Some(known) = known {
             return Ok(known);
         }
+
         let (attachment, reservation) = self.inner.swarm.reserve(id.as_str(), network, addresses).await?;
         {
             let mut record = entry.record();
@@ -111,21 +112,18 @@ impl Engine {
 
     /// Disconnects a container from one overlay network.
     pub(super) async fn leave_overlay(&self, id: &ContainerId, entry: &Entry, network: &str) {
-        let taken = {
+        let (attachment, reservation) = {
             let mut record = entry.record();
-            let at = record.swarm.iter().position(|one| one.network.to_string() == network);
-            at.map(|at| {
-                let attachment = record.swarm.remove(at);
-                // A standalone container also has address reservations, which are listed in the same order as its
-                // attachments.
-                let reservation = (at < record.swarm_attachments.len()).then(|| record.swarm_attachments.remove(at));
-                (attachment, reservation)
-            })
+            let Some(at) = record.swarm.iter().position(|known| known.network.to_string() == network) else { return };
+            let attachment = record.swarm.remove(at);
+            // A standalone container also has address reservations, which are listed in the same order as its
+            // attachments.
+            let reservation = (at < record.swarm_attachments.len()).then(|| record.swarm_attachments.remove(at));
+            (attachment, reservation)
         };
-        if let Some((attachment, reservation)) = taken {
-            self.inner.swarm.leave(id.as_str(), Some(attachment.network)).await;
-            self.release_addresses(id, reservation.into_iter().collect());
-        }
+
+        self.inner.swarm.leave(id.as_str(), Some(attachment.network)).await;
+        self.release_addresses(id, reservation.into_iter().collect());
     }
 
     fn release_addresses(&self, id: &ContainerId, reservations: Vec<String>) {

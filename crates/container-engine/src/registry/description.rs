@@ -33,21 +33,27 @@ impl Description {
             [index, image, config] => (parse(index), parse(image), config),
             _ => return Err(invalid("an image index that points to another index is not supported")),
         };
-        if top != image
-            && !matches!(top.read(), Ok(Document::Index(all)) if all.iter().any(|one| one.digest == image.digest))
-        {
-            return Err(invalid("the index doesn't list it"));
+
+        if top != image {
+            let is_listed =
+                matches!(top.read(), Ok(Document::Index(all)) if all.iter().any(|one| one.digest == image.digest));
+            if !is_listed {
+                return Err(invalid("the index doesn't list it"));
+            }
         }
+
         let Document::Image { config, layers } = image.read().map_err(failed)? else {
             return Err(invalid("an image index that points to another index is not supported"));
         };
         if config.digest != digest_of(config_json.as_bytes()) {
             return Err(invalid("it refers to another configuration"));
         }
+
         let parsed = ImageConfig::parse(config_json.as_bytes())?;
         if parsed.diff_ids.len() != layers.len() {
             return Err(invalid("its layer count doesn't match the image configuration"));
         }
+
         let platform = Platform { architecture: parsed.architecture, os: parsed.os, variant: String::new() };
         let layers = layers.into_iter().zip(parsed.diff_ids).collect();
         Ok(Self { manifest: top, id: config.digest, layers, platform, documents })
@@ -80,6 +86,7 @@ impl Description {
         if let Ok(Document::Index(all)) = self.manifest.read() {
             choose(&all, wanted).map_err(failed)?;
         }
+
         let Platform { os, architecture, .. } = &self.platform;
         let differs = |actual: &str, wanted: &str| !actual.is_empty() && actual != wanted;
         if differs(architecture, &wanted.architecture) || differs(os, &wanted.os) {
@@ -89,7 +96,9 @@ impl Description {
             );
             return Err(Error::new(Kind::NotFound, why));
         }
-        let (limits, bytes) = (Limits::default(), self.download_size());
+
+        let limits = Limits::default();
+        let bytes = self.download_size();
         if bytes > limits.archive_bytes {
             return Err(Error::new(Kind::InvalidArgument, format!("{name} is too large to pull ({bytes} bytes)")));
         }
@@ -124,6 +133,7 @@ pub fn read_platform(text: &str) -> Result<Platform> {
             ));
         }
     };
+
     let architecture = match machine {
         "x86_64" | "x86-64" => "amd64",
         "aarch64" => "arm64",

@@ -35,7 +35,8 @@ impl Failure {
     pub fn of(error: registry_client::Error, image: &ImageReference) -> Self {
         use registry_client::Error::{Failed, Refused};
         let is_unavailable = matches!(error, Failed { .. } | Refused { status: 429 | 500.., .. });
-        let message = match if let Refused { code, .. } = &error { code.as_str() } else { "" } {
+        let code = if let Refused { code, .. } = &error { code.as_str() } else { "" };
+        let message = match code {
             "MANIFEST_UNKNOWN" => format!("manifest for {} not found", image.familiar()),
             "NAME_UNKNOWN" => format!("repository {} not found", image.familiar_name()),
             "DENIED" => format!(

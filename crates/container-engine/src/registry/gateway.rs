@@ -112,7 +112,8 @@ impl Gateway {
     pub(super) fn layer(&self, image: String, diff_id: String) -> Result<impl BufRead + use<>> {
         let mut socket = std::os::unix::net::UnixStream::connect(&self.socket).map_err(broken)?;
         socket.write_all(&encode(&Request::Layer { image, diff_id })).map_err(broken)?;
-        let (mut reader, mut line) = (BufReader::new(socket), String::new());
+        let mut reader = BufReader::new(socket);
+        let mut line = String::new();
         reader.read_line(&mut line).map_err(broken)?;
         match decode(&line)? {
             Response::Failed(failure) => Err(failure.error),

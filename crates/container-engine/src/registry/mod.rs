@@ -161,25 +161,23 @@ impl Engine {
 
     /// Fetches an image's manifest and supported platforms from its registry.
     pub async fn look_up(&self, image: &ImageReference, login: Option<Login>) -> Result<(Manifest, Vec<Platform>)> {
-        let through = async |gateway: &Gateway| {
-            let request = Request::Describe { image: image.to_string(), login: login.clone() };
-            let response = gateway.ask(&request, &Progress::default()).await;
-            let description = Description::new(response.unwrap_or_else(|| Err(no_access(image)))?.0)?;
-            Ok::<_, Failure>((description.manifest.clone(), description.platforms()))
-        };
         let found = match self.registries().route_to(image).await {
             Route::Direct => {
                 return self.look_up_directly(image, login.as_ref()).await.map_err(|failure| failure.error);
             }
             Route::Either(gateway) => {
                 return match self.look_up_directly(image, login.as_ref()).await {
-                    Err(failure) if failure.is_unavailable => through(gateway).await.map_err(|_| failure.error),
+                    Err(failure) if failure.is_unavailable => {
+                        look_up_through(gateway, image, login).await.map_err(|_| failure.error)
+                    }
                     found => found.map_err(|failure| failure.error),
                 };
             }
-            Route::Gateway(gateway) => through(gateway).await,
+            Route::Gateway(gateway) => look_up_through(gateway, image, login).await,
             Route::None => Err(no_access(image)),
         };
+
+        // Only the outcome for an outside image is remembered, for `warning_for_image`.
         self.registries().remember(image, found.as_ref().err());
         found.map_err(|Failure { error, is_unavailable }| match is_unavailable {
             true => Error::new(Kind::Forbidden, error.message),
@@ -192,21 +190,7 @@ impl Engine {
         image: &ImageReference,
         login: Option<&Login>,
     ) -> std::result::Result<(Manifest, Vec<Platform>), Failure> {
-        let refused = |error| Failure { error: failed(Clone::clone(&error)), ..Failure::of(error, image) };
-        let look_up = |repository: Repository| async move {
-            repository.reach().await.map_err(refused)?;
-            let manifest = repository.manifest(wanted(image)).await.map_err(refused)?;
-            let platforms = match manifest.read().map_err(failed)? {
-                Document::Index(all) => all.into_iter().filter_map(|one| one.platform).collect(),
-                Document::Image { config, .. } => {
-                    let config = repository.document(&config).await.map_err(refused)?;
-                    let invalid = |error| Error::new(Kind::Internal, format!("invalid image configuration: {error}"));
-                    vec![serde_json::from_slice(&config).map_err(invalid)?]
-                }
-            };
-            Ok((manifest, platforms))
-        };
-        self.remote().first(image, login, look_up).await
+        self.remote().first(image, login, |repository| look_up_in(repository, image)).await
     }
 
     /// Explains why a service's tasks are unlikely to get this image: it isn't on this node, and its lookup has just
@@ -217,6 +201,38 @@ impl Engine {
         let (_, reason) = failures.iter().find(|(failed, _)| *failed == name)?;
         self.runtime().images().resolve(image).is_err().then(|| reason.clone())
     }
+}
+
+async fn look_up_through(
+    gateway: &Gateway,
+    image: &ImageReference,
+    login: Option<Login>,
+) -> std::result::Result<(Manifest, Vec<Platform>), Failure> {
+    let request = Request::Describe { image: image.to_string(), login };
+    let response = gateway.ask(&request, &Progress::default()).await.ok_or_else(|| no_access(image))?;
+    let (documents, _connection) = response?;
+    let description = Description::new(documents)?;
+    Ok((description.manifest.clone(), description.platforms()))
+}
+
+async fn look_up_in(
+    repository: Repository,
+    image: &ImageReference,
+) -> std::result::Result<(Manifest, Vec<Platform>), Failure> {
+    // Unlike a pull, a lookup reports the registry's own message.
+    let refused = |error: registry_client::Error| Failure { error: failed(error.clone()), ..Failure::of(error, image) };
+    repository.reach().await.map_err(refused)?;
+    let manifest = repository.manifest(wanted(image)).await.map_err(refused)?;
+
+    let platforms = match manifest.read().map_err(failed)? {
+        Document::Index(images) => images.into_iter().filter_map(|image| image.platform).collect(),
+        Document::Image { config, .. } => {
+            let config = repository.document(&config).await.map_err(refused)?;
+            let invalid = |error| Error::new(Kind::Internal, format!("invalid image configuration: {error}"));
+            vec![serde_json::from_slice(&config).map_err(invalid)?]
+        }
+    };
+    Ok((manifest, platforms))
 }
 
 /// Returns the error for an image that this node has no way to get.
@@ -236,10 +252,7 @@ fn wanted(image: &ImageReference) -> &str {
 
 /// Converts a registry error into an engine error.
 fn failed(error: registry_client::Error) -> Error {
-    let kind = match &error {
-        error if error.is_not_found() => Kind::NotFound,
-        _ => Kind::Internal,
-    };
+    let kind = if error.is_not_found() { Kind::NotFound } else { Kind::Internal };
     Error::new(kind, error.to_string())
 }
 

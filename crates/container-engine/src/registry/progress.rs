@@ -42,7 +42,9 @@ impl Progress {
     /// Returns a callback that reports the bytes transferred for one layer. Updates are dropped if they arrive too
     /// quickly.
     pub fn bar(&self, id: &str, status: &'static str, total: u64) -> ProgressFn {
-        let (lines, id, last) = (self.0.clone(), id.to_owned(), Mutex::new(None::<Instant>));
+        let lines = self.0.clone();
+        let id = id.to_owned();
+        let last = Mutex::new(None::<Instant>);
         Arc::new(move |current| {
             let Some(lines) = &lines else { return };
             let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);

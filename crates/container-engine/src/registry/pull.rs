@@ -32,13 +32,15 @@ impl Engine {
         let platform = read_platform(platform)?;
         let pull_lock = self.registries().pull_lock(image.to_string());
         let _guard = pull_lock.lock().await;
-        let directly = async || {
-            let (description, repository) = self.remote().describe(image, login.as_ref(), &platform).await?;
-            self.download(&repository, image, description, &platform, progress).await
-        };
+
         let pulled = match self.registries().route_to(image).await {
-            Route::Direct => return directly().await.map_err(|failure| failure.error),
-            Route::Either(gateway) => match directly().await {
+            Route::Direct => {
+                return self
+                    .pull_directly(image, login.as_ref(), &platform, progress)
+                    .await
+                    .map_err(|failure| failure.error);
+            }
+            Route::Either(gateway) => match self.pull_directly(image, login.as_ref(), &platform, progress).await {
                 Err(failure) if failure.is_unavailable => {
                     self.pull_through(gateway, image, login, &platform, progress).await.map_err(|_| failure)
                 }
@@ -47,6 +49,7 @@ impl Engine {
             Route::Gateway(gateway) => self.pull_through(gateway, image, login, &platform, progress).await,
             Route::None => Err(no_access(image)),
         };
+
         match pulled {
             // The built-in images, and those that a learner has built, are all that an offline lab has.
             Err(failure) if failure.is_unavailable && image.domain == DOCKER_HUB && self.has_image(image) => {
@@ -61,24 +64,29 @@ impl Engine {
     pub async fn pull_all(&self, image: &ImageReference, login: Option<Login>, progress: &Progress) -> Result<()> {
         if matches!(self.registries().route_to(image).await, Route::None | Route::Gateway(_)) {
             self.pull(image, login, "", progress).await?;
-            progress
-                .status(
-                    "Only the tag latest was pulled: a lab's node can't list an outside repository's tags".to_owned(),
-                )
-                .await;
+            let note = "Only the tag latest was pulled: a lab's node can't list an outside repository's tags";
+            progress.status(note.to_owned()).await;
             return Ok(());
         }
+
         let platform = read_platform("")?;
         let repository = self.repository(image, login).await?;
-        let pull = async {
-            for tag in repository.tags().await.map_err(|error| Failure::of(error, image))? {
-                let image = ImageReference::tagged(&format!("{}:{tag}", image.repository())).map_err(Error::from)?;
-                let description = Description::fetch(&repository, &image, &platform).await?;
-                self.download(&repository, &image, description, &platform, progress).await?;
-            }
-            Pulled::Ok(())
-        };
-        pull.await.map_err(|failure| failure.error)
+        self.download_all_tags(&repository, image, &platform, progress).await.map_err(|failure| failure.error)
+    }
+
+    async fn download_all_tags(
+        &self,
+        repository: &Repository,
+        image: &ImageReference,
+        platform: &Platform,
+        progress: &Progress,
+    ) -> Pulled {
+        for tag in repository.tags().await.map_err(|error| Failure::of(error, image))? {
+            let image = ImageReference::tagged(&format!("{}:{tag}", image.repository())).map_err(Error::from)?;
+            let description = Description::fetch(repository, &image, platform).await?;
+            self.download(repository, &image, description, platform, progress).await?;
+        }
+        Ok(())
     }
 
     /// Pulls the image of a swarm task, if a pull is necessary and possible.
@@ -124,6 +132,18 @@ impl Engine {
         images.resolve(&image.to_string()).is_ok_and(|found| !images.has_lost_layers(&found))
     }
 
+    async fn pull_directly(
+        &self,
+        image: &ImageReference,
+        login: Option<&Login>,
+        platform: &Platform,
+        progress: &Progress,
+    ) -> Pulled {
+        let (description, repository) = self.remote().describe(image, login, platform).await?;
+        self.download(&repository, image, description, platform, progress).await
+    }
+
+    /// Downloads the layers that the node lacks, and stores the image.
     async fn download(
         &self,
         repository: &Repository,
@@ -134,27 +154,25 @@ impl Engine {
     ) -> Pulled {
         progress.pulling(image).await;
         let mut import = self.begin_pull(image, &description, platform)?;
+
         let mut missing: Vec<&(Descriptor, String)> = Vec::new();
         for layer @ (blob, diff_id) in &description.layers {
-            let exists = self.runtime().images().has_layer(diff_id) || missing.iter().any(|other| other.1 == *diff_id);
+            let is_repeated = missing.iter().any(|(_, other)| other == diff_id);
+            let exists = self.runtime().images().has_layer(diff_id) || is_repeated;
             progress.step(&short(&blob.digest), if exists { "Already exists" } else { "Pulling fs layer" }).await;
             if !exists {
                 missing.push(layer);
             }
         }
+
         for (blob, diff_id) in missing {
-            let (name, file) = (short(&blob.digest), import.dir().join("blob"));
+            let name = short(&blob.digest);
+            let file = import.dir().join("blob");
             let bar = progress.bar(&name, "Downloading", blob.size);
             repository.blob(blob, &file, &bar).await.map_err(|error| Failure::of(error, image))?;
             progress.step(&name, "Verifying Checksum").await;
             progress.step(&name, "Download complete").await;
-            import = unpack(import, blob, diff_id, move || {
-                let packed = File::open(&file)
-                    .map_err(|error| Error::new(Kind::Internal, format!("failed to read a layer: {error}")))?;
-                let _ = std::fs::remove_file(file);
-                Ok(packed)
-            })
-            .await?;
+            import = unpack(import, blob, diff_id, move || open_and_unlink(&file)).await?;
             progress.step(&name, "Pull complete").await;
         }
         Ok(self.finish_pull(image, &description, import, progress).await?)
@@ -174,13 +192,17 @@ impl Engine {
             gateway.ask(&request, progress).await.unwrap_or_else(|| Err(no_access(image)))?;
         let description = Description::new(documents)?;
         let mut import = self.begin_pull(image, &description, platform)?;
+
         let shared = SharedLayers::for_this_process(&gateway.layers);
         for (blob, diff_id) in &description.layers {
             if self.runtime().images().has_layer(diff_id) || import.has(diff_id) || import.link(&shared, diff_id)? {
                 continue;
             }
+
+            // The cache isn't mounted on this node, so ask for a copy.
             let name = format!("{}@{}", image.repository(), description.manifest.digest);
-            let (gateway, wanted) = (gateway.clone(), diff_id.clone());
+            let gateway = gateway.clone();
+            let wanted = diff_id.clone();
             import = unpack(import, blob, diff_id, move || gateway.layer(name, wanted)).await?;
         }
         Ok(self.finish_pull(image, &description, import, progress).await?)
@@ -209,17 +231,20 @@ impl Engine {
         progress: &Progress,
     ) -> Result<()> {
         let before = self.runtime().images().resolve(&image.to_string());
-        let newer = before.map_or(true, |before| before.id != description.id);
-        let (engine, seen) = (self.clone(), seen(image, description));
+        let up_to_date = before.is_ok_and(|before| before.id == description.id);
+
+        let engine = self.clone();
+        let seen = seen(image, description);
         blocking(move || {
             let images = engine.runtime().images();
             images.add(import)?;
             images.saw_blobs(seen)
         })
         .await?;
+
         self.runtime().emit_transfer(&image.familiar(), false);
         progress.status(format!("Digest: {}", description.manifest.digest)).await;
-        let outcome = if newer { "Downloaded newer image" } else { "Image is up to date" };
+        let outcome = if up_to_date { "Image is up to date" } else { "Downloaded newer image" };
         progress.status(format!("Status: {outcome} for {}", image.familiar())).await;
         Ok(())
     }
@@ -230,6 +255,14 @@ impl Progress {
     pub async fn pulling(&self, image: &ImageReference) {
         self.line(serde_json::json!({"status": format!("Pulling from {}", image.path), "id": wanted(image)})).await;
     }
+}
+
+/// Opens a downloaded layer. Its disk space is freed when the file is closed.
+fn open_and_unlink(path: &std::path::Path) -> Result<File> {
+    let file =
+        File::open(path).map_err(|error| Error::new(Kind::Internal, format!("failed to read a layer: {error}")))?;
+    let _ = std::fs::remove_file(path);
+    Ok(file)
 }
 
 /// Extracts the archive that `open` returns into the import, and verifies its diff ID.

@@ -31,24 +31,36 @@ impl Engine {
         progress: &Progress,
     ) -> Result<()> {
         progress.status(format!("The push refers to repository [{}]", image.repository())).await;
-        let mut tagged: Vec<(String, Arc<Image>)> = Vec::new();
-        for one in self.runtime().images().list() {
-            let names = one.tags.iter().filter_map(|tag| ImageReference::tagged(tag).ok());
-            let ours = names.filter(|tag| (&tag.domain, &tag.path) == (&image.domain, &image.path));
-            let tags = ours.filter_map(|tag| tag.tag).filter(|tag| all || Some(tag) == image.tag.as_ref());
-            tagged.extend(tags.map(|tag| (tag, one.image.clone())));
-        }
+        let mut tagged = self.local_tags(image);
+        tagged.retain(|(tag, _)| all || Some(tag) == image.tag.as_ref());
         if tagged.is_empty() {
             let why = format!("An image does not exist locally with the tag: {}", image.familiar_name());
             return Err(Error::new(Kind::NotFound, why));
         }
-        tagged.sort_by(|a, b| a.0.cmp(&b.0));
+
         let repository = self.repository(image, login).await?;
         let push = Push { engine: self, repository, image, progress };
         for (tag, image) in tagged {
             push.tag(&tag, &image).await?;
         }
         Ok(())
+    }
+
+    /// Returns the node's tags in a repository, sorted, each with its image.
+    fn local_tags(&self, repository: &ImageReference) -> Vec<(String, Arc<Image>)> {
+        let mut tagged = Vec::new();
+        for local in self.runtime().images().list() {
+            for name in local.tags.iter().filter_map(|tag| ImageReference::tagged(tag).ok()) {
+                if name.domain == repository.domain
+                    && name.path == repository.path
+                    && let Some(tag) = name.tag
+                {
+                    tagged.push((tag, local.image.clone()));
+                }
+            }
+        }
+        tagged.sort_by(|(a, _), (b, _)| a.cmp(b));
+        tagged
     }
 }
 
@@ -72,6 +84,7 @@ struct Manifest {
 }
 
 impl Push<'_> {
+    /// Pushes one tag: the image's layers, its configuration, and finally its manifest.
     async fn tag(&self, tag: &str, image: &Image) -> Result<()> {
         let diff_ids = &image.config.diff_ids;
         for diff_id in diff_ids.iter().rev() {
@@ -82,26 +95,21 @@ impl Push<'_> {
             let (digest, size) = self.layer(diff_id).await?;
             layers.push(Descriptor { media_type: LAYER.into(), size, digest, platform: None });
         }
+
         if self.repository.has(&image.id).await.map_err(refused)?.is_none() {
             let config = image.config_json.clone().into_bytes();
             self.repository.upload_bytes(&image.id, config).await.map_err(refused)?;
         }
         let size = image.config_json.len() as u64;
         let config = Descriptor { media_type: CONFIG.into(), size, digest: image.id.clone(), platform: None };
-        let manifest = written(&Manifest { schema_version: 2, media_type: MANIFEST, config, layers: layers.clone() })?;
-        let (digest, size) = (digest(&manifest), manifest.len());
+
+        let manifest =
+            encode_manifest(&Manifest { schema_version: 2, media_type: MANIFEST, config, layers: layers.clone() })?;
+        let digest = digest(&manifest);
+        let size = manifest.len();
         self.repository.put_manifest(tag, MANIFEST, manifest).await.map_err(refused)?;
-        let named = format!("{}@{digest}", self.image.repository());
-        let seen = diff_ids.iter().cloned().zip(layers.into_iter().map(|layer| self.seen(layer.digest, layer.size)));
-        let (engine, config, seen) = (self.engine.clone(), image.config_json.clone(), seen.collect());
-        blocking(move || {
-            let images = engine.runtime().images();
-            let mut import = images.begin_import()?;
-            import.image(config.into_bytes(), &[], BTreeSet::from([named]))?;
-            images.add(import)?;
-            images.saw_blobs(seen)
-        })
-        .await?;
+        self.record_push(image, &digest, layers).await?;
+
         self.engine.runtime().emit_transfer(&format!("{}:{tag}", self.image.familiar_name()), true);
         self.progress.status(format!("{tag}: digest: {digest} size: {size}")).await;
         let aux = json!({"Tag": tag, "Digest": digest, "Size": size});
@@ -109,13 +117,35 @@ impl Push<'_> {
         Ok(())
     }
 
-    fn seen(&self, digest: String, size: u64) -> Blob {
-        Blob { digest, size, repository: self.image.repository() }
+    /// Stores the image's new digest, and remembers that the registry has its layers.
+    async fn record_push(&self, image: &Image, digest: &str, layers: Vec<Descriptor>) -> Result<()> {
+        let repository = self.image.repository();
+        let mut seen = Vec::new();
+        for (diff_id, layer) in image.config.diff_ids.iter().zip(layers) {
+            seen.push((
+                diff_id.clone(),
+                Blob { digest: layer.digest, size: layer.size, repository: repository.clone() },
+            ));
+        }
+
+        let digests = BTreeSet::from([format!("{repository}@{digest}")]);
+        let engine = self.engine.clone();
+        let config = image.config_json.clone();
+        blocking(move || {
+            let images = engine.runtime().images();
+            let mut import = images.begin_import()?;
+            import.image(config.into_bytes(), &[], digests)?;
+            images.add(import)?;
+            images.saw_blobs(seen)
+        })
+        .await
     }
 
     /// Ensures that the registry has a layer, and returns the blob's digest and size.
     async fn layer(&self, diff_id: &str) -> Result<(String, u64)> {
         let id = short(diff_id);
+
+        // Avoid the upload if a known blob of this layer is in this repository, or in another on the same registry.
         let mut checked = BTreeSet::new();
         for blob in self.engine.runtime().images().blobs(diff_id) {
             let Some((registry, path)) = blob.repository.split_once('/') else { continue };
@@ -131,7 +161,14 @@ impl Push<'_> {
                 return Ok((blob.digest, blob.size));
             }
         }
-        let (engine, wanted) = (self.engine.clone(), diff_id.to_owned());
+        self.compress_and_upload(diff_id).await
+    }
+
+    async fn compress_and_upload(&self, diff_id: &str) -> Result<(String, u64)> {
+        let id = short(diff_id);
+        let engine = self.engine.clone();
+        let wanted = diff_id.to_owned();
+        // The import only provides a temporary directory, which is deleted when the import is dropped.
         let (import, file, (digest, size)) = blocking(move || {
             let images = engine.runtime().images();
             let import = images.begin_import()?;
@@ -140,6 +177,7 @@ impl Push<'_> {
             Ok((import, file, packed))
         })
         .await?;
+
         if self.repository.has(&digest).await.map_err(refused)?.is_some() {
             self.progress.step(&id, "Layer already exists").await;
             return Ok((digest, size));
@@ -165,7 +203,7 @@ fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", hex(&Sha256::digest(bytes)))
 }
 
-fn written(manifest: &Manifest) -> Result<Vec<u8>> {
+fn encode_manifest(manifest: &Manifest) -> Result<Vec<u8>> {
     let mut text = Vec::new();
     let indented = serde_json::ser::PrettyFormatter::with_indent(b"   ");
     let written = manifest.serialize(&mut serde_json::Serializer::with_formatter(&mut text, indented));

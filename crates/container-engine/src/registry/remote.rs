@@ -106,23 +106,28 @@ impl Remote {
 
     /// Returns a registry's mirrors, and the registry itself.
     async fn servers(&self, domain: &str) -> Result<(Vec<Server>, Server)> {
-        let (remote, domain) = (self.clone(), domain.to_owned());
-        blocking(move || {
-            let named = |name: &str| {
-                let server = remote.server(name, None)?;
-                Ok::<_, Error>(if remote.public_only { server.public_only() } else { server })
-            };
-            if domain != DOCKER_HUB {
-                return Ok((Vec::new(), named(&domain)?));
-            }
-            let (more, origin) = match &remote.docker_hub {
-                Some(url) => (Vec::new(), remote.server_at(url)?),
-                None => (trust::mirrors(remote.host)?, named(DOCKER_HUB_SERVER)?),
-            };
-            let mirrors = remote.mirrors.iter().chain(&more).map(|url| remote.server_at(url));
-            Ok((mirrors.collect::<Result<_>>()?, origin))
-        })
-        .await
+        let remote = self.clone();
+        let domain = domain.to_owned();
+        blocking(move || remote.load_servers(&domain)).await
+    }
+
+    fn load_servers(&self, domain: &str) -> Result<(Vec<Server>, Server)> {
+        if domain != DOCKER_HUB {
+            return Ok((Vec::new(), self.named_server(domain)?));
+        }
+
+        let (daemon_mirrors, origin) = match &self.docker_hub {
+            Some(url) => (Vec::new(), self.server_at(url)?),
+            None => (trust::mirrors(self.host)?, self.named_server(DOCKER_HUB_SERVER)?),
+        };
+        let mirrors = self.mirrors.iter().chain(&daemon_mirrors).map(|url| self.server_at(url));
+        Ok((mirrors.collect::<Result<_>>()?, origin))
+    }
+
+    /// Returns the server that an image names, to which `public_only` applies.
+    fn named_server(&self, name: &str) -> Result<Server> {
+        let server = self.server(name, None)?;
+        Ok(if self.public_only { server.public_only() } else { server })
     }
 
     fn server_at(&self, url: &str) -> Result<Server> {
@@ -175,18 +180,25 @@ impl Description {
         platform: &Platform,
     ) -> std::result::Result<Description, PullError> {
         let refused = |error| PullError::of(error, image);
-        let mut documents = vec![repository.manifest(wanted(image)).await.map_err(refused)?];
-        if let Document::Index(all) = documents[0].read().map_err(refused)? {
-            let chosen = choose(&all, platform).map_err(refused)?;
-            documents.push(repository.manifest(&chosen.digest).await.map_err(refused)?);
+        let mut documents = Vec::new();
+        let mut manifest = repository.manifest(wanted(image)).await.map_err(refused)?;
+        if let Document::Index(images) = manifest.read().map_err(refused)? {
+            let chosen = choose(&images, platform).map_err(refused)?;
+            documents.push(manifest.bytes);
+            manifest = repository.manifest(&chosen.digest).await.map_err(refused)?;
         }
-        let config = match documents[documents.len() - 1].read().map_err(refused)? {
+
+        let config = match manifest.read().map_err(refused)? {
             Document::Image { config, .. } => repository.document(&config).await.map_err(refused)?,
+            // `Description::new` rejects a nested index.
             Document::Index(_) => Vec::new(),
         };
-        let texts = documents.into_iter().map(|manifest| manifest.bytes).chain([config]).map(String::from_utf8);
-        let texts = texts.collect::<std::result::Result<_, _>>();
-        let texts = texts.map_err(|_| Error::new(Kind::Internal, "the image configuration is not UTF-8"));
-        texts.and_then(Description::new).map_err(|error| PullError::new(Cause::Registry, error))
+        documents.extend([manifest.bytes, config]);
+
+        let unusable = |error| PullError::new(Cause::Registry, error);
+        let Ok(texts) = documents.into_iter().map(String::from_utf8).collect() else {
+            return Err(unusable(Error::new(Kind::Internal, "the image configuration is not UTF-8")));
+        };
+        Description::new(texts).map_err(unusable)
     }
 }

@@ -125,7 +125,8 @@ fn add_client_certificate(server: Server, files: &[PathBuf]) -> Result<Server> {
     }
 
     // The key is often readable only by Docker's daemon, and the registry may not insist on it.
-    let (Some(chain), Some(key)) = (read(certificate), read(&key)) else { return Ok(server) };
+    let Some(chain) = read(certificate) else { return Ok(server) };
+    let Some(key) = read(&key) else { return Ok(server) };
     server
         .with_client_certificate(&chain, &key)
         .map_err(|error| Error::new(Kind::InvalidArgument, format!("{}: {error}", certificate.display())))
@@ -155,8 +156,10 @@ fn with_extension<'a>(files: &'a [PathBuf], extension: &'a str) -> impl Iterator
 fn read(path: &Path) -> Option<Vec<u8>> {
     // Use `O_NONBLOCK`, so that a FIFO at this path can't block the daemon.
     let file = OpenOptions::new().read(true).custom_flags(O_NONBLOCK).open(path).ok()?;
+    if !file.metadata().ok()?.is_file() {
+        return None;
+    }
     let mut text = Vec::new();
-    file.metadata().ok()?.is_file().then_some(())?;
     file.take(MAX_FILE_BYTES).read_to_end(&mut text).ok()?;
     Some(text)
 }

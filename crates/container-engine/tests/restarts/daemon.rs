@@ -33,6 +33,7 @@ pub async fn open(dir: &Path) -> Result<Engine> {
     Engine::open(dir, runtime, networks, Arc::new(NoSwarm)).await
 }
 
+/// Reports the existing containers, and then acts at random. With a `seed` of 0, it removes them all instead.
 async fn run(dir: &Path, seed: u64) -> Result<()> {
     let engine = open(dir).await?;
     for (inspect, record, _) in engine.list() {
@@ -45,6 +46,7 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
         });
         print_line(&found.to_string());
     }
+
     print_line("ready");
     if seed == 0 {
         for (inspect, ..) in engine.list() {
@@ -53,6 +55,7 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
         print_line("all removed");
         return Ok(());
     }
+
     let lanes =
         (0..LANES).map(|lane| tokio::spawn(work(engine.clone(), lane, Random(seed.rotate_left(lane as u32) | 1))));
     for lane in lanes.collect::<Vec<_>>() {
@@ -72,26 +75,29 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
         let own = engine.list().into_iter().filter(|(one, ..)| one.name.starts_with(&format!("lane{lane}-")));
         let own: Vec<(ContainerId, String, Status)> =
             own.map(|(one, ..)| (one.id, one.name, one.state.status)).collect();
-        if own.is_empty() || own.len() < MAX_PER_LANE && random.below(3) == 0 {
+
+        if own.is_empty() || (own.len() < MAX_PER_LANE && random.below(3) == 0) {
             let name = format!("lane{lane}-{}", container_runtime::now_nanos());
             print_line(&format!("begin create {name}"));
             engine.create(container(&name), Some(name.clone())).await?;
             print_line(&format!("end create {name}"));
             continue;
         }
+
         let (id, name, status) = &own[random.below(own.len() as u64) as usize];
-        let now = Some(Duration::ZERO);
+        let no_grace = Some(Duration::ZERO);
         let action = match (status, random.below(4)) {
             (_, 0) => "remove",
             (Status::Running, 1) => "restart",
             (Status::Running, _) => "stop",
             _ => "start",
         };
+
         print_line(&format!("begin {action} {name}"));
         match action {
             "remove" => engine.remove(id, true, true).await?,
-            "restart" => engine.restart(id, None, now).await?,
-            "stop" => drop(engine.stop(id, None, now).await?),
+            "restart" => engine.restart(id, None, no_grace).await?,
+            "stop" => drop(engine.stop(id, None, no_grace).await?),
             _ => drop(engine.start(id).await?),
         }
         print_line(&format!("end {action} {name}"));

@@ -28,6 +28,7 @@ fn main() -> ExitCode {
     if let Some(name) = called_as.filter(|name| lab_programs::APPLETS.contains(&name.as_str())) {
         return lab_programs::main(std::iter::once(name).chain(std::env::args().skip(1)));
     }
+
     let mut args = std::env::args().skip(1);
     match args.next().as_deref() {
         Some("shim") => return container_runtime::shim::main(args),
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
         Some("daemon") => return daemon::main(&args.collect::<Vec<_>>()),
         _ => {}
     }
+
     if std::env::args().nth(1).as_deref() != Some("inside") {
         if !(test_skip::is_selected() && test_skip::require_root()) {
             return ExitCode::SUCCESS;
@@ -44,8 +46,10 @@ fn main() -> ExitCode {
         let done = Command::new("/proc/self/exe").arg("inside").status().unwrap();
         return if done.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
+
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>).unwrap();
     mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), None::<&str>).unwrap();
+
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = number("SEED").unwrap_or_else(|| container_runtime::now_nanos().unsigned_abs());
     println!("SEED={seed}");
@@ -56,11 +60,14 @@ fn main() -> ExitCode {
 
 fn killed_daemon_leaves_no_lost_or_partial_containers(seed: u64, kills: u64) {
     let dir = tempfile::tempdir().unwrap();
-    let (mut random, mut model) = (Random(seed | 1), Model::default());
+    let mut random = Random(seed | 1);
+    let mut model = Model::default();
+
     for _ in 0..kills {
         let (mut child, lines) = start(dir.path(), 1 + random.below(u64::MAX - 1));
         let mut lines = lines.lines().map_while(Result::ok);
         model.found(lines.by_ref().take_while(|line| line != "ready"));
+
         // A sleep is deliberate here, because the kill must happen at an arbitrary moment.
         std::thread::sleep(Duration::from_micros(random.below(120_000)));
         child.kill().unwrap();
@@ -68,6 +75,8 @@ fn killed_daemon_leaves_no_lost_or_partial_containers(seed: u64, kills: u64) {
         lines.for_each(|line| model.apply(&line));
     }
     println!("killed {kills} times: {model}");
+
+    // A last daemon must be able to remove everything.
     let (mut child, lines) = start(dir.path(), 0);
     let mut lines = lines.lines().map_while(Result::ok);
     model.found(lines.by_ref().take_while(|line| line != "ready"));

@@ -33,6 +33,7 @@ impl Model {
             self.in_progress.insert(name.to_owned(), action.to_owned());
             return;
         }
+
         self.in_progress.remove(name);
         self.actions += 1;
         let known = match action {
@@ -50,43 +51,48 @@ impl Model {
     /// Checks the containers that the restarted daemon found (one per line) against the model, then updates the model
     /// to match them.
     pub fn found(&mut self, lines: impl Iterator<Item = String>) {
-        let (mut found, mut addresses) = (BTreeMap::new(), BTreeSet::new());
+        let mut found = BTreeMap::new();
+        let mut addresses = BTreeSet::new();
         for line in lines {
-            let one: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
-            let name = one["name"].as_str().unwrap().to_owned();
+            let container: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
+            let name = container["name"].as_str().unwrap().to_owned();
+
             let action = self.in_progress.get(&name).map(String::as_str);
             let known = self.containers.get(&name).copied();
             assert!(
                 known.is_some() || action == Some("create"),
-                "found a container that was never created or was removed: {one}"
+                "found a container that was never created or was removed: {container}"
             );
             // Every container that the container runtime knows about must also have a record in the engine.
             assert!(
-                one["task"] == *name && one["volumes"] == 1 && one["waits"] == true,
-                "incomplete container record: {one}"
+                container["task"] == *name && container["volumes"] == 1 && container["waits"] == true,
+                "incomplete container record: {container}"
             );
-            let state = match one["status"].as_str().unwrap() {
+
+            let state = match container["status"].as_str().unwrap() {
                 "Running" => Known::Running,
-                "Exited" if one["stopped"] == true => Known::Stopped,
+                "Exited" if container["stopped"] == true => Known::Stopped,
                 "Exited" => Known::Coming,
                 _ => Known::Created,
             };
             let as_before = known == Some(state) || known == Some(Known::Coming);
-            assert!(action.is_some() || as_before, "the state changed unexpectedly from {known:?}: {one}");
+            assert!(action.is_some() || as_before, "the state changed unexpectedly from {known:?}: {container}");
+
             if state == Known::Running {
-                let pid = one["pid"].as_i64().unwrap();
+                let pid = container["pid"].as_i64().unwrap();
                 assert!(
                     std::path::Path::new(&format!("/proc/{pid}")).exists(),
-                    "a running container has no process: {one}"
+                    "a running container has no process: {container}"
                 );
-                let address = one["address"].as_str().unwrap_or_else(|| panic!("no address: {one}"));
-                assert!(addresses.insert(address.to_owned()), "two containers have the same address: {one}");
+                let address = container["address"].as_str().unwrap_or_else(|| panic!("no address: {container}"));
+                assert!(addresses.insert(address.to_owned()), "two containers have the same address: {container}");
             }
             found.insert(name, state);
         }
+
         for (name, known) in &self.containers {
-            let going = self.in_progress.get(name).is_some_and(|action| action == "remove");
-            assert!(found.contains_key(name) || going, "{name} is lost; it was {known:?}");
+            let being_removed = self.in_progress.get(name).is_some_and(|action| action == "remove");
+            assert!(found.contains_key(name) || being_removed, "{name} is lost; it was {known:?}");
         }
         self.containers = found;
         self.in_progress.clear();
