@@ -20,6 +20,7 @@ use tar::{Entry, EntryType, Header};
 use super::archive::Limits;
 use super::framing::Recorder;
 use super::lenient::{self, Gap};
+use super::sparse::SparseFile;
 use crate::confined;
 use crate::error::{Context, Error, Result};
 use crate::privilege::Privilege;
@@ -220,8 +221,13 @@ impl<'a> Unpacker<'a> {
             return Ok(());
         }
 
+        let sparse = SparseFile::of(entry).map_err(|error| self.invalid(error))?;
+        let path = match &sparse {
+            Some(SparseFile { name: Some(real_name), .. }) => self.clean_path(real_name)?,
+            _ => self.clean_path(&entry.path_bytes())?,
+        };
+
         // An entry for the top directory only carries its attributes.
-        let path = self.clean_path(&entry.path_bytes())?;
         let is_root_entry = path.is_empty();
         let path = self.placed(path);
         if is_root_entry {
@@ -245,7 +251,7 @@ impl<'a> Unpacker<'a> {
             self.create_directory(&to)?;
             return self.set_attributes(&path, header, true);
         }
-        self.create_non_directory(&to, entry, Mode::from_bits_truncate(mode & 0o7777))
+        self.create_non_directory(&to, entry, sparse, Mode::from_bits_truncate(mode & 0o7777))
     }
 
     /// Converts Docker's deletion marker for the file `hidden` to that of overlayfs.
@@ -284,6 +290,7 @@ impl<'a> Unpacker<'a> {
         &mut self,
         to: &Destination<'_>,
         entry: &mut Entry<'_, impl Read>,
+        sparse: Option<SparseFile>,
         mode: Mode,
     ) -> Result<()> {
         if to.is_directory() {
@@ -293,7 +300,9 @@ impl<'a> Unpacker<'a> {
 
         let what = || to.unpack_failed();
         match entry.header().entry_type() {
-            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => self.extract_file(to, entry)?,
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
+                self.extract_file(to, entry, sparse)?
+            }
             EntryType::Symlink => {
                 let target = entry.link_name_bytes().unwrap_or_default().into_owned();
                 let target =
@@ -317,14 +326,20 @@ impl<'a> Unpacker<'a> {
         self.set_attributes(to.path, entry.header(), false)
     }
 
-    fn extract_file(&mut self, to: &Destination<'_>, entry: &mut Entry<'_, impl Read>) -> Result<()> {
-        let size = entry.size();
+    fn extract_file(
+        &mut self,
+        to: &Destination<'_>,
+        entry: &mut Entry<'_, impl Read>,
+        sparse: Option<SparseFile>,
+    ) -> Result<()> {
+        let size = sparse.as_ref().map_or(entry.size(), |sparse| sparse.size);
         let mut file = self.create_file(to, size)?;
 
         // A tar archive stores a sparse file without its holes, so the archived bytes differ from the extracted file.
         // To reconstruct the archive later, those bytes must be recorded in full, not as a reference to the file.
-        let copied = match &self.purpose {
-            Purpose::Layer(recorder) if entry.header().entry_type() != EntryType::GNUSparse => {
+        let copied = match (sparse, &self.purpose) {
+            (Some(sparse), _) => sparse.extract(entry, &mut file),
+            (None, Purpose::Layer(recorder)) if entry.header().entry_type() != EntryType::GNUSparse => {
                 recorder.file(to.path, size, || std::io::copy(entry, &mut file)).context(|| to.unpack_failed())?
             }
             _ => std::io::copy(entry, &mut file),

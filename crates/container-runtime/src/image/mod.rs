@@ -26,6 +26,7 @@ mod platform;
 mod remove;
 mod save;
 mod shared;
+mod sparse;
 mod zstd;
 
 use std::collections::{BTreeMap, BTreeSet};
