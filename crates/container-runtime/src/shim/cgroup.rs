@@ -110,13 +110,15 @@ fn has_any<const N: usize>(path: &str, files: [&str; N]) -> bool {
 /// Opens a cgroup's files for a later call to [`join`]. They are opened early because the process might not be able to
 /// see the cgroup filesystem when it calls `join`.
 pub(crate) fn open(path: &str) -> Result<Vec<File>> {
-    let files = directories(path).into_iter().map(|dir| dir.join("cgroup.procs"));
+    // Moving a whole process takes a lock that stalls every fork on the machine. In v1, a thread can move itself without it.
+    let name = if is_unified() { "cgroup.procs" } else { "tasks" };
+    let files = directories(path).into_iter().map(|dir| dir.join(name));
     files
         .map(|file| File::options().write(true).open(&file).context(|| format!("failed to open {}", file.display())))
         .collect()
 }
 
-/// Moves the current process into the cgroup.
+/// Moves the current process, which must have only one thread, into the cgroup.
 pub(crate) fn join(group: Vec<File>) -> Result<()> {
     group.into_iter().try_for_each(|mut file| file.write_all(b"0").context(|| "failed to join a control group".into()))
 }
