@@ -189,37 +189,44 @@ impl LogReader {
     /// Reads the next record, and returns it with its position. Its bytes are skipped unless `payload` is set.
     fn read(&mut self, payload: bool) -> Result<Option<(LogEntry, Position)>> {
         loop {
-            if let Some(log) = &mut self.current {
-                let what = || format!("failed to read logs in {}", self.dir.display());
-                if let Some((entry, length)) = read_record(&mut log.file, payload).context(what)? {
-                    let position = Position { seq: log.seq, offset: log.offset };
-                    log.offset += length;
-                    return Ok(Some((entry, position)));
-                }
-                // Seek back over any partial record.
-                log.file.seek(SeekFrom::Start(log.offset)).context(|| "failed to read logs".into())?;
+            if let Some(found) = self.read_current(payload)? {
+                return Ok(Some(found));
             }
+            let Some(next) = self.open_next_file()? else { return Ok(None) };
 
-            if !self.open_next_file()? {
-                return Ok(None);
+            // The writer may have added to the current file just before it started the next one.
+            if let Some(found) = self.read_current(payload)? {
+                return Ok(Some(found));
             }
+            self.current = Some(next);
         }
     }
 
-    /// Moves on to the next file. Returns `false` if there is none.
-    fn open_next_file(&mut self) -> Result<bool> {
+    fn read_current(&mut self, payload: bool) -> Result<Option<(LogEntry, Position)>> {
+        let Some(log) = &mut self.current else { return Ok(None) };
+        let what = || format!("failed to read logs in {}", self.dir.display());
+        let Some((entry, length)) = read_record(&mut log.file, payload).context(what)? else {
+            // Seek back over any partial record.
+            log.file.seek(SeekFrom::Start(log.offset)).context(|| "failed to read logs".into())?;
+            return Ok(None);
+        };
+
+        let position = Position { seq: log.seq, offset: log.offset };
+        log.offset += length;
+        Ok(Some((entry, position)))
+    }
+
+    /// Opens the file after the current one, if there is one.
+    fn open_next_file(&self) -> Result<Option<OpenLog>> {
         let after = self.current.as_ref().map_or(0, |log| log.seq);
         for seq in files(&self.dir).into_iter().filter(|s| *s > after) {
             match File::open(path(&self.dir, seq)) {
-                Ok(file) => {
-                    self.current = Some(OpenLog::new(seq, file, 0));
-                    return Ok(true);
-                }
+                Ok(file) => return Ok(Some(OpenLog::new(seq, file, 0))),
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {} // deleted by rotation since it was listed
                 Err(e) => return Err(e).context(|| "failed to open a log".into()),
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Returns a reader that starts `lines` lines before the end of the log, counting only the lines that `keep`

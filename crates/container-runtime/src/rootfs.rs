@@ -345,11 +345,9 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root, dir: &Path) -> Result<()> {
             continue;
         };
 
-        // Another replica must not start on a half-filled volume. The lock isn't on the volume itself, because a
-        // container's program may lock that.
-        let what = || format!("failed to lock the volume at {}", mount.target);
-        let lock = File::open(dir.join("..")).context(what)?;
-        lock.lock().context(what)?;
+        // Another replica must not start on a half-filled volume.
+        let _lock = lock_volume(&dir.join("../../volumes.lock"), path)
+            .context(|| format!("failed to lock the volume at {}", mount.target))?;
 
         let empty =
             fs::read_dir(path).context(|| format!("failed to read volume {}", path.display()))?.next().is_none();
@@ -366,6 +364,24 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root, dir: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Waits for a volume's lock, which lasts until the result is dropped.
+///
+/// A container's program may lock the volume's directory itself, and each shim sees that directory under another path.
+/// The lock is therefore on one byte of the file `locks`, at the directory's inode number.
+fn lock_volume(locks: &Path, volume: &Path) -> std::io::Result<File> {
+    let byte = libc::flock {
+        l_type: libc::F_WRLCK as _,
+        l_whence: libc::SEEK_SET as _,
+        l_start: (fs::metadata(volume)?.ino() % (1 << 31)) as _,
+        l_len: 1,
+        l_pid: 0,
+    };
+
+    let file = File::create(locks)?;
+    nix::fcntl::fcntl(&file, nix::fcntl::FcntlArg::F_OFD_SETLKW(&byte))?;
+    Ok(file)
 }
 
 /// Recursively copies a directory's contents. Symlinks in the destination are never followed, because another process
@@ -414,6 +430,24 @@ mod tests {
 
     const PASSWD: &str = "root:x:0:0:root:/root:/bin/sh\napp:x:1000:1001::/home/app:/bin/sh\n";
     const GROUP: &str = "root:x:0:\napp:x:1001:\nwheel:x:10:root,app\n";
+
+    #[test]
+    fn filling_a_volume_holds_up_only_that_volume() {
+        let [node, one, other] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let locks = node.path().join("locks");
+        let filling = lock_volume(&locks, one.path()).unwrap();
+
+        let replica = std::thread::spawn({
+            let locks = locks.clone();
+            let volume = one.path().join(".");
+            move || lock_volume(&locks, &volume).map(|_lock| volume.join("filled").exists())
+        });
+        lock_volume(&locks, other.path()).unwrap();
+
+        fs::write(one.path().join("filled"), "").unwrap();
+        drop(filling);
+        assert!(replica.join().unwrap().unwrap());
+    }
 
     #[test]
     fn users_and_groups_resolve_by_name_and_number() {

@@ -177,7 +177,9 @@ impl<K: ContainerMetadata> Runtime<K> {
     /// Opens a container's filesystem. The caller must hold `entry.busy`, so that the container can't start meanwhile.
     fn open_files(&self, entry: &Arc<Entry<K>>, scope: Scope) -> Result<Root> {
         // Fail if the container was removed while the caller waited for the lock.
-        self.entry(&entry.record().id)?;
+        // The record is unlocked first, because `list` locks the table and then each record.
+        let id = entry.record().id.clone();
+        self.entry(&id)?;
         let plan = entry.record().plan(&self.inner.setup)?;
 
         if !*entry.shim_gone.borrow() {
