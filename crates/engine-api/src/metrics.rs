@@ -106,7 +106,11 @@ async fn scrape(api: &Api, actions: &HistogramVec) -> Result<String> {
 fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
     let counts = api.engine.count();
     let count = |state| counts.iter().filter(|other| **other == state).count() as f64;
-    let states = [("paused", 0.0), ("running", count(LocalState::Running)), ("stopped", count(LocalState::Stopped))];
+    let states = [
+        ("paused", count(LocalState::Paused)),
+        ("running", count(LocalState::Running)),
+        ("stopped", count(LocalState::Stopped)),
+    ];
     scrape.gauge_vec(
         "engine_daemon_container_states_containers",
         "The count of containers in various states",

@@ -13,7 +13,7 @@ pub(crate) enum DaemonError {
     #[error("{}: {source}", path.display())]
     ParseConfig { path: PathBuf, source: serde_json::Error },
     #[error("invalid daemon configuration: {0}")]
-    InvalidOffer(#[source] Box<dyn std::error::Error + Send + Sync>),
+    InvalidOffer(#[source] container_engine::OfferError),
     #[error("invalid daemon configuration: listener must be a file descriptor above 2, not {0}")]
     InvalidListener(RawFd),
 

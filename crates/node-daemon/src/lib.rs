@@ -258,8 +258,7 @@ async fn open_engine(
     let runner = EngineTasks::open(&config.state_dir, options, config.node_name.clone()).await?;
 
     let engine = runner.engine();
-    let offer = Offer::read(&config.labels, &config.node_generic_resources)
-        .map_err(|error| DaemonError::InvalidOffer(error.into()))?;
+    let offer = Offer::parse(&config.labels, &config.node_generic_resources).map_err(DaemonError::InvalidOffer)?;
     if let Some(max) = max_containers {
         engine.set_max_containers(max);
     }

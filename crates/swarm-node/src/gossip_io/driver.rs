@@ -136,7 +136,7 @@ impl Driver {
         packet: &mut [u8],
         state: &mut LoopState,
     ) {
-        for _ in 0..BATCH {
+        for count in 1..=BATCH {
             match received {
                 Ok((length, from)) => self.datagram(from, packet.get(..length).unwrap_or_default(), state),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
@@ -144,6 +144,9 @@ impl Driver {
                     tracing::debug!(%error, "cannot receive gossip");
                     break;
                 }
+            }
+            if count == BATCH {
+                break;
             }
             received = self.udp.try_recv_from(packet);
         }
