@@ -27,7 +27,7 @@ pub async fn environment_user_directory_and_hostname_are_as_configured(lab: Lab)
 }
 
 pub async fn a_container_has_dockers_capabilities_and_masked_paths_and_cannot_gain_privileges(lab: Lab) -> Lab {
-    let line = "grep -E 'CapEff|CapBnd|NoNewPrivs' /proc/self/status; wc -config </proc/keys; ls /sys/firmware; \
+    let line = "grep -E 'CapEff|CapBnd|NoNewPrivs' /proc/self/status; wc -c </proc/keys; ls /sys/firmware; \
                 echo 1 >/proc/sys/kernel/panic && echo written; cat /proc/self/stat | cut -d' ' -f1 >/dev/null; echo $$; trap";
     let (_, out) = lab.sh(line).await;
     assert!(out.contains("CapEff:\t00000000a80425fb") && out.contains("CapBnd:\t00000000a80425fb"), "{out}");
@@ -118,7 +118,7 @@ pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
 
 pub async fn device_nodes_created_in_a_container_cannot_be_opened(lab: Lab) -> Lab {
     let mut config =
-        sh("for folder in / /dev /bound; do mknod $folder/own config 1 3 && cat $folder/own && echo opened; done; \
+        sh("for folder in / /dev /bound; do mknod $folder/own c 1 3 && cat $folder/own && echo opened; done; \
                     cat /dev/null && echo given");
     let bound = lab.dir.join("bound");
     std::fs::create_dir(&bound).unwrap();
