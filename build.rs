@@ -22,6 +22,7 @@ fn main() -> io::Result<()> {
         );
         return Ok(());
     }
+
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let mut files = Vec::new();
@@ -36,6 +37,8 @@ fn main() -> io::Result<()> {
         }
     }
     println!("cargo:rerun-if-changed=build.rs");
+
+    // Pass the version and the release's download address to the compiler.
     let commit = commit(&here).map(|commit| format!(" ({commit})")).unwrap_or_default();
     println!("cargo:rustc-env=SWARMLAB_VERSION={}{commit}", env!("CARGO_PKG_VERSION"));
     let manifest = fs::read_to_string(here.join("Cargo.toml"))?;
@@ -44,6 +47,7 @@ fn main() -> io::Result<()> {
     println!("cargo:rerun-if-changed=Cargo.toml");
     println!("cargo:rustc-env=SWARMLAB_RELEASE={}", address.replace("{version}", env!("CARGO_PKG_VERSION")));
     link_at_fixed_address();
+
     files.sort();
     // One contiguous blob can be erased from a copy of the binary, so that a lab's nodes can't read the solutions.
     let mut bytes = MARK.to_vec();

@@ -132,8 +132,11 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
 
     let mut figures = vec![boot, ten, fifty, rolling, application, idle_console, node, shim];
     if engine == "embedded" {
-        let fifty_nodes = (0..RUNS).map(|_| Ok(Cluster::with_nodes(engine, false, 3, 47)?.1.as_secs_f64()));
-        let fifty_nodes = fifty_nodes.collect::<BenchResult<_>>()?;
+        let mut fifty_nodes = Vec::new();
+        for _ in 0..RUNS {
+            let (_cluster, took) = Cluster::with_nodes(engine, false, 3, 47)?;
+            fifty_nodes.push(took.as_secs_f64());
+        }
         figures.push(Figure::new("fifty nodes booted and joined", "s", fifty_nodes).goal(Goal::AtMost(3.0)));
 
         let lists = (0..21).map(|_| Ok(list()?.as_secs_f64() * 1000.0)).collect::<BenchResult<_>>()?;

@@ -110,8 +110,10 @@ fn main() -> BenchResult<()> {
         fill(&context.path().join(layer), seed)?;
         one_copy += disk_usage(&context.path().join(layer))?;
     }
+    // This call creates the compressed layers that the registry serves.
     time_tar_extract(context.path(), &LAYERS)?;
     let registry = serve(context.path())?;
+
     let mut pull = Figure::new("first pull relative to tar -x", "times", Vec::new()).goal(Goal::AtMost(1.5));
     let mut start = Figure::new("five replicas on five nodes running", "s", Vec::new()).goal(Goal::AtMost(2.0));
     let mut disk = Figure::new("disk usage relative to one copy", "times", Vec::new()).goal(Goal::AtMost(1.2));
@@ -122,6 +124,7 @@ fn main() -> BenchResult<()> {
         fs::write(home.0.join("swarmlab/images.toml"), format!("docker_hub = \"http://{registry}\""))?;
         home.swarmlab("cluster up bench --workers 4")?;
         let before = disk_usage(&home.0)?;
+
         let baseline = time_tar_extract(context.path(), &LAYERS)?;
         let began = Instant::now();
         home.swarmlab("image pull bench")?;

@@ -49,6 +49,7 @@ impl Bare {
         let middle = NetNs::new()?;
         let client = NetNs::new()?;
         let server = NetNs::new()?;
+        // Each end of the tunnel has its own host number, its peer's host number, and a namespace.
         let ends = [(1, 2, &client), (2, 1, &server)];
 
         let mut links = vec![LinkPlan::new("lab0", LinkKind::Bridge)];

@@ -62,6 +62,7 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     let namespaces: Vec<NetNamespace> =
         nodes.iter().map(|node| Ok(NetNamespace::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
 
+    // The members publish their endpoints when this becomes true, and leave when it becomes false again.
     let (go, started) = watch::channel(false);
     let (ready, mut ready_rx) = mpsc::unbounded_channel();
     let mut members = Vec::new();
@@ -76,7 +77,8 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
         member.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")??;
     }
 
-    let before = (daemon_memory(&cluster.name), kernel_memory());
+    let daemon_mib_before = daemon_memory(&cluster.name);
+    let kernel_kib_before = kernel_memory();
     let cpu_before = daemon_cpu_time(&cluster.name);
     let watches: Vec<Watch> =
         nodes.iter().map(|node| Watch::start(&NetNs::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
@@ -91,7 +93,8 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
 
     let cpu_used =
         cpu_before.iter().zip(daemon_cpu_time(&cluster.name)).map(|(before, after)| after - before).collect();
-    let after = (daemon_memory(&cluster.name), kernel_memory());
+    let daemon_mib_after = daemon_memory(&cluster.name);
+    let kernel_kib_after = kernel_memory();
 
     go.send(false)?;
     for member in members {
@@ -99,8 +102,9 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     }
 
     let count = f64::from(SERVICES * TASKS);
-    let per_endpoint = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
-    let kernel = (after.1 - before.1) / (count * nodes.len() as f64);
+    let daemon_mib = daemon_mib_before.iter().zip(&daemon_mib_after);
+    let per_endpoint = daemon_mib.map(|(before, after)| (after - before) * 1024.0 / count).collect();
+    let kernel = (kernel_kib_after - kernel_kib_before) / (count * nodes.len() as f64);
     Ok(vec![
         Figure::new("1,000 endpoints: applied on five nodes", "s", vec![last.as_secs_f64()]).goal(Goal::AtMost(2.0)),
         Figure::new("1,000 endpoints: CPU time per node", "s", cpu_used),
@@ -170,19 +174,22 @@ impl Gossiper {
     fn record(&self, index: u16) -> EndpointRecord {
         let overall = self.number * RECORDS_PER_MEMBER + index;
         let service = index % SERVICES;
-        let host = |third: u16, last: u16| IpAddr::from([10, 60, third as u8, last as u8]);
+        // Each member's tasks have a /24 of their own, and so do the virtual IPs.
+        let address = |subnet: u16, host: u16| IpAddr::from([10, 60, subnet as u8, host as u8]);
+        let task_subnet = 100 + self.number;
+        let virtual_ip_subnet = 200;
 
         EndpointRecord {
             network: self.network,
             id: format!("{overall:064x}"),
             kind: EndpointKind::Task,
             name: format!("many{service}.{index}.{overall:025}"),
-            addresses: vec![host(100 + self.number, index + 1)],
+            addresses: vec![address(task_subnet, index + 1)],
             aliases: Vec::new(),
             service: Some(ServiceBinding {
                 id: ServiceId::from_bits(u128::from(service) + 1),
                 name: format!("many{service}"),
-                virtual_ips: vec![host(200, service + 1)],
+                virtual_ips: vec![address(virtual_ip_subnet, service + 1)],
                 aliases: Vec::new(),
                 ports: Vec::new(),
             }),
@@ -217,6 +224,7 @@ impl Gossiper {
         let (gossip, mut events) = GossipHandle::start(me, everywhere, PORT, self.facts.keys.clone()).await?;
         gossip.seeds(vec![SocketAddr::new(self.facts.address, 7946)]);
 
+        // Each node has two members, its daemon and a `Gossiper`. At first, this member only knows itself.
         let mut known = 1;
         while known < 2 * NODES.len() {
             match events.recv().await.ok_or("gossip has stopped")? {

@@ -15,7 +15,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// can only be measured for the whole machine, so the machine's total is divided by the number of nodes.
 pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
-    let before = (daemon_memory(&cluster.name), kernel_memory());
+    let daemon_mib_before = daemon_memory(&cluster.name);
+    let kernel_kib_before = kernel_memory();
 
     let names: Vec<String> = (0..COUNT).map(|number| format!("memory{number}")).collect();
     let mut create = vec!["service", "create", "-d", "--name", "memory", "--mode", "global"];
@@ -28,10 +29,13 @@ pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     cluster.until_running("memory", NODES.len())?;
 
     std::thread::sleep(IDLE_AFTER);
-    let after = (daemon_memory(&cluster.name), kernel_memory());
+    let daemon_mib_after = daemon_memory(&cluster.name);
+    let kernel_kib_after = kernel_memory();
+
     let count = COUNT as f64;
-    let per_network = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
-    let kernel = (after.1 - before.1) / (count * NODES.len() as f64);
+    let daemon_mib = daemon_mib_before.iter().zip(&daemon_mib_after);
+    let per_network = daemon_mib.map(|(before, after)| (after - before) * 1024.0 / count).collect();
+    let kernel = (kernel_kib_after - kernel_kib_before) / (count * NODES.len() as f64);
 
     Ok(vec![
         Figure::new("daemon memory per network and node", "KiB", per_network),

@@ -125,9 +125,11 @@ struct Overlap {
 /// rarest features, because the others don't add up to it.
 fn similar_pairs(students: &[StudentFeatures<'_>], all: &[Weighted<'_>]) -> Vec<Overlap> {
     let pairs = (students.len() * (students.len() - 1) / 2) as u64;
+    // Weights are in quarter bits. More pairs make a chance match more likely, so the threshold grows with them.
     let threshold = MIN_EXTRA_BITS * 4 + quarter_bits(pairs, 1);
 
     let mut found = Vec::new();
+    // For each feature, the students so far who have it among their rarest features.
     let mut earlier_with: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     for (at, second) in students.iter().enumerate() {
         let mut commonest_first = second.shared.clone();
@@ -135,10 +137,11 @@ fn similar_pairs(students: &[StudentFeatures<'_>], all: &[Weighted<'_>]) -> Vec<
 
         // The candidates are the earlier students who share one of this student's rarest features.
         let mut candidates = BTreeSet::<usize>::new();
-        let mut sum = 0;
+        let mut weight_so_far = 0;
         for feature in commonest_first {
-            sum += all[feature].weight;
-            if sum >= threshold {
+            weight_so_far += all[feature].weight;
+            let is_among_rarest = weight_so_far >= threshold;
+            if is_among_rarest {
                 let earlier = earlier_with.entry(feature).or_default();
                 candidates.extend(earlier.iter().copied());
                 earlier.push(at);
@@ -199,7 +202,8 @@ fn weighted_features<'a>(sheets: &'a [(&str, BTreeSet<Feature<'a>>)]) -> Vec<Wei
     for (feature, count) in sheet_counts {
         let total = answering.get(feature.exercise).copied().unwrap_or(1);
         // Give no weight to a line or word that more than a quarter of the class wrote: it's just a common approach.
-        let weight = if count > 2.max(total / 4) { 0 } else { quarter_bits(total, count) };
+        let is_common = count > 2 && count > total / 4;
+        let weight = if is_common { 0 } else { quarter_bits(total, count) };
         weighted.push(Weighted { feature, weight, sheets: count });
     }
     weighted

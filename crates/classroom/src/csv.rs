@@ -29,7 +29,7 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
     let input = unpad_quotes(text, separator) + END;
     let mut rows = parse(&input, separator);
 
-    // Remove the extra line. If it ended up in a cell, that cell's quote is never closed.
+    // Remove the `END` line again. If it ended up in a cell, that cell's quote is never closed.
     let mut found = Vec::new();
     if let Some(mut last) = rows.pop()
         && let Some((cell, before)) = last.cells.split_last_mut()
@@ -44,7 +44,8 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
     for cell in rows.iter_mut().flat_map(|row| &mut row.cells) {
         *cell = cell.trim().to_owned();
     }
-    let rows = rows.into_iter().skip(usize::from(declared.is_some()));
+    let declaration_rows = usize::from(declared.is_some());
+    let rows = rows.into_iter().skip(declaration_rows);
     (rows.filter(|row| row.cells.iter().any(|cell| !cell.is_empty())).collect(), found)
 }
 
@@ -84,14 +85,15 @@ fn unpad_quotes(text: &str, separator: u8) -> String {
 
         // An escaped quote reads like the end of one quoted part and the start of the next.
         while let Some(inside) = rest.strip_prefix('"') {
-            let (quoted, after) = rest.split_at(inside.find('"').map_or(rest.len(), |at| at + 2));
+            let len_with_both_quotes = inside.find('"').map_or(rest.len(), |inside_len| inside_len + 2);
+            let (quoted, after) = rest.split_at(len_with_both_quotes);
             output.push_str(quoted);
             rest = after;
         }
 
-        let end = rest.split_inclusive([separator, '\n']).next().unwrap_or_default();
-        output.push_str(end);
-        rest = &rest[end.len()..];
+        let rest_of_cell = rest.split_inclusive([separator, '\n']).next().unwrap_or_default();
+        output.push_str(rest_of_cell);
+        rest = &rest[rest_of_cell.len()..];
     }
     output
 }

@@ -271,7 +271,7 @@ impl Script {
         self.call.piped = pipe;
         self.end_call();
         self.call.has_input = pipe;
-        self.dangling = first == '|' || length == 2;
+        self.dangling = first == '|' || rest.starts_with("&&");
 
         match first {
             '(' => self.subshells += 1,
@@ -368,7 +368,11 @@ mod tests {
             "(cd a\nls) &",
         ] {
             let mut script = Script::default();
-            let open: Vec<bool> = text.split('\n').map(|line| (script.feed(line), script.is_open()).1).collect();
+            let mut open: Vec<bool> = Vec::new();
+            for line in text.split('\n') {
+                script.feed(line);
+                open.push(script.is_open());
+            }
             assert_eq!(open.iter().position(|open| !open), Some(open.len() - 1), "{text}: {open:?}");
         }
     }

@@ -97,6 +97,7 @@ fn a_copy_is_found_even_where_it_was_changed_a_little() {
         let mut rng = Rng(9);
         let mut sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut rng, 3))).collect();
 
+        // Student 3 writes unusual answers. Student 6 copies them, and adds a space and an `ls`.
         let own = "docker service create --name onec swarmlab/tools:1.0 echo done && docker service rm onec && \
                    docker service create --name once --restart-max-attempts 0 swarmlab/tools:1.0 echo done && \
                    echo why does it start again && docker service update --restart-condition nothing once && \

@@ -37,6 +37,7 @@ fn weights_from_release_0_1_0_are_extended_to_checks_that_were_added_since() {
 
 #[test]
 fn every_error_is_reported_with_file_and_line() {
+    // Each case is a text in the assignment's folder, its replacement, and part of the resulting message.
     let cases: &[(&str, &str, &str)] = &[
         ("id = \"week-3\"", "id = \"Week 3\"", "assignment.toml:2: `id = \"Week 3\"`"),
         ("keep", "kep", ""),
@@ -135,7 +136,11 @@ fn a_handout_parses_as_an_assignment() {
     assert_eq!(tasks(&again), tasks(&edition));
 
     let open = again.exercises.get(2).unwrap();
-    assert_eq!((open.checks.len(), open.step().solution.len(), open.step().hints.len()), (1, 0, 1));
+    // The exercise keeps its visible check and its hint, but not its solution.
+    assert_eq!(open.checks.len(), 1);
+    assert_eq!(open.step().solution.len(), 0);
+    assert_eq!(open.step().hints.len(), 1);
+
     let sheet = sheet::write(&theirs, &again, Some("ada"), &BTreeMap::new(), &BTreeMap::new());
     assert_eq!(Some(sheet.as_bytes()), files.get(sheet::FILE));
 }

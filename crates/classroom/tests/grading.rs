@@ -79,6 +79,7 @@ fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
     let uploads =
         (1..=5).rev().map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
     let all = submissions(&assignment, uploads.collect());
+    // The assignment allows three attempts.
     let seen: Vec<_> =
         all.iter().map(|submission| (submission.name.as_str(), submission.attempt, submission.counts)).collect();
     assert_eq!(

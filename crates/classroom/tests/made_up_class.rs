@@ -27,6 +27,7 @@ fn every_student_gets_the_expected_grade() {
     let grades = submissions.iter().filter(|one| one.counts).map(|submission| {
         let edition = assignment.edition_of(&submission.student.id).unwrap();
         let student = students.iter().find(|one| one.id == submission.student.id).unwrap();
+        // `holds` has a word for each exercise: one letter for each check's result, or `-` if there is no answer.
         let holds = student.holds.as_ref().unwrap().split(' ');
         let answered = edition.exercises.iter().zip(holds).filter(|(_, holds)| *holds != "-");
         let replays: Vec<_> =
@@ -45,10 +46,11 @@ fn every_student_gets_the_expected_grade() {
 
         let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
         // Don't expect notes about how a command behaved, because this test never runs the commands.
-        let expected_note =
-            student.says.as_ref().filter(|_| !student.form.is_empty() || student.standing.as_deref() != Some("graded"));
-        assert!(expected_note.is_none_or(|says| message.contains(says)), "{student:?}: {message}");
-        assert!(expected_note.is_some() || message.is_empty(), "{student:?}: {message}");
+        let note_is_about_upload = !student.form.is_empty() || student.standing.as_deref() != Some("graded");
+        match &student.says {
+            Some(note) if note_is_about_upload => assert!(message.contains(note), "{student:?}: {message}"),
+            _ => assert!(message.is_empty(), "{student:?}: {message}"),
+        }
     }
 
     class.alike = alike(&assignment, &any, &submissions);

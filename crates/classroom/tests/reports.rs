@@ -23,6 +23,7 @@ fn a_class_has_a_grade_for_everybody() {
         all,
         [
             ("ada", points("10")),
+            // Bob earned 2.75 points, and loses 10% for being late.
             ("bob", points("2.48")),
             ("cy", None),
             ("di", None),
@@ -56,6 +57,8 @@ fn a_student_report_has_the_task_the_results_and_further_reading() {
     for hidden in ["not in luck", "Customers", "/Placement", "Ada"] {
         assert!(!text.contains(hidden), "{hidden:?} is revealed:\n{text}");
     }
+
+    // A riddle reveals no expected value, so the line after it is already the count of hidden checks.
     let riddle = text.split("Who answers at port").nth(1).unwrap();
     assert!(riddle.lines().nth(1).unwrap().starts_with("- 0 of 1"), "{riddle}");
 
@@ -140,7 +143,8 @@ fn pages_escape_student_input() {
 
     let page = teacher::html(&class);
     assert_well_formed(&page);
-    assert_eq!((page.matches("<script").count(), page.contains("&lt;script&gt;alert(1)")), (1, true));
+    assert_eq!(page.matches("<script").count(), 1, "only the page's own script");
+    assert!(page.contains("&lt;script&gt;alert(1)"));
     for part in [
         "Cy Twombly</a>: only `none`",
         "grade these again",
@@ -167,8 +171,8 @@ fn tables_have_a_row_for_each_student_and_no_formula() {
     assert_eq!((rows.len(), found), (7, vec![]));
     assert_eq!(rows[0].cells[8..], ["restart-never", "mailer", "open"]);
     assert_eq!(rows[2].cells[..6], ["bob", "Bob Ng", "bob@example.org", "2.48", "10", "2.48 of 10 points"]);
-    assert_eq!(rows[3].cells[3], "");
-    assert_eq!(rows[5].cells[2], "'=1+1@example.org");
+    assert_eq!(rows[3].cells[3], "", "Cy has no points after an infrastructure error");
+    assert_eq!(rows[5].cells[2], "'=1+1@example.org", "Eve's email address must not become a formula");
 
     let nbgrader = table::nbgrader(&class::assignment(), &class);
     let (rows, _) = classroom::csv::read("grades.csv", &nbgrader);
@@ -307,6 +311,6 @@ fn repeated_failures_are_reported_to_the_teacher() {
         class.stuck.iter().map(|one| (one.student.as_str(), one.exercise.as_str(), one.attempts)).collect::<Vec<_>>(),
         [("ada", "open", 2)]
     );
-    assert_eq!(of(&class, "ada").attempt, 1);
+    assert_eq!(of(&class, "ada").attempt, 1, "the better attempt counts");
     assert_eq!(of(&class, "ada").exercises[2].status, Status::Fail);
 }

@@ -114,12 +114,16 @@ fn moodles_worksheet_is_recognized_in_any_language() {
     );
 
     let mut directory = Directory::new(Roster::read("r.csv", b"id,email\ncy,c@x\nbob,b@x\nada,a@x\n").0);
-    assert_eq!(directory.link(&book), [Some(2), Some(1), Some(0)]);
-    assert_eq!(directory.identify("Teilnehmer_8_assignsubmission_file"), Match::Found(vec![1]));
-    assert_eq!(directory.identify("Ada Quill_8_assignsubmission_file"), Match::Ambiguous(vec![1, 2]));
-    assert_eq!(directory.identify("Ada Quill_77_assignsubmission_file"), Match::Ambiguous(vec![2]));
+    let cy = 0;
+    let bob = 1;
+    let ada = 2;
+    assert_eq!(directory.link(&book), [Some(ada), Some(bob), Some(cy)]);
+    assert_eq!(directory.identify("Teilnehmer_8_assignsubmission_file"), Match::Found(vec![bob]));
+    // Ada's name comes with Bob's number, and then with a number that may belong to a namesake.
+    assert_eq!(directory.identify("Ada Quill_8_assignsubmission_file"), Match::Ambiguous(vec![bob, ada]));
+    assert_eq!(directory.identify("Ada Quill_77_assignsubmission_file"), Match::Ambiguous(vec![ada]));
     // This number is the group's, and only happens to be a student's too.
-    assert_eq!(directory.identify("Team A_9_assignsubmission_file"), Match::Found(vec![1, 2]));
+    assert_eq!(directory.identify("Team A_9_assignsubmission_file"), Match::Found(vec![bob, ada]));
 }
 
 #[test]

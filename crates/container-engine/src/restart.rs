@@ -48,14 +48,9 @@ impl Engine {
                         lost,
                         "missed some container events; checking every container to see whether it has exited"
                     );
-                    for container in self
-                        .inner
-                        .runtime
-                        .list()
-                        .into_iter()
-                        .filter(|container| container.state.status == Status::Exited)
-                    {
-                        if self.entry(&container.id).is_ok_and(|entry| !entry.is_restarting()) {
+                    for container in self.inner.runtime.list() {
+                        let has_exited = container.state.status == Status::Exited;
+                        if has_exited && self.entry(&container.id).is_ok_and(|entry| !entry.is_restarting()) {
                             tokio::spawn(self.clone().handle_exit(container.id, container.state.exit_code));
                         }
                     }
@@ -113,6 +108,7 @@ impl Engine {
                 () = cancelled.notified() => return,
             }
             let _busy = entry.busy.lock().await;
+            // The restart may also have been cancelled while this task waited for the lock.
             if lock(&entry.restarting).take().is_none() {
                 return;
             }

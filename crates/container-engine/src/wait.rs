@@ -54,6 +54,7 @@ impl Wait {
     pub async fn done(self) -> i32 {
         let Self { engine, id, condition, mut state, mut gone, previous_exit } = self;
         let restarting = engine.entry(&id).is_ok_and(|entry| entry.is_restarting());
+        // A container that is waiting to be restarted counts as running, until it exits again.
         let reached = |state: &State| match condition {
             WaitCondition::NotRunning => {
                 (state.status != Status::Running && !restarting) || state.finished_at != previous_exit

@@ -108,7 +108,9 @@ impl LogWriter {
 
         // Use one write per record, so that readers see whole records and only a crash can truncate one.
         self.record.clear();
-        self.record.extend_from_slice(&[MAGIC, slot as u8 + 1, if partial { PARTIAL } else { 0 }, 0]);
+        let stream = slot as u8 + 1;
+        let flags = if partial { PARTIAL } else { 0 };
+        self.record.extend_from_slice(&[MAGIC, stream, flags, 0]);
         self.record.extend_from_slice(&(len as u32).to_le_bytes());
         self.record.extend_from_slice(&now.to_le_bytes());
         self.record.extend_from_slice(&self.pending[slot]);
@@ -267,20 +269,18 @@ fn read_record(file: &mut BufReader<File>, payload: bool) -> std::io::Result<Opt
         return Ok(None);
     }
 
-    let stream = match (header[0], header[1]) {
+    let [magic, stream, flags, _, len0, len1, len2, len3, time @ ..] = header;
+    let stream = match (magic, stream) {
         (MAGIC, 1) => Stream::Stdout,
         (MAGIC, 2) => Stream::Stderr,
         _ => return Err(std::io::Error::other("a log record has an invalid header")),
     };
-    let len = u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
+    let len = u32::from_le_bytes([len0, len1, len2, len3]) as usize;
     if len > MAX_LINE {
         return Err(std::io::Error::other("a log record has an invalid length"));
     }
 
-    let mut at = [0; 8];
-    at.copy_from_slice(&header[8..]);
-    let mut entry =
-        LogEntry { stream, at: i64::from_le_bytes(at), bytes: Vec::new(), partial: header[2] & PARTIAL != 0 };
+    let mut entry = LogEntry { stream, at: i64::from_le_bytes(time), bytes: Vec::new(), partial: flags & PARTIAL != 0 };
     if payload {
         entry.bytes = vec![0; len];
         if !read_or_end(file, &mut entry.bytes)? {

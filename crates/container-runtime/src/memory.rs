@@ -69,10 +69,12 @@ mod tests {
 
                 let before = resident();
                 give_back();
-                let freed = before.saturating_sub(resident());
+                let freed_kib = before.saturating_sub(resident());
+                // Expect at least half of the roughly 1,400 KiB that `small` and `deep` used.
+                let has_failed = freed_kib < 700;
                 drop(last);
                 // SAFETY: `_exit` ends the child without running the test harness's exit handlers.
-                unsafe { libc::_exit(i32::from(freed < 700)) }
+                unsafe { libc::_exit(i32::from(has_failed)) }
             }
             nix::unistd::ForkResult::Parent { child } => {
                 let ended = nix::sys::wait::waitpid(child, None).unwrap();

@@ -44,6 +44,7 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             continue;
         }
 
+        // Read one byte past the limit, to detect an entry that exceeds it.
         let max = limits::FILE_BYTES.min(left) as u64 + 1;
         let mut content = Vec::new();
         let read = archive.by_index(index).and_then(|file| Ok(file.take(max).read_to_end(&mut content)?));

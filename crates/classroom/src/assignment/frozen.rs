@@ -142,22 +142,29 @@ impl Assignment {
     pub(crate) fn changed_for(&self, stamp: &Stamp, student: &str) -> Option<Vec<&str>> {
         // Two releases can have the same texts but different checks.
         let is_same_book = stamp.handed_out_by.is_none_or(|release| self.chapters.is_from(release));
-        let edition = match &stamp.edition {
-            Some(edition) if *edition != self.edition || !is_same_book => edition,
-            _ => return is_same_book.then(Vec::new),
+        let nothing_changed = Some(Vec::new());
+        let Some(edition) = &stamp.edition else {
+            return if is_same_book { nothing_changed } else { None };
         };
-        let Some(then) = self.earlier_editions.get(edition) else {
-            return (is_same_book && self.is_called(edition)).then(Vec::new);
+        if is_same_book && *edition == self.edition {
+            return nothing_changed;
+        }
+        let Some(earlier) = self.earlier_editions.get(edition) else {
+            let is_alias_of_this_edition = is_same_book && self.is_called(edition);
+            return if is_alias_of_this_edition { nothing_changed } else { None };
         };
 
         // With other placeholder values, every exercise counts as changed.
         let now = self.asked();
         let values = self.values(student);
-        let old_values = variant::draw(&then.choices, &self.secret, &self.id, student);
-        let is_same_variant = old_values
-            .iter()
-            .all(|(name, old)| then.seed == now.seed && values.get(name).is_none_or(|value| value == old));
-        Some(self.exercises().filter(|id| !is_same_variant || then.demands.get(*id) != now.demands.get(*id)).collect())
+        let old_values = variant::draw(&earlier.choices, &self.secret, &self.id, student);
+        let had_placeholders = !old_values.is_empty();
+        let a_value_differs = old_values.iter().any(|(name, old)| values.get(name).is_some_and(|value| value != old));
+        if had_placeholders && (earlier.seed != now.seed || a_value_differs) {
+            return Some(self.exercises().collect());
+        }
+
+        Some(self.exercises().filter(|id| earlier.demands.get(*id) != now.demands.get(*id)).collect())
     }
 
     fn asked(&self) -> Asked {

@@ -79,7 +79,7 @@ impl Assignment {
     fn remove_answers(&self, step: &mut Table, exercises: &[&Exercise]) {
         let id = step.get("id").and_then(Value::as_str).unwrap_or_default();
         let assigned = exercises.iter().find(|exercise| exercise.step == id);
-        let is_set_up = exercises.iter().flat_map(|exercise| exercise.before()).any(|earlier| earlier.id == id);
+        let is_prerequisite = exercises.iter().flat_map(|exercise| exercise.before()).any(|earlier| earlier.id == id);
 
         step.remove("alternative");
         step.remove("survivor");
@@ -91,9 +91,9 @@ impl Assignment {
             step.remove("hints");
         }
 
-        if !is_set_up {
+        if !is_prerequisite {
             step.remove("solution");
-            // A command without a prompt runs on the solution's node, in the student's replay as in the teacher's.
+            // Leave a stub that names the solution's node, because a command without a prompt runs on that node.
             if let Some(exercise) = assigned {
                 step.insert("solution".to_owned(), vec![format!("{}$ true", exercise.node())].into());
             }

@@ -176,7 +176,9 @@ impl Columns {
         // In every language, Moodle's worksheet starts with an identifier and, unless it is anonymous, the name.
         if let Some(state) = state {
             ids.push(0);
-            if cells.len() > 8 && header.meanings[1].is_none() && state.status != Some(1) {
+            let has_room_for_name = cells.len() > 8;
+            let second_column_is_name = has_room_for_name && header.meanings[1].is_none() && state.status != Some(1);
+            if second_column_is_name {
                 name.get_or_insert(1);
             }
         }
@@ -194,7 +196,7 @@ impl Columns {
             state,
         };
 
-        // With a column that isn't recognized, names as ids would hide a better choice.
+        // Don't fall back to using names as ids if an unrecognized column may hold the real ids.
         if columns.ids.is_empty() && columns.email.is_none() && header.has_unknown_column() {
             return Err(HeaderError::NoId);
         }

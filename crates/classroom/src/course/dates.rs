@@ -48,6 +48,7 @@ fn local_time(text: &str) -> Option<DateTime> {
     let (year, month, day, time) = match (named_month, &numbers[..]) {
         (_, [year @ 1000..=9999, month, day, time @ ..]) => (*year, *month, *day, time),
         (Some(month), [day, year @ 1000..=9999, time @ ..]) => (*year, month, *day, time),
+        // A date with slashes is rejected, because its month may come before its day.
         (None, [day, month, year @ 1000..=9999, time @ ..]) if text.contains(['.', '월']) && !text.contains('/') => {
             (*year, *month, *day, time)
         }
@@ -55,6 +56,7 @@ fn local_time(text: &str) -> Option<DateTime> {
     };
 
     let (hour, minute, second) = match *time {
+        // A file name can't have a colon, so 9:59 appears as `959`.
         [joined] if joined >= 100 => (joined / 100, joined % 100, 0),
         [hour, minute] => (hour, minute, 0),
         [hour, minute, second] => (hour, minute, second),

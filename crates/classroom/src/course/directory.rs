@@ -178,7 +178,7 @@ impl Directory {
             return self.find(name).or(|| self.find(name.split('.').next().unwrap_or(name))).or(|| self.search(name));
         };
 
-        // Moodle numbers groups and students independently.
+        // Try group names before the number, because in Moodle a group's number may also be a student's.
         if let Some(members) = self.groups.get(&label.owner).filter(|members| !members.is_empty()) {
             return Match::Found(members.iter().copied().collect());
         }
@@ -191,7 +191,8 @@ impl Directory {
 
         let by_owner = match label.system {
             System::Blackboard => self.split_title(&label).map_or(Match::Nobody, |(_, found)| found),
-            // Moodle may put a group's name first. One word in common with an id means nothing here.
+            // Moodle may put a group's name before the student's, so search the text for names. Don't search it for
+            // ids, which could match one word of a stranger's name.
             _ => self.find(&label.owner).or(|| settle(self.mentions(&label.owner, &[&self.names]))),
         };
 
@@ -242,22 +243,25 @@ impl Directory {
         let mut words = words(text);
         words.truncate(MAX_NAME_WORDS);
 
-        let mut people = Vec::<Students>::new();
-        let mut covered = 0;
+        let mut candidate_sets = Vec::<Students>::new();
+        let mut previous_end = 0;
         for start in 0..words.len() {
             // Take the longest phrase that starts here. A phrase inside a longer one doesn't count.
-            let ends = start.max(covered) + 1..=words.len().min(start + MAX_KEY_WORDS);
-            let longest = ends.rev().find_map(|end| Some((end, lookup_phrase(maps, &words[start..end])?)));
-            let Some((end, found)) = longest else { continue };
-            covered = end;
+            let shortest_end = start.max(previous_end) + 1;
+            let longest_end = words.len().min(start + MAX_KEY_WORDS);
+            for end in (shortest_end..=longest_end).rev() {
+                let Some(found) = lookup_phrase(maps, &words[start..end]) else { continue };
 
-            // An id beside a name tells namesakes apart.
-            match people.iter_mut().find(|person| !person.is_disjoint(found)) {
-                Some(person) => person.retain(|at| found.contains(at)),
-                None => people.push(found.clone()),
+                // Phrases that share a candidate mean the same person, so an id beside a name tells namesakes apart.
+                match candidate_sets.iter_mut().find(|candidates| !candidates.is_disjoint(found)) {
+                    Some(candidates) => candidates.retain(|student| found.contains(student)),
+                    None => candidate_sets.push(found.clone()),
+                }
+                previous_end = end;
+                break;
             }
         }
-        people
+        candidate_sets
     }
 
     /// Looks up the `Student` line of a sheet, which may name several students. Returns each name with its match.

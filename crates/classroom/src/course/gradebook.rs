@@ -60,7 +60,8 @@ impl Gradebook {
 
         // Without a recognized header, the first of the widest rows is the best one to show.
         let start = find_header(&table.rows, format).map(|(at, _)| at).or_else(|| widest_row(&table.rows));
-        let Some((header, rows)) = start.and_then(|at| table.rows.get(at..)?.split_first()) else { return Ok(book) };
+        let from_header = start.and_then(|at| table.rows.get(at..)).unwrap_or_default();
+        let Some((header, rows)) = from_header.split_first() else { return Ok(book) };
         if header.cells.len() > limits::ROSTER_COLUMNS {
             return Err(Diagnostic::new(
                 file,
@@ -81,13 +82,13 @@ impl Gradebook {
         })?;
         book.header.clone_from(&header.cells);
 
-        let mut lines = BTreeMap::new();
+        let mut line_of_id = BTreeMap::new();
         for row in rows.iter().filter(|row| row.cells != header.cells) {
             if book.students.len().max(book.notes.len()) >= limits::STUDENTS {
                 let found = format!("more than {} students", limits::STUDENTS);
                 return Err(Diagnostic::new(file, row.line, found, "a smaller roster; split the class into groups"));
             }
-            if let Err(note) = book.add(row, &mut lines) {
+            if let Err(note) = book.add(row, &mut line_of_id) {
                 book.notes.push(note);
             }
         }

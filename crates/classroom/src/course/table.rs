@@ -41,9 +41,9 @@ pub(super) fn read(file: &str, bytes: &[u8], format: &RosterFormat) -> Result<Ta
         _ => delimited(file, bytes, format)?,
     };
 
-    let header = |table: &Table| find_header(&table.rows, format);
-    // `max_by_key` returns the last of equals.
-    let Some(best) = (0..readings.len()).rev().max_by_key(|at| header(&readings[*at]).map(|(_, score)| score)) else {
+    let header_score = |table: &Table| find_header(&table.rows, format).map(|(_, score)| score);
+    // Search backwards so that the first reading wins a tie, because `max_by_key` returns the last maximum.
+    let Some(best) = (0..readings.len()).rev().max_by_key(|at| header_score(&readings[*at])) else {
         return Ok(Table::default());
     };
     let mut table = readings.remove(best);

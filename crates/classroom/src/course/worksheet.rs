@@ -81,9 +81,10 @@ impl StateColumns {
     pub fn read(&self, cells: &[String], due: Option<&Due>) -> State {
         let cell = |at: Option<usize>| at.and_then(|at| cells.get(at)).map_or("", String::as_str);
         let submitted = cell(Some(self.submitted));
+        let grade_can_be_changed = cell(self.submitted.checked_sub(1));
         let mut state = State {
             has_work: submitted.contains(char::is_numeric),
-            is_locked: cell(self.submitted.checked_sub(1)) == "No",
+            is_locked: grade_can_be_changed == "No",
             ..State::default()
         };
 

@@ -47,7 +47,7 @@ impl Results {
         now: Timestamp,
     ) {
         let mut findings: BTreeMap<Finding, Vec<&str>> = BTreeMap::new();
-        let mut example = None;
+        let mut first_unreadable = None;
         for (row, link) in book.students.iter().zip(links) {
             let state = book.state(row, assignment.due.as_ref());
             let Some(grade) = link.and_then(|at| self.class.grades.get(at)) else {
@@ -67,11 +67,11 @@ impl Results {
                 self.withheld.insert(id.clone());
             }
             findings.entry(finding).or_default().push(id);
-            example = example.or(state.unreadable);
+            first_unreadable = first_unreadable.or(state.unreadable);
         }
 
         for (finding, students) in findings {
-            let text = finding.describe(&list(&students), example.as_deref().unwrap_or_default());
+            let text = finding.describe(&list(&students), first_unreadable.as_deref().unwrap_or_default());
             match finding {
                 Finding::StillOpen | Finding::OtherDeadline => self.warnings.push(text),
                 _ => self.questions.push(text),

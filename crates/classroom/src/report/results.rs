@@ -248,9 +248,7 @@ fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adju
                     before(exercise.points)
                 ));
                 exercise.points = Some(points);
-                if exercise.status != Status::Pass || points < exercise.most {
-                    exercise.status = if points >= exercise.most { Status::Pass } else { Status::Fail };
-                }
+                exercise.status = if points >= exercise.most { Status::Pass } else { Status::Fail };
                 add_up(assignment, grade);
             }
             (Some(points), None) => {

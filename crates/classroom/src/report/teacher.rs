@@ -34,15 +34,15 @@ pub fn html(class: &ClassGrades) -> String {
 pub fn html_of(results: &Results) -> String {
     let class = &*with_distinct_names(&results.class);
     let rows = rows(class);
-    let open = results.files.iter().filter(|file| file.needs_attention);
-    let file = |file: &FileRecord| html! { li { code { (file.path) } ": " (message(&file.describe())) } };
+    let unresolved = results.files.iter().filter(|file| file.needs_attention);
+    let file_item = |file: &FileRecord| html! { li { code { (file.path) } ": " (message(&file.describe())) } };
 
     let extra = html! {
         @if !results.warnings.is_empty() || !results.questions.is_empty() || !results.is_complete() {
             section {
                 h2 { "Before you publish the grades" }
                 ul {
-                    @for one in open { (file(one)) }
+                    @for file in unresolved { (file_item(file)) }
                     @for text in results.questions.iter().chain(&results.warnings) { li { (message(text)) } }
                 }
             }
@@ -53,7 +53,7 @@ pub fn html_of(results: &Results) -> String {
                 ul { @for (id, remarks) in &results.remarks { li { (student_link(&rows, id)) ": " (remarks.join(" ")) } } }
             }
         }
-        section { details { summary { "All files " b { "(" (results.files.len()) ")" } } ul { @for one in &results.files { (file(one)) } } } }
+        section { details { summary { "All files " b { "(" (results.files.len()) ")" } } ul { @for file in &results.files { (file_item(file)) } } } }
     };
     html_with(class, extra)
 }
@@ -103,7 +103,8 @@ fn facts(class: &ClassGrades) -> Markup {
         ul.facts {
             li { b { (handed_in) } " of " (class.grades.len()) " handed in" }
             @if let Some(median) = points.get(points.len() / 2) {
-                @let average = Points::hundredths(u32::try_from((sum + count / 2) / count).unwrap_or(u32::MAX));
+                @let rounded_mean = (sum + count / 2) / count;
+                @let average = Points::hundredths(u32::try_from(rounded_mean).unwrap_or(u32::MAX));
                 li { b { (average) } " of " (class.assignment.most) " points on average" }
                 li { "half have " b { (Points::hundredths(*median)) } " or more" }
             }

@@ -272,10 +272,11 @@ impl<'a> Export<'a> {
         let has_hidden_credit = self.book.is_anonymous() && self.has_credit_without_row();
         let mut changes = Changes::default();
         let mut text = row(self.book.header.iter().map(String::as_str));
+        let maximum_column = column + 1;
         let mut maximum = "";
         for (enrolled, grade) in &self.rows {
             let mut cells = enrolled.cells.clone();
-            maximum = &enrolled.cells[column + 1];
+            maximum = &enrolled.cells[maximum_column];
 
             if let Some(grade) = grade {
                 let cell = self.cell(enrolled, grade, Some(column), maximum, &mut changes);
@@ -368,8 +369,11 @@ impl<'a> Export<'a> {
     fn canvas(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
         // The importer needs the columns up to `Section`. Leaving out the other assignments keeps their grades as they are.
-        let kept = header.iter().position(|cell| cell.eq_ignore_ascii_case("section")).map_or(0, |at| at + 1);
-        let candidates: Vec<_> = (kept..header.len()).filter_map(|at| Some((at, canvas_title(&header[at])?))).collect();
+        let student_columns =
+            header.iter().position(|cell| cell.eq_ignore_ascii_case("section")).map_or(0, |at| at + 1);
+        let candidates: Vec<_> = (student_columns..header.len())
+            .filter_map(|at| canvas_title(&header[at]).map(|title| (at, title)))
+            .collect();
         let column = self.column(&candidates)?;
 
         // Without a column, the import creates the assignment with this heading and maximum.
@@ -377,10 +381,11 @@ impl<'a> Export<'a> {
         let most = self.results.class.assignment.most.to_string();
         let maximum = column.map_or(most.as_str(), |at| self.book.points_possible.get(at).map_or("", String::as_str));
 
-        let line = |cells: &[String], last: &str| row(cells.iter().take(kept).map(String::as_str).chain([last]));
+        let line =
+            |cells: &[String], last: &str| row(cells.iter().take(student_columns).map(String::as_str).chain([last]));
         let mut text = line(header, heading);
         if column.is_none() {
-            let mut cells = vec![String::new(); kept];
+            let mut cells = vec![String::new(); student_columns];
             cells[0] = "Points Possible".into();
             text.push_str(&line(&cells, maximum));
         }
@@ -403,15 +408,18 @@ impl<'a> Export<'a> {
     fn blackboard(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
         let candidates: Vec<_> =
-            (0..header.len()).filter_map(|at| Some((at, blackboard_title(&header[at])?))).collect();
+            (0..header.len()).filter_map(|at| blackboard_title(&header[at]).map(|title| (at, title))).collect();
         // Blackboard would create a new column as text, worth no points.
         let column = self.column(&candidates)?.ok_or_else(|| self.no_column(&candidates))?;
         let points = header[column].rsplit_once('[').map_or("", |(_, points)| points);
         let maximum = points.split([' ', ']']).find(|word| number(word).is_some()).unwrap_or_default();
 
         // A download of one column may have four more: notes, their format, feedback and its format.
-        let has_feedback = header.len() == column + 5 && candidates.last().is_some_and(|(last, _)| *last == column);
-        let last = if has_feedback { column + 4 } else { column };
+        let feedback_column = column + 3;
+        let format_column = column + 4;
+        let is_last_assignment = candidates.last().is_some_and(|(at, _)| *at == column);
+        let has_feedback = header.len() == format_column + 1 && is_last_assignment;
+        let last = if has_feedback { format_column } else { column };
         let student_columns = candidates.first().map_or(0, |(at, _)| *at);
         let chosen: Vec<usize> = (0..student_columns).chain(column..=last).collect();
         let line = |cells: &[String]| row(chosen.iter().map(|at| cells[*at].as_str()));
@@ -424,8 +432,8 @@ impl<'a> Export<'a> {
             let mut cells = enrolled.cells.clone();
             cells[column] = cell;
             if has_feedback {
-                cells[column + 3] = self.comment(grade, &enrolled.cells[column + 3], &mut changes);
-                cells[column + 4] = "HTML".into();
+                cells[feedback_column] = self.comment(grade, &enrolled.cells[feedback_column], &mut changes);
+                cells[format_column] = "HTML".into();
             }
             text.push_str(&line(&cells));
         }
@@ -484,9 +492,9 @@ pub fn feedback_file(
 ) -> Option<(String, Vec<u8>)> {
     let name = grade.submission.split('/').next().filter(|name| !name.is_empty())?;
     let label = Label::parse(name);
-    let in_moodle =
+    let number_in_name =
         label.as_ref().filter(|label| label.system == System::Moodle && is_own).map(|label| label.number.as_str());
-    if let Some(number) = participant.or(in_moodle) {
+    if let Some(number) = participant.or(number_in_name) {
         return Some((format!("{}/feedback.html", moodle_folder(grade.student.shown(), number)), page.into()));
     }
 

@@ -335,7 +335,8 @@ fn share_with_group(
     let students = &directory.roster().students;
     let author = owners.authors[0];
     let team: BTreeSet<usize> = owners.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
-    let variant = owners.variant.as_ref().unwrap_or(&students[owners.first.unwrap_or(author)].id);
+    let first_named = &students[owners.first.unwrap_or(author)];
+    let variant = owners.variant.as_ref().unwrap_or(&first_named.id);
 
     let mut attempts = Vec::new();
     for &member in team.iter().chain(&owners.partners) {
@@ -445,29 +446,32 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
         }
     }
 
-    // The author of each file that answers the variant of a dropped partner.
-    let mut authors = BTreeMap::new();
-    attempts.retain(|(submission, origin)| {
+    let (dropped, kept): (Vec<_>, Vec<_>) = std::mem::take(attempts).into_iter().partition(|(submission, origin)| {
         let id = &submission.student.id;
-        let Some(author) = &origin.named_by else { return true };
+        let Some(author) = &origin.named_by else { return false };
         let is_mutual = who_names_whom.contains(&(id.clone(), author.clone()));
-        if is_mutual || !has_own.contains(id) {
-            return true;
-        }
+        !is_mutual && has_own.contains(id)
+    });
+    *attempts = kept;
 
+    // A file that answers a dropped partner's variant is graded for its author's variant instead. Otherwise, naming a
+    // classmate first would make a copy of their answers correct.
+    let mut new_variant_by_file = BTreeMap::new();
+    for (submission, origin) in dropped {
+        let id = &submission.student.id;
         let record = &mut files[origin.file];
         record.students.retain(|student| student != id);
         record.add_reason(&format!("it also names `{id}`, who handed in work of their own"));
-        if origin.variant == *id {
-            authors.insert(origin.file, author.clone());
+        if origin.variant == *id
+            && let Some(author) = &origin.named_by
+        {
+            new_variant_by_file.insert(origin.file, author.clone());
         }
-        false
-    });
+    }
 
-    // Naming a classmate first must not make a copy of their variant correct.
     for (_, origin) in attempts {
-        if let Some(author) = authors.get(&origin.file) {
-            origin.variant.clone_from(author);
+        if let Some(variant) = new_variant_by_file.get(&origin.file) {
+            origin.variant.clone_from(variant);
         }
     }
 }
@@ -511,7 +515,8 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
         submission.attempt = u32::try_from(at + 1).unwrap_or(u32::MAX);
         let late = assignment.lateness_of(&submission.student.id, submission.submitted);
         let max_attempts = assignment.attempts.unwrap_or(u32::MAX);
-        submission.counts = submission.attempt <= max_attempts && !late.as_ref().is_some_and(|late| late.closed);
+        let is_after_closing = late.as_ref().is_some_and(|late| late.closed);
+        submission.counts = submission.attempt <= max_attempts && !is_after_closing;
         if submission.counts {
             continue;
         }

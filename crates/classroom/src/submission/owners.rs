@@ -263,7 +263,9 @@ impl Owners {
 
         let advice = "list its members under `groups` or [owners]";
         // The file may have a romanized form of the name, which can't be compared.
-        if (name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()) {
+        let may_be_romanized = name.is_empty() || !name.is_ascii();
+        let has_group_number = owner.contains(|c: char| c.is_ascii_digit());
+        if may_be_romanized && !has_group_number {
             self.may_be_shared = true;
             self.remarks.push(format!(
                 "if `{}` is a group, {advice}; until then, missing work isn't uploaded as 0",

@@ -142,7 +142,8 @@ impl Submission {
 
     /// Reads the sheet at `path`, attaches the files beside it, and returns what it records about its handout.
     fn read_sheet(&mut self, files: &Files, path: &str, assignment: &Assignment, edition: &Edition) -> Stamp {
-        if files.len() > 1 || !self.name.ends_with(path) {
+        let is_whole_submission = files.len() <= 1 && self.name.ends_with(path);
+        if !is_whole_submission {
             self.sheet_path = format!("{}/{path}", self.name);
         }
 
@@ -328,7 +329,9 @@ fn find_sheet(files: &Files, assignment: &Assignment, edition: &Edition) -> Opti
         let named = path.rsplit('/').next().is_some_and(|name| name.to_lowercase() == sheet::FILE);
         let has_blocks = is_sheet(path, content);
         let has_commands = has_blocks && !read(path, content).is_blank();
-        (!has_commands, !has_blocks, !named, path.matches('/').count(), *path)
+        let depth = path.matches('/').count();
+        // The criteria are negated because `false` sorts first.
+        (!has_commands, !has_blocks, !named, depth, *path)
     });
     texts.first().map(|(path, _)| (*path).to_owned())
 }

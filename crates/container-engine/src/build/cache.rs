@@ -111,6 +111,7 @@ mod tests {
         let secret = Secret::open(&dir.path().join("secret")).unwrap();
         assert!(secret == Secret::open(&dir.path().join("secret")).unwrap());
 
+        // The cached image has the steps a, b and c, created at the times 1, 2 and 3. `base` has only step a.
         let mut cache = Cache { images: Vec::new(), secret };
         let mut base = Draft { layers: vec!["base".into()], ..Draft::default() };
         step(&mut base, &cache, "1", "a", None);
@@ -120,7 +121,7 @@ mod tests {
         cache.images = vec![image.clone()];
 
         assert_eq!(cache.find(&base, "b"), Some(("2".into(), Some("layer".into()))));
-        assert_eq!(cache.find(&base, "c"), None);
+        assert_eq!(cache.find(&base, "c"), None, "step b can't be skipped");
         assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&image, "d"), None);

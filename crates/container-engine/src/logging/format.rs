@@ -76,13 +76,15 @@ impl Encoder {
         match self.format {
             Format::Syslog { facility, header } => {
                 let header = self.syslog_header(header, time(line.at));
-                vec![format!("<{}>{header} {text}\n", facility * 8 + severity).into()]
+                let priority = facility * 8 + severity;
+                vec![format!("<{priority}>{header} {text}\n").into()]
             }
             Format::Gelf(compression) => {
                 let mut message = self.fields.clone();
                 message["short_message"] = text.into();
                 message["level"] = severity.into();
-                message["timestamp"] = ((line.at / 1_000_000) as f64 / 1000.0).into();
+                let whole_millis = line.at / 1_000_000;
+                message["timestamp"] = (whole_millis as f64 / 1000.0).into();
                 let message = message.to_string().into_bytes();
 
                 // In a stream, a NUL byte ends each message.

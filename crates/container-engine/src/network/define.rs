@@ -408,6 +408,7 @@ mod tests {
 
     #[test]
     fn invalid_subnets_produce_dockers_errors() {
+        // Each configuration is a subnet, an IP range and a gateway.
         for (config, message) in [
             (("10.0.0.1/24", "", ""), "invalid subnet 10.0.0.1/24: it should be 10.0.0.0/24"),
             (("10.0.0.0", "", ""), "invalid subnet 10.0.0.0: invalid CIDR block notation"),

@@ -104,8 +104,9 @@ impl Networks {
         // Don't take over an interface that something else has created.
         let others = self.all();
         let bridge = definition.bridge();
-        let known = others.iter().any(|one| one.bridge.as_ref().is_some_and(|known| known.bridge == bridge));
-        if name != GATEWAY_BRIDGE && !known && driver.has_link(bridge).await.map_err(internal)? {
+        let belongs_to_network =
+            others.iter().any(|other| other.bridge.as_ref().is_some_and(|known| known.bridge == bridge));
+        if name != GATEWAY_BRIDGE && !belongs_to_network && driver.has_link(bridge).await.map_err(internal)? {
             return Err(forbidden(format!(
                 "cannot create network {name}: the interface {bridge} already exists on this node and doesn't belong to a network"
             )));

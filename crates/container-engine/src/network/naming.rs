@@ -21,7 +21,7 @@ impl Engine {
         let endpoints = entry.record().endpoints.clone();
         self.write_hosts(id, entry)?;
 
-        // This container may be the target of links, and have a new address.
+        // Rewrite `hosts` in every container that has links, because one may point to this container's old address.
         for (other, linking) in self.inner.runtime.all_metadata() {
             if !linking.options_on("bridge", "").links.is_empty() {
                 // The other container may be in the middle of its removal.

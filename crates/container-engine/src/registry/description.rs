@@ -34,9 +34,10 @@ impl Description {
             _ => return Err(invalid("an image index that points to another index is not supported")),
         };
 
-        if top != image {
+        let has_index = top != image;
+        if has_index {
             let is_listed =
-                matches!(top.read(), Ok(Document::Index(all)) if all.iter().any(|one| one.digest == image.digest));
+                matches!(top.read(), Ok(Document::Index(all)) if all.iter().any(|entry| entry.digest == image.digest));
             if !is_listed {
                 return Err(invalid("the index doesn't list it"));
             }

@@ -51,7 +51,7 @@ impl Engine {
         };
 
         match pulled {
-            // The built-in images, and those that a learner has built, are all that an offline lab has.
+            // An offline lab can't reach Docker Hub, so its built-in and locally built images count as up to date.
             Err(failure) if failure.is_unavailable && image.domain == DOCKER_HUB && self.has_image(image) => {
                 progress.status(format!("Status: Image is up to date for {}", image.familiar())).await;
                 Ok(())
@@ -119,7 +119,8 @@ impl Engine {
         let pulled = self.pull(&image, login.clone(), "", &Progress::default()).await;
         if let Err(error) = &pulled {
             tracing::warn!(image = image.familiar(), "failed to pull a task's image: {error}");
-            // A gateway remembers for all of a lab's nodes, and the registries inside a lab have no rate limits.
+            // Recording the failure keeps retries from hitting a rate limit. A lab's node doesn't need to: the gateway
+            // records outside failures, and the registries inside a lab have no rate limits.
             if !matches!(registries.outside, Outside::Gateway(_)) {
                 registries.task_failures.record(&image, login.as_ref(), &error.clone().into(), Instant::now());
             }

@@ -40,8 +40,8 @@ impl Engine {
 
         let repository = self.repository(image, login).await?;
         let push = Push { engine: self, repository, image, progress };
-        for (tag, image) in tagged {
-            push.tag(&tag, &image).await?;
+        for (tag, stored_image) in tagged {
+            push.tag(&tag, &stored_image).await?;
         }
         Ok(())
     }
@@ -149,9 +149,8 @@ impl Push<'_> {
         let mut checked = BTreeSet::new();
         for blob in self.engine.runtime().images().blobs(diff_id) {
             let Some((registry, path)) = blob.repository.split_once('/') else { continue };
-            if checked.insert(blob.digest.clone())
-                && self.repository.has(&blob.digest).await.map_err(refused)?.is_some()
-            {
+            let is_new_digest = checked.insert(blob.digest.clone());
+            if is_new_digest && self.repository.has(&blob.digest).await.map_err(refused)?.is_some() {
                 self.progress.step(&id, "Layer already exists").await;
                 return Ok((blob.digest, blob.size));
             }

@@ -55,19 +55,21 @@ pub(super) fn server(registry: &str, insecure: &[String], plain: Option<bool>, h
     on_host(host, || configure(registry, insecure, plain))?
 }
 
-fn configure(registry: &str, insecure: &[String], plain: Option<bool>) -> Result<Server> {
+fn configure(registry: &str, insecure: &[String], url_is_http: Option<bool>) -> Result<Server> {
     let settings = parse_settings(&read(Path::new(SETTINGS)).unwrap_or_default())?;
     let own_files = list(&Path::new(CERTS_DIR).join(registry));
     let mut roots: Vec<_> = with_extension(&own_files, "crt").filter_map(|path| read(path)).collect();
 
     let is_listed = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
     // If `certs.d` has certificates for this registry, always verify it.
-    let insecure = match plain {
+    let skip_verification = match url_is_http {
         _ if !roots.is_empty() => false,
-        Some(plain) => is_listed && !plain,
+        // Plain HTTP has no verification to skip.
+        Some(true) => false,
+        Some(false) => is_listed,
         None => is_listed || Trust::by_name(registry).plain,
     };
-    let plain = plain.unwrap_or(insecure);
+    let plain = url_is_http.unwrap_or(skip_verification);
 
     match system_roots() {
         Ok(system) => roots.extend(system),
@@ -76,7 +78,7 @@ fn configure(registry: &str, insecure: &[String], plain: Option<bool>) -> Result
     }
 
     let server = Server::new(registry, &Trust { roots, plain }).map_err(failed)?;
-    add_client_certificate(if insecure { server.insecure() } else { server }, &own_files)
+    add_client_certificate(if skip_verification { server.insecure() } else { server }, &own_files)
 }
 
 /// Reads the certificates that the machine trusts.

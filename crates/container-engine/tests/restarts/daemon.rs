@@ -56,10 +56,13 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
         return Ok(());
     }
 
-    let lanes =
-        (0..LANES).map(|lane| tokio::spawn(work(engine.clone(), lane, Random(seed.rotate_left(lane as u32) | 1))));
-    for lane in lanes.collect::<Vec<_>>() {
-        lane.await.unwrap()?;
+    let mut workers = Vec::new();
+    for lane in 0..LANES {
+        let nonzero_seed = seed.rotate_left(lane as u32) | 1;
+        workers.push(tokio::spawn(work(engine.clone(), lane, Random(nonzero_seed))));
+    }
+    for worker in workers {
+        worker.await.unwrap()?;
     }
     Ok(())
 }
@@ -72,9 +75,9 @@ fn print_line(line: &str) {
 /// Performs random actions until the process is killed.
 async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
     loop {
-        let own = engine.list().into_iter().filter(|(one, ..)| one.name.starts_with(&format!("lane{lane}-")));
+        let own = engine.list().into_iter().filter(|(inspect, ..)| inspect.name.starts_with(&format!("lane{lane}-")));
         let own: Vec<(ContainerId, String, Status)> =
-            own.map(|(one, ..)| (one.id, one.name, one.state.status)).collect();
+            own.map(|(inspect, ..)| (inspect.id, inspect.name, inspect.state.status)).collect();
 
         if own.is_empty() || (own.len() < MAX_PER_LANE && random.below(3) == 0) {
             let name = format!("lane{lane}-{}", container_runtime::now_nanos());

@@ -64,7 +64,9 @@ fn killed_daemon_leaves_no_lost_or_partial_containers(seed: u64, kills: u64) {
     let mut model = Model::default();
 
     for _ in 0..kills {
-        let (mut child, lines) = start(dir.path(), 1 + random.below(u64::MAX - 1));
+        // A seed of 0 would tell the daemon to remove all containers.
+        let nonzero_seed = 1 + random.below(u64::MAX - 1);
+        let (mut child, lines) = start(dir.path(), nonzero_seed);
         let mut lines = lines.lines().map_while(Result::ok);
         model.found(lines.by_ref().take_while(|line| line != "ready"));
 

@@ -100,6 +100,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
         let limits = merge_limits(&change, &old_limits);
         let total = total.or(memory_and_swap(&old_limits, &old_settings));
+        // The container's settings store only the swap part of the total.
         let swap_bytes = match (limits.memory, total) {
             (_, None) => None,
             (_, Some(..0)) => Some(-1),

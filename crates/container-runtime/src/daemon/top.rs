@@ -146,22 +146,27 @@ fn read(pid: i32) -> Option<Process> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let open = stat.find('(')?;
     let close = stat.rfind(')')?;
-    let fields: Vec<&str> = stat.get(close + 2..)?.split(' ').collect();
+    let fields: Vec<&str> = stat.get(close + ") ".len()..)?.split(' ').collect();
     let number = |i: usize| fields.get(i).and_then(|s| s.parse::<u64>().ok());
 
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let uid = status.lines().find_map(|l| l.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()?;
+    let uids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+    let uid = uids.split_whitespace().next()?.parse().ok()?;
 
     let raw = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let words: Vec<_> = raw.split(|b| *b == 0).filter(|w| !w.is_empty()).map(String::from_utf8_lossy).collect();
+
+    let user_ticks = number(11)?;
+    let system_ticks = number(12)?;
+    let resident_pages = number(21)?;
     Some(Process {
         pid,
         parent: number(1)? as i32,
         uid,
-        cpu_ticks: number(11)? + number(12)?,
+        cpu_ticks: user_ticks + system_ticks,
         start_ticks: number(19)?,
         command: if words.is_empty() { format!("[{}]", &stat[open + 1..close]) } else { words.join(" ") },
-        resident: number(21)? * crate::memory::page_size() as u64,
+        resident: resident_pages * crate::memory::page_size() as u64,
     })
 }
 

@@ -112,11 +112,11 @@ impl Comparison<'_> {
         for name in names(folder)? {
             let path = path.join(&name);
             let Ok(stat) = fstatat(folder, name.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW) else { continue };
-            let before = self.stat_in_image(&path);
+            let in_image = self.stat_in_image(&path);
 
             let is_whiteout = kind(&stat) == SFlag::S_IFCHR && stat.st_rdev == 0;
             if is_whiteout {
-                if before.is_some() {
+                if in_image.is_some() {
                     content.changed = true;
                     self.changes.push(Change { path, kind: ChangeKind::Deleted });
                 }
@@ -124,7 +124,7 @@ impl Comparison<'_> {
             }
 
             let is_dir = kind(&stat) == SFlag::S_IFDIR;
-            if before.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0) {
+            if in_image.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0) {
                 content.has_mount_point = true;
                 continue;
             }
@@ -132,17 +132,17 @@ impl Comparison<'_> {
             // Add the directory to the list now, so that it comes before its contents. The code below removes that
             // entry if the directory turns out to be unchanged.
             let at = self.changes.len();
-            let changed_as = if before.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
+            let changed_as = if in_image.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
             if !is_dir {
                 content.changed = true;
                 continue;
             }
 
-            let Ok(inner) = enter(folder, &name) else { continue };
-            let inside = self.folder(&inner, &path, depth + 1)?;
-            let changed = match before {
-                Some(before) => inside.changed || differs(&before, &stat) || is_opaque(&inner),
+            let Ok(subfolder) = enter(folder, &name) else { continue };
+            let inside = self.folder(&subfolder, &path, depth + 1)?;
+            let changed = match in_image {
+                Some(original) => inside.changed || differs(&original, &stat) || is_opaque(&subfolder),
                 // A new directory isn't a change if the engine only created it to hold a mount point.
                 None => inside.changed || !inside.has_mount_point,
             };

@@ -104,6 +104,7 @@ fn find(root: &Root, path: &str) -> Result<Found> {
     let folder = root.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
     let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(|error| missing(path, error))?;
 
+    // Hide the files of kernel pseudo-filesystems, such as `/proc`.
     if !confined::has_data(&folder) {
         return Err(missing(path, Errno::ENOENT));
     }

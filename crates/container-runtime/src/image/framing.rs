@@ -292,14 +292,17 @@ mod tests {
     const NAMES: [&str; 8] = ["a", "b", "d", "d/a", "d/e/a", ".wh.a", "d/.wh..wh..opq", "l/a"];
 
     /// Builds an irregular archive, with entries in any order, duplicate names, extension headers and misplaced
-    /// contents.
-    fn tar(entries: &[(usize, usize, usize, usize)], end: usize) -> Vec<u8> {
+    /// contents. An entry is an index into `KINDS`, two into `NAMES` for its name and link target, and a length.
+    fn tar(entries: &[(usize, usize, usize, usize)], trailing_junk: usize) -> Vec<u8> {
+        const TYPE_FLAG_OFFSET: usize = 156;
+        const END_MARKER_LEN: usize = 1024;
+
         let mut tar = Vec::new();
         for (kind, name, target, length) in entries {
             let mut header = tar::Header::new_gnu();
             header.set_path(NAMES[*name]).unwrap();
             header.set_link_name(NAMES[*target]).unwrap();
-            header.as_mut_bytes()[156] = KINDS[*kind];
+            header.as_mut_bytes()[TYPE_FLAG_OFFSET] = KINDS[*kind];
             header.set_mode(0o644);
             header.set_uid(0);
             header.set_gid(0);
@@ -312,8 +315,8 @@ mod tests {
             tar.resize(tar.len().next_multiple_of(512), *name as u8);
         }
 
-        tar.resize(tar.len() + 1024, 0);
-        tar.resize(tar.len() + end, 9);
+        tar.resize(tar.len() + END_MARKER_LEN, 0);
+        tar.resize(tar.len() + trailing_junk, 9);
         tar
     }
 
@@ -358,6 +361,7 @@ mod tests {
         let files = dir.path().join("files");
         let framing = dir.path().join("notes");
         std::fs::create_dir(&files).unwrap();
+        // The layer has one regular file, `a`, of 700 bytes.
         let tar = tar(&[(0, 0, 0, 700)], 0);
         let recorder = Recorder::create(&framing).unwrap();
         layer::unpack(tar.as_slice(), &files, &recorder, Privilege::current(), &Limits::default()).unwrap();

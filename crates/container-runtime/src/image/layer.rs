@@ -526,6 +526,7 @@ mod tests {
         header.set_mode(0o644);
         header.set_size(0);
         let gnu = header.as_gnu_mut().unwrap();
+        // The file is one hole of almost 8 GiB. The numbers are octal.
         gnu.realsize[..11].copy_from_slice(b"77777777777");
         gnu.sparse[0].offset[..11].copy_from_slice(b"77777777777");
         gnu.sparse[0].numbytes[..11].copy_from_slice(b"00000000000");

@@ -115,11 +115,11 @@ fn names_to_remove(
     let (untagged, kept): (Vec<String>, Vec<String>) = tags.iter().cloned().partition(|tag| *tag == name.to_string());
     let in_repository =
         |name: &String, mark: char| name.strip_prefix(&repository).is_some_and(|rest| rest.starts_with(mark));
-    let digests = match kept.iter().any(|tag| in_repository(tag, ':')) {
-        true => BTreeSet::new(),
-        false => digests.iter().filter(|digest| in_repository(digest, '@')).cloned().collect(),
-    };
-    (untagged, digests)
+    let repository_keeps_a_tag = kept.iter().any(|tag| in_repository(tag, ':'));
+    if repository_keeps_a_tag {
+        return (untagged, BTreeSet::new());
+    }
+    (untagged, digests.iter().filter(|digest| in_repository(digest, '@')).cloned().collect())
 }
 
 fn short(id: &str) -> &str {

@@ -146,7 +146,8 @@ pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
     if let Some(nano) = positive(resources.nano_cpus) {
         // The kernel rejects CPU quotas below 1 ms. With cgroup v1, the period doesn't need to be set, because `PERIOD`
         // is the kernel's default.
-        let quota = (nano / (1_000_000_000 / PERIOD)).max(1000);
+        let nano_cpus_per_microsecond = 1_000_000_000 / PERIOD;
+        let quota = (nano / nano_cpus_per_microsecond).max(1000);
         write_limit(
             &dirs,
             "CPUs",

@@ -74,11 +74,12 @@ impl Block<'_> {
     /// Returns the block's lines in the standard `node$ command` form. `below` gets the other lines that follow each command,
     /// by the command's line number.
     pub(super) fn normalize(&self, below: &mut BTreeMap<usize, String>, notes: &mut Vec<Diagnostic>) -> Vec<String> {
-        let before = notes.len();
+        let notes_before = notes.len();
         let commands = self.commands(notes);
+        let nothing_reported = notes.len() == notes_before;
         let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
         if commands.is_empty()
-            && notes.len() == before
+            && nothing_reported
             && let Some(line_index) = self.lines.iter().position(is_filled)
         {
             self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
@@ -135,8 +136,9 @@ impl Block<'_> {
             }
 
             let text = self.clean(&whole, line_index, notes);
-            if is_bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';'])
-            {
+            // In a pipeline, subshell or list, the text before `docker` is shell code and not a prompt.
+            let is_compound = first.contains(['|', '(', ';']);
+            if is_bare && !prompt::is_command(&text) && prompt::hides_command(first) && !is_compound {
                 self.note(
                     notes,
                     line_index,
@@ -270,7 +272,8 @@ impl Block<'_> {
         // lines are used, so that one typo doesn't swallow later commands.
         let mut confirmed_len = 1;
 
-        while let Some(line) = self.lines.get(*next + lines.len() - 1) {
+        let first_index = *next - 1;
+        for line in self.lines.iter().skip(*next) {
             // A line continues the command if it starts with `>`, or if the shell would ask for more.
             let marked = if *line == ">" { Some("") } else { line.strip_prefix("> ") };
             let is_prompt =
@@ -283,7 +286,8 @@ impl Block<'_> {
                 None => line,
             };
 
-            let confirmed = confirmed_len == lines.len() && (marked.is_some() || script.takes_next_line());
+            let all_confirmed_so_far = confirmed_len == lines.len();
+            let confirmed = all_confirmed_so_far && (marked.is_some() || script.takes_next_line());
             script.feed(more);
             lines.push(more);
             if confirmed || !script.is_open() {
@@ -294,11 +298,11 @@ impl Block<'_> {
         if script.in_here_document() || lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty()) {
             let expected =
                 "the rest of the command, such as a closing quote, `done`, `fi`, or the line that ends a here-document";
-            self.note(notes, *next - 1, "this command is incomplete", expected);
+            self.note(notes, first_index, "this command is incomplete", expected);
         }
 
         lines.truncate(confirmed_len);
-        *next += confirmed_len - 1;
+        *next = first_index + confirmed_len;
         lines.join("\n")
     }
 

@@ -157,7 +157,9 @@ impl Sheet {
 
         // Rewrite each block in the standard form, in place, so that line numbers stay the same.
         visit_blocks(path, text, edition, |_, block| {
-            let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
+            let body_index = block.first_line - 1;
+            let fence_index = body_index - 1;
+            let fence = lines.get(fence_index).and_then(|fence| fence.split_once('}'));
             if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
                 let what = "the extra text on this code block's opening line is not run as a command";
                 found.push(Diagnostic::new(
@@ -169,7 +171,7 @@ impl Sheet {
             }
 
             let normalized = block.normalize(&mut below, &mut found);
-            for (line, normal) in lines.iter_mut().skip(block.first_line - 1).zip(normalized) {
+            for (line, normal) in lines.iter_mut().skip(body_index).zip(normalized) {
                 *line = normal;
             }
         });

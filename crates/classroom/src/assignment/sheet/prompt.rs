@@ -100,8 +100,9 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     let command = command.trim();
     if before.is_empty() {
         // A leading `#` could be the root user's prompt, but a line such as `# docker ...` is more often a comment.
-        let prompt = !line.starts_with('#') && is_command(command) || line == "$";
-        return prompt.then_some(Prompt { host: None, command });
+        let is_comment = line.starts_with('#');
+        let is_prompt = (!is_comment && is_command(command)) || line == "$";
+        return is_prompt.then_some(Prompt { host: None, command });
     }
 
     // Take `[user@host:directory]` apart. Everything but the host is optional.
@@ -114,8 +115,9 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     let directory = directory.trim();
 
     let is_path = directory.is_empty() || directory.starts_with(['~', '/']) || before.starts_with('[');
-    let prompt = is_name(&host) && is_path && !directory.contains(' ') && (is_node(&host) || user.is_some());
-    prompt.then_some(Prompt { host: Some(host), command })
+    // A host that isn't a node is only recognized after `user@`.
+    let is_prompt = is_name(&host) && is_path && !directory.contains(' ') && (is_node(&host) || user.is_some());
+    is_prompt.then_some(Prompt { host: Some(host), command })
 }
 
 /// Returns whether a line without a prompt looks like a command rather than output.

@@ -38,7 +38,9 @@ pub fn update(
         let before = old.iter().filter(|answer| answer.step == *id).flat_map(|answer| &answer.commands);
         let before: Vec<Typed> = before.map(Typed::from).collect();
         if let Some(body) = new_body(&blocks, at, &lines, &before, typed) {
-            lines.splice(block.lines.start - 1..=block.lines.end, [fenced(id, &body.join("\n"))]);
+            let opening_fence = block.lines.start - 1;
+            let closing_fence = block.lines.end;
+            lines.splice(opening_fence..=closing_fence, [fenced(id, &body.join("\n"))]);
         }
     }
 
