@@ -113,9 +113,9 @@ pub fn parse_since(text: &str, now: UnixTime) -> Result<UnixTime, TimeError> {
     // Complete a date, or a time that ends with its hour, minute or second.
     if text.contains('-') && text.len() <= 40 {
         let padded = match text.len() {
-            10 => format!("{text}T00:00:00Z"),
-            13 => format!("{text}:00:00Z"),
-            16 => format!("{text}:00Z"),
+            10 => format!("{text}T00:00:00Z"), // 2006-01-02
+            13 => format!("{text}:00:00Z"),    // 2006-01-02T15
+            16 => format!("{text}:00Z"),       // 2006-01-02T15:04
             _ => format!("{text}Z"),
         };
         if let Ok(time) = UnixTime::parse_rfc3339(&padded) {

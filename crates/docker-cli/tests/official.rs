@@ -148,7 +148,8 @@ impl Engine {
             std::thread::sleep(Duration::from_millis(100));
         }
 
-        // Create the swarm, the networks and the image that the comparisons use.
+        // Create the swarm, the networks and the image that the comparisons use. The image holds a few of the
+        // host's programs, and the shared libraries that `ldd` lists for them.
         engine.run_checked(
             "swarm init --advertise-addr 10.79.0.1 --default-addr-pool 10.90.0.0/16 && \
              for net in net-a net-b net-c; do docker network create -d overlay $net || exit 1; done && \
@@ -170,6 +171,7 @@ impl Engine {
         self.run_checked("service create -d --name glob --mode global --no-resolve-image fixture:1 sleep 1000")?;
         self.run_checked("run -d --name c1 -l x=y -p 9000:90 fixture:1 sleep 1000")?;
         self.run_checked("create --name c2 fixture:1 ls")?;
+        // This container exits with 3 on purpose, so the command's status isn't checked.
         self.official("run --name c3 fixture:1 sh -c 'exit 3'")?;
 
         // Wait for the services to settle, so that lists don't change during the comparison.
@@ -178,6 +180,7 @@ impl Engine {
         loop {
             let state = text(&self.official(status_command)?.stdout);
             let bad_has_failed = state.contains("Rejected") || state.contains("Failed");
+            // `web` has two replicas, and `glob` has one task on the only node.
             if bad_has_failed && state.contains("2/2") && state.contains("1/1") {
                 return Ok(());
             }
@@ -244,10 +247,12 @@ impl Engine {
             results.push(text(&self.shell(&script)?.stdout).lines().map(sorted_env).collect::<Vec<_>>().join("\n"));
         }
 
-        if results[0] == results[1] && !results[0].is_empty() {
+        let official = &results[0];
+        let ours = &results[1];
+        if official == ours && !official.is_empty() {
             Ok(String::new())
         } else {
-            Ok(diff_report(&format!("service create {line}"), &results[0], &results[1]))
+            Ok(diff_report(&format!("service create {line}"), official, ours))
         }
     }
 

@@ -222,6 +222,7 @@ mod tests {
         let metadata = r#"{"Endpoints":{"docker":{"Host":"unix:///mine.sock"}}}"#;
         std::fs::write(docker.join(CONTEXT_DIR).join("meta.json"), metadata).unwrap();
 
+        // The arguments are `--host`, `--context` and the environment variables.
         let with = |hosts: &[&str], context: &str, set: &[(&str, &str)]| selected(home.path(), hosts, context, set);
         let host = ("DOCKER_HOST", "tcp://a:1");
         let mine = ("DOCKER_CONTEXT", "mine");

@@ -442,6 +442,7 @@ fn nanos(flag: &str, text: &str) -> Result<i64, InstructionError> {
         rest = &rest[end..];
     }
 
+    // Zero selects the default. Any other duration must be at least one millisecond.
     if sum != 0.0 && sum < 1e6 {
         return Err(InstructionError::DurationTooShort { flag: flag.to_owned() });
     }

@@ -104,8 +104,8 @@ async fn scrape(api: &Api, actions: &HistogramVec) -> Result<String> {
 }
 
 fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
-    let counts = api.engine.count();
-    let count = |state| counts.iter().filter(|other| **other == state).count() as f64;
+    let container_states = api.engine.count();
+    let count = |state| container_states.iter().filter(|other| **other == state).count() as f64;
     let states = [
         ("paused", count(LocalState::Paused)),
         ("running", count(LocalState::Running)),
@@ -195,7 +195,9 @@ fn process(scrape: &Scrape) -> Result<()> {
     // the resident set size in memory pages.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);
+    const FIRST_AFTER_NAME: usize = 3;
+    let field =
+        |number: usize| fields.get(number - FIRST_AFTER_NAME).and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);
 
     // SAFETY: `sysconf` has no preconditions.
     let sysconf = |name| unsafe { nix::libc::sysconf(name) } as f64;

@@ -324,6 +324,7 @@ async fn prune_filters_by_label_and_age() {
     assert_eq!(old.json(), json!([]), "{}", old.body);
     assert_eq!(left().await, 2);
 
+    // A duration of 0 means now, so only the label decides: `two` is removed.
     assert_eq!(prune("containers", json!({"label!": ["a=1"], "until": ["0"]})).await.status, 200);
     assert_eq!(left().await, 1);
     assert!(prune("volumes", json!({"label!": ["a=1"]})).await.status.is_success());

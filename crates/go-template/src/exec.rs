@@ -144,9 +144,9 @@ impl State<'_> {
         for (key, value) in items {
             match pipe.variables.as_slice() {
                 [only] => self.declare(only, Some(value.clone()), pipe.assigns),
-                [first, second] => {
-                    self.declare(first, Some(key), pipe.assigns);
-                    self.declare(second, Some(value.clone()), pipe.assigns);
+                [key_variable, value_variable] => {
+                    self.declare(key_variable, Some(key), pipe.assigns);
+                    self.declare(value_variable, Some(value.clone()), pipe.assigns);
                 }
                 _ => {}
             }
@@ -254,6 +254,7 @@ impl State<'_> {
             return fail(&first.position, wrong_count(name, want, given));
         }
 
+        // A piped value has no position of its own, so its errors point at the function's name.
         let positions = command.args[1..].iter().map(|arg| &arg.position).chain([&first.position]);
         let mut texts = Vec::with_capacity(given);
         for (value, position) in args.iter().chain(&piped).zip(positions) {
@@ -371,7 +372,9 @@ impl State<'_> {
                 if parent.is_some_and(is_user_map) {
                     return Ok(None);
                 }
-                match (zero(name), type_name.filter(|_| depth == 0)) {
+                // The Go type is known only for the first field of a chain.
+                let known_type = if depth == 0 { type_name } else { None };
+                match (zero(name), known_type) {
                     (Some(value), _) => Ok(Some(value)),
                     (None, Some(type_name)) => {
                         fail(&arg.position, ExecError::NoSuchField { name: name.to_owned(), type_name })

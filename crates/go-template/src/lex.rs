@@ -68,11 +68,11 @@ pub fn lex(text: &str) -> Result<Vec<Token>, Error> {
         };
 
         // `{{- ` trims whitespace from the text before it.
-        let mut inside = open + 2;
+        let mut inside = open + "{{".len();
         let rest = &text[inside..];
         if rest.starts_with('-') && rest[1..].starts_with(WHITESPACE) {
             chunk = chunk.trim_end_matches(WHITESPACE);
-            inside += 2;
+            inside += "- ".len();
         }
         push_text(&mut tokens, chunk, at);
 
@@ -121,13 +121,13 @@ fn action(text: &str, mut at: usize, tokens: &mut Vec<Token>) -> Result<Closing,
     loop {
         let rest = &text[at..];
         if depth == 0 && rest.starts_with("}}") {
-            return Ok(Closing { end: at + 2, trims: false });
+            return Ok(Closing { end: at + "}}".len(), trims: false });
         }
 
         let (kind, len) = token(rest).or_else(|reason| fail(text, at, reason))?;
         match kind {
             Kind::Space if depth == 0 && rest[len..].starts_with("-}}") => {
-                return Ok(Closing { end: at + len + 3, trims: true });
+                return Ok(Closing { end: at + len + "-}}".len(), trims: true });
             }
             Kind::LeftParen => depth += 1,
             Kind::RightParen if depth == 0 => return fail(text, at, SyntaxError::UnmatchedParen),
@@ -230,6 +230,7 @@ fn quoted(rest: &str) -> Result<(Kind, usize), SyntaxError> {
     let mut chars = rest[1..].char_indices();
     while let Some((i, c)) = chars.next() {
         match c {
+            // The token is the `i` bytes of content and both quotes.
             '"' => return Ok((Kind::Str(value), i + 2)),
             '\n' => break,
             '\\' => match chars.next() {

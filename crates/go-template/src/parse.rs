@@ -244,6 +244,7 @@ impl Parser<'_> {
         if commands.is_empty() {
             return Err(self.error(SyntaxError::MissingValue { context: context.to_owned() }));
         }
+        // Every later stage receives the piped value as an argument, so it must be a function call.
         if commands[1..].iter().any(|c| !matches!(c.args[0].kind, ArgKind::Function(_))) {
             return Err(self.error(SyntaxError::NotExecutable));
         }
@@ -330,7 +331,7 @@ impl Parser<'_> {
 
         // For a chain of fields such as `.A.B`, Go's error messages report the position of the second field.
         let is_chain = matches!(kind, ArgKind::Dot) && fields.len() > 1;
-        let column = if is_chain { start + 1 + fields[0].len() } else { start };
+        let column = if is_chain { start + ".".len() + fields[0].len() } else { start };
         Ok(Arg { kind, fields, position: self.position(start, column) })
     }
 

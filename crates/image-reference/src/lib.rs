@@ -96,9 +96,12 @@ impl FromStr for ImageReference {
         };
 
         // A colon before the last slash belongs to the registry's port.
-        let name_start = rest.rfind('/').map_or(0, |at| at + 1);
-        let (name, tag) = match rest[name_start..].split_once(':') {
-            Some((last, tag)) => (&rest[..name_start + last.len()], Some(parse_tag(tag)?)),
+        let last_part_start = rest.rfind('/').map_or(0, |slash| slash + 1);
+        let (name, tag) = match rest[last_part_start..].split_once(':') {
+            Some((last_part, tag)) => {
+                let name_end = last_part_start + last_part.len();
+                (&rest[..name_end], Some(parse_tag(tag)?))
+            }
             None => (rest, None),
         };
 

@@ -87,23 +87,27 @@ impl Export {
     fn file(&mut self, kind: Kind, reference: &Value) -> WantedMount {
         let source = text(reference, "source");
         let object_name = self.names.get(kind, source);
-        let is_config = kind == Kind::Config;
 
         let target = match text(reference, "target") {
             "" => source,
             target => target,
         };
-        let folder = if is_config { "/" } else { "/run/secrets/" };
-        let target = if target.starts_with('/') { target.to_owned() } else { format!("{folder}{target}") };
-        let key = if is_config { source } else { &object_name };
-        // Mount only the file, because mounting a directory would hide the image's other files in that directory.
-        let mount = json!({ "mountPath": target, "subPath": key, "readOnly": true });
+        let mount_in = |folder: &str, key: &str| {
+            let path = if target.starts_with('/') { target.to_owned() } else { format!("{folder}{target}") };
+            // Mount only the file, because mounting a directory would hide the image's other files in that directory.
+            json!({ "mountPath": path, "subPath": key, "readOnly": true })
+        };
+        let mode = reference["mode"].as_u64().map(|mode| mode & 0o777);
 
-        let mut volume = if is_config { json!({ "name": object_name }) } else { json!({ "secretName": object_name }) };
-        set(&mut volume, "defaultMode", reference["mode"].as_u64().map(|mode| mode & 0o777).into());
-        if is_config {
+        if kind == Kind::Config {
+            let mount = mount_in("/", source);
+            let mut volume = json!({ "name": object_name });
+            set(&mut volume, "defaultMode", mode.into());
             WantedMount { volume: format!("config-{object_name}"), source: json!({ "configMap": volume }), mount }
         } else {
+            let mount = mount_in("/run/secrets/", &object_name);
+            let mut volume = json!({ "secretName": object_name });
+            set(&mut volume, "defaultMode", mode.into());
             WantedMount { volume: format!("secret-{object_name}"), source: json!({ "secret": volume }), mount }
         }
     }

@@ -51,7 +51,8 @@ impl Export {
         for (key, value) in variables.as_object().into_iter().flatten() {
             // A variable without a value isn't set.
             let Some(value) = value.as_str() else { continue };
-            if key.is_empty() || !key.bytes().all(|byte| (b' '..=b'~').contains(&byte) && byte != b'=') {
+            let is_allowed = |byte: u8| (b' '..=b'~').contains(&byte) && byte != b'=';
+            if key.is_empty() || !key.bytes().all(is_allowed) {
                 self.note(name, &format!("the variable {key} was not converted; its name isn't printable ASCII"));
                 continue;
             }
@@ -188,6 +189,7 @@ impl Export {
         for constraint in strings(placement, "constraints") {
             let Some(Constraint { key, is_equal, value }) = Constraint::parse(&constraint) else { continue };
             if key == "node.role" {
+                // Both `node.role==manager` and `node.role!=worker` select the managers.
                 let wants_managers = (value == "manager") == is_equal;
                 if wants_managers {
                     pod["tolerations"] =

@@ -115,6 +115,7 @@ fn every_setting_is_converted_or_named() {
     let container = &template["spec"]["containers"][0];
 
     assert_eq!(template["metadata"]["annotations"], json!({ "tier": "front" }));
+    // Every `$` is doubled, because Kubernetes would expand `$(NAME)`.
     assert_eq!(container["args"][2], "echo $$(date) $$$$");
     assert_eq!(container["securityContext"]["capabilities"]["add"], json!(["NET_ADMIN"]));
     let servers = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
@@ -122,6 +123,7 @@ fn every_setting_is_converted_or_named() {
     assert_eq!(pod["hostAliases"][0], json!({ "ip": "10.0.0.9", "hostnames": ["db.example.com"] }));
     assert_eq!(pod["hostname"], Value::Null);
 
+    // Mounts of the same claim share a volume. Any other volume whose name is taken gets a suffix such as `-2`.
     let mounts: Vec<String> =
         list(container, "volumeMounts").map(|mount| format!("{} {}", mount["name"], mount["mountPath"])).collect();
     assert_eq!(

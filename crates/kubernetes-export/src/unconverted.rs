@@ -61,13 +61,14 @@ fn left_out(value: &Value, patterns: &[&[&str]]) -> Vec<String> {
     let mut paths = Vec::new();
     for (name, child) in children.into_iter().filter(|(_, child)| !child.is_null() && **child != false) {
         // Follow the patterns that start with this name. One that ends here covers the whole child.
-        let matching = patterns.iter().filter_map(|pattern| pattern.split_first());
-        let rest: Vec<&[&str]> =
-            matching.filter(|(first, _)| ["*", &name].contains(first)).map(|(_, rest)| rest).collect();
-        if rest.is_empty() {
+        let split = patterns.iter().filter_map(|pattern| pattern.split_first());
+        let tails: Vec<&[&str]> =
+            split.filter(|(first, _)| ["*", &name].contains(first)).map(|(_, tail)| tail).collect();
+        let is_covered = tails.iter().any(|tail| tail.is_empty());
+        if tails.is_empty() {
             paths.push(name);
-        } else if rest.iter().all(|rest| !rest.is_empty()) {
-            paths.extend(left_out(child, &rest).iter().map(|path| format!("{name}.{path}")));
+        } else if !is_covered {
+            paths.extend(left_out(child, &tails).iter().map(|path| format!("{name}.{path}")));
         }
     }
     paths

@@ -58,6 +58,7 @@ fn run_kubectl(home: &Path, port: u16, arguments: &str, input: &str) -> Output {
 fn the_api_server_accepts_the_manifests() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
+    // Find three free ports. The listeners close again as soon as their ports are known.
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [client, peer, port] = listeners.map(|listener| listener.local_addr().unwrap().port());
     assert!(command("openssl genrsa -out key.pem 2048", home).output().unwrap().status.success());
@@ -94,6 +95,7 @@ fn the_api_server_accepts_the_manifests() {
 
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let everything = kubernetes_export::export(&[root.join("tests/everything.yml")]).unwrap();
+    // Check that the server validates at all: a pod's hostname can't contain a dot.
     assert!(!create(&everything.replace("hostname: back", "hostname: a.b")).status.success(), "nothing is validated");
 
     // Some of the labs' files are meant to be wrong, or to be merged with others.

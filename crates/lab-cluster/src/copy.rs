@@ -137,6 +137,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         [verb, path, name] if verb == "receive" => {
             let mut input = io::stdin().lock();
             let received = receive(&mut input, path.as_ref(), name);
+            // Read the rest of the stream, so that the sender doesn't fail with a broken pipe.
             (path, received.and_then(|()| io::copy(&mut input, &mut io::sink()).map(drop)))
         }
         [verb, path, suffix] if verb == "merge" && !suffix.is_empty() => {
@@ -213,6 +214,7 @@ mod tests {
         add("link/through", tar::EntryType::Regular, Path::new(""));
 
         assert!(receive(&archive.into_inner().unwrap()[..], dir.path(), "copy".as_ref()).is_err());
+        // Only `copy` was created, and the program in it has lost its setuid bit.
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
         assert_eq!(dir.path().join("copy/program").metadata().unwrap().permissions().mode() & 0o7777, 0o755);
     }

@@ -185,9 +185,9 @@ impl Shim {
 
             // Exec output must not be lost, so stop reading while the client lags. The full pipe then blocks the
             // process.
-            let room = self.conns.get(id).is_none_or(|conn| conn.backlog() < BACKLOG);
+            let client_has_room = self.conns.get(id).is_none_or(|conn| conn.backlog() < BACKLOG);
             for stream in [Stream::Stdout, Stream::Stderr] {
-                if room && let Some(fd) = exec.process.fd(stream) {
+                if client_has_room && let Some(fd) = exec.process.fd(stream) {
                     set.add(Token::Exec(*id, stream), fd, PollFlags::POLLIN);
                 }
             }
@@ -350,6 +350,7 @@ impl Shim {
                 (Role::Attach { stdout: true, .. }, Stream::Stdout)
                 | (Role::Attach { stderr: true, .. }, Stream::Stderr) => {
                     conn.send(frame_kind(stream), output);
+                    // Disconnect a client that lags too far, so that it never blocks the container.
                     conn.dead |= conn.backlog() > 4 * BACKLOG;
                 }
                 // Don't queue a second notification. After each one, the client reads up to the end of the log.
@@ -369,6 +370,7 @@ impl Shim {
         let at = durable::now_nanos();
         let _ = self.log.flush(at);
         let group = self.plan.cgroup.as_deref();
+        // 137 is 128 + SIGKILL, the signal that the OOM killer sends.
         let oom = code == 137 && group.is_some_and(cgroup::oom_killed);
         let exit = ExitState { code, oom, at, error: None };
         if let Err(e) = durable::write(&self.dir.join(Paths::EXIT), &exit) {
@@ -384,6 +386,7 @@ impl Shim {
             if matches!(conn.role, Role::Watch | Role::Attach { .. }) {
                 conn.send_json(&Reply::Notice(Notice::Exited { code, oom, at }));
             }
+            // The client of an exec stays connected until it has the exit code of its own process.
             conn.finish |= !matches!(conn.role, Role::Exec(_));
         }
         self.init.out = None;
@@ -411,7 +414,7 @@ impl Shim {
         };
         let target = match role {
             Role::Attach { stdin: true, .. } => Some(&mut self.init),
-            Role::Exec(n) => self.execs.get_mut(&n).map(|e| &mut e.process),
+            Role::Exec(exec_id) => self.execs.get_mut(&exec_id).map(|exec| &mut exec.process),
             _ => None,
         };
 
@@ -477,15 +480,15 @@ impl Shim {
             },
 
             // Requests on the stream of an exec process. They get no reply.
-            (Role::Exec(key), Request::Signal { signal }) => {
-                if let Some(exec) = self.execs.get(&key)
+            (Role::Exec(exec_id), Request::Signal { signal }) => {
+                if let Some(exec) = self.execs.get(&exec_id)
                     && exec.process.pid > 0
                 {
                     let _ = send_signal(exec.process.pid, signal);
                 }
             }
-            (Role::Exec(key), Request::Resize { height, width }) => {
-                if let Some(exec) = self.execs.get_mut(&key) {
+            (Role::Exec(exec_id), Request::Resize { height, width }) => {
+                if let Some(exec) = self.execs.get_mut(&exec_id) {
                     exec.spec.size = Some((height, width));
                     exec.process.resize(height, width);
                 }
@@ -525,7 +528,7 @@ impl Shim {
         Ok(())
     }
 
-    fn exec(&mut self, key: u64, exec: ExecSpec) -> Result<()> {
+    fn exec(&mut self, id: u64, exec: ExecSpec) -> Result<()> {
         if self.run.started_at.is_none() || self.ended.is_some() {
             return Err(Error::conflict("the container is not running"));
         }
@@ -543,13 +546,13 @@ impl Shim {
         let program = Program::for_exec(&self.plan, &exec, user)?;
         let (process, theirs) = super::streams(exec.tty, exec.stdin)?;
         let starting = Some(launch::exec(&self.plan, self.init.pid, &program, theirs)?);
-        self.execs.insert(key, Exec { spec: exec, process, starting });
+        self.execs.insert(id, Exec { spec: exec, process, starting });
         Ok(())
     }
 
     /// Handles a message from an exec process that is starting, and replies to its client once the outcome is known.
-    fn exec_starting(&mut self, key: u64) {
-        let Some(exec) = self.execs.get_mut(&key) else { return };
+    fn exec_starting(&mut self, id: u64) {
+        let Some(exec) = self.execs.get_mut(&id) else { return };
         let Some(child_link) = &exec.starting else { return };
 
         // The process first reports that it is ready. Then its socket closes when `exec` succeeds.
@@ -572,14 +575,14 @@ impl Shim {
         let reply = match outcome {
             Ok(pid) => Reply::Ok { pid },
             Err(error) => {
-                self.execs.remove(&key);
-                if let Some(conn) = self.conns.get_mut(&key) {
+                self.execs.remove(&id);
+                if let Some(conn) = self.conns.get_mut(&id) {
                     conn.finish = true;
                 }
                 Reply::Error(error)
             }
         };
-        self.send_reply(key, reply);
+        self.send_reply(id, reply);
         // Reap any children that were skipped while this exec was starting.
         self.reap();
     }

@@ -76,37 +76,38 @@ fn enter_new_root() {
     let state = std::env::var_os("RUNTIME_TEST_STATE").map(std::path::PathBuf::from).unwrap();
     let exe = fs::File::open(std::env::current_exe().unwrap()).unwrap();
     let state_fd = fs::File::open(&state).unwrap();
-    let new = Path::new("/tmp");
+    let new_root = Path::new("/tmp");
     let old_fd = fs::File::open("/").unwrap();
 
-    tmpfs(new);
+    tmpfs(new_root);
     for name in ["usr", "etc", "proc", "sys", "dev", "tmp", "run", "state", "var"] {
-        fs::create_dir(new.join(name)).unwrap();
+        fs::create_dir(new_root.join(name)).unwrap();
     }
     for name in ["usr", "etc", "dev"] {
-        bind(&Path::new("/").join(name), &new.join(name));
+        bind(&Path::new("/").join(name), &new_root.join(name));
     }
     for name in ["bin", "sbin", "lib", "lib64"] {
         match fs::read_link(Path::new("/").join(name)) {
-            Ok(target) => std::os::unix::fs::symlink(target, new.join(name)).unwrap(),
+            Ok(target) => std::os::unix::fs::symlink(target, new_root.join(name)).unwrap(),
             Err(_) if Path::new("/").join(name).is_dir() => {
-                fs::create_dir(new.join(name)).unwrap();
-                bind(&Path::new("/").join(name), &new.join(name));
+                fs::create_dir(new_root.join(name)).unwrap();
+                bind(&Path::new("/").join(name), &new_root.join(name));
             }
             Err(_) => {}
         }
     }
 
-    fs::write(new.join("swarmlab-test"), "").unwrap();
+    fs::write(new_root.join("swarmlab-test"), "").unwrap();
     let fd = |f: &fs::File| std::path::PathBuf::from(format!("/proc/self/fd/{}", f.as_raw_fd()));
-    bind(&fd(&exe), &new.join("swarmlab-test"));
-    bind(&fd(&state_fd), &new.join("state"));
-    mount(Some("proc"), &new.join("proc"), Some("proc"), MsFlags::empty(), none).unwrap();
-    mount(Some("sysfs"), &new.join("sys"), Some("sysfs"), MsFlags::empty(), none).unwrap();
-    tmpfs(&new.join("sys/fs/cgroup"));
+    bind(&fd(&exe), &new_root.join("swarmlab-test"));
+    bind(&fd(&state_fd), &new_root.join("state"));
+    mount(Some("proc"), &new_root.join("proc"), Some("proc"), MsFlags::empty(), none).unwrap();
+    mount(Some("sysfs"), &new_root.join("sys"), Some("sysfs"), MsFlags::empty(), none).unwrap();
+    tmpfs(&new_root.join("sys/fs/cgroup"));
 
     drop((exe, state_fd, old_fd));
-    std::env::set_current_dir(new).unwrap();
+    std::env::set_current_dir(new_root).unwrap();
+    // This stacks the old root on top of the new one, so unmounting `.` detaches the old root.
     pivot_root(".", ".").unwrap();
     umount2(".", MntFlags::MNT_DETACH).unwrap();
     std::env::set_current_dir("/").unwrap();

@@ -111,8 +111,11 @@ pub fn run(args: Vec<String>) -> ExitCode {
     let inside = has("rootless-inside");
     if has("--list") {
         // `cargo nextest` lists ignored tests separately, and runs each test in its own process.
-        for (name, _) in crate::cases::ALL.iter().filter(|(name, _)| has("--ignored") == (*name == "measure")) {
-            println!("{name}: test");
+        for (name, _) in crate::cases::ALL.iter() {
+            let is_ignored = *name == "measure";
+            if is_ignored == has("--ignored") {
+                println!("{name}: test");
+            }
         }
         return ExitCode::SUCCESS;
     }
@@ -123,14 +126,16 @@ pub fn run(args: Vec<String>) -> ExitCode {
     let root = test_skip::Capability::Root.probe();
     // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
     let state = tempfile::tempdir().unwrap();
-    let rootless = (!inside).then(|| {
+    let rootless = if inside {
+        None
+    } else {
         let again: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
-        crate::sandbox::rootless(&again, state.path())
-    });
-    let passed = if root || inside { run_cases(&args, inside) } else { Vec::new() };
-    let failed = passed.iter().filter(|passed| !**passed).count();
+        Some(crate::sandbox::rootless(&again, state.path()))
+    };
+    let results = if root || inside { run_cases(&args, inside) } else { Vec::new() };
+    let failed = results.iter().filter(|passed| !**passed).count();
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
-    println!("\ntest result: {verdict}. {} passed; {failed} failed\n", passed.len() - failed);
+    println!("\ntest result: {verdict}. {} passed; {failed} failed\n", results.len() - failed);
 
     let mut code = i32::from(failed > 0);
     if let Some(rootless) = rootless {

@@ -40,8 +40,9 @@ pub fn group(command: &Command, path: &str) -> String {
     let usage = if is_root { "docker [OPTIONS] COMMAND".to_owned() } else { format!("{path} COMMAND") };
     let mut out = format!("Usage:  {usage}\n\n{}\n", command.about);
 
+    // Only the root page is divided into sections. A group lists all its commands under one heading.
     let sections: &[&str] =
-        if is_root { &["Common Commands", "Management Commands", "Swarm Commands", "Commands"] } else { &[""] };
+        if is_root { &["Common Commands", "Management Commands", "Swarm Commands", "Commands"] } else { &["Commands"] };
     for section in sections {
         let mut listed: Vec<&Command> = command.commands.iter().filter(|c| !is_root || c.section == *section).collect();
         if *section != "Common Commands" {
@@ -52,7 +53,7 @@ pub fn group(command: &Command, path: &str) -> String {
         }
 
         let width = command.commands.iter().map(|c| c.name.len()).max().unwrap_or(0).max(11);
-        out.push_str(&format!("\n{}:\n", if section.is_empty() { "Commands" } else { section }));
+        out.push_str(&format!("\n{section}:\n"));
         for c in listed {
             out.push_str(&format!("  {:width$} {}\n", c.name, c.about));
         }

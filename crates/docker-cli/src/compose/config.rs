@@ -134,22 +134,22 @@ pub fn read_named(
     env: &LoadOptions<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
-    let mut all: Option<File> = None;
+    let mut merged: Option<File> = None;
     for (name, text) in files {
         let in_file = |error: ComposeError| error.in_file(name, files.len() == 1);
         let file = load_file(text, env, open).map_err(in_file)?;
-        match &mut all {
-            None => all = Some(file),
-            Some(all) if all.version == file.version => all.merge(file),
-            Some(all) => {
+        match &mut merged {
+            None => merged = Some(file),
+            Some(merged) if merged.version == file.version => merged.merge(file),
+            Some(merged) => {
                 return Err(in_file(ComposeError::VersionMismatch {
-                    first: all.version.clone(),
+                    first: merged.version.clone(),
                     second: file.version,
                 }));
             }
         }
     }
-    all.ok_or_else(|| "no files specified".to_owned().into())
+    merged.ok_or_else(|| "no files specified".to_owned().into())
 }
 
 /// Returns the file's format version. As in Docker, `"3"` means the latest.
@@ -186,7 +186,8 @@ fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, 
     for service in file.services.values_mut() {
         merge_environment(service, env, open)?;
         // Docker 28 and 29 validate this field, and then lose it.
-        if service.as_object_mut().and_then(|fields| fields.shift_remove("oom_score_adj")).is_some() {
+        let removed = service.as_object_mut().and_then(|fields| fields.shift_remove("oom_score_adj"));
+        if removed.is_some() {
             (env.warn)("ignoring oom_score_adj, as Docker does in a stack file");
         }
     }
@@ -287,6 +288,7 @@ fn or_inherited(name: &str, value: Value, env: &LoadOptions<'_>) -> Value {
 /// Validates a Compose object, such as a network or volume, that is marked `external`. If the definition has no `name`
 /// field, the name defaults to the YAML key under which the object is defined.
 fn resolve_external(definition: &mut Value, name: &str, what: &'static str) -> Result<(), ComposeError> {
+    // `external: {name: NAME}` is the older form of `external: true` with `name: NAME`.
     if !definition["external"].is_object() && !is_external(definition) {
         return Ok(());
     }

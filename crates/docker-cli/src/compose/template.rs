@@ -26,15 +26,16 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
             continue;
         }
 
-        let braced = rest.strip_prefix('{');
-        let inner = braced.unwrap_or(rest);
-        let length = substitution(inner);
-        let closed = braced.is_none() || inner[length..].starts_with('}');
-        if length == 0 || !closed {
+        let (inner, closing) = match rest.strip_prefix('{') {
+            Some(inner) => (inner, "}"),
+            None => (rest, ""),
+        };
+        let (expression, after) = inner.split_at(substitution(inner));
+        if expression.is_empty() || !after.starts_with(closing) {
             return Err(TemplateError::Malformed { text: text.to_owned() });
         }
-        out.push_str(&value(&inner[..length], variable)?);
-        rest = &inner[length + usize::from(braced.is_some())..];
+        out.push_str(&value(expression, variable)?);
+        rest = &after[closing.len()..];
     }
 
     out.push_str(rest);

@@ -21,6 +21,7 @@ pub fn long_form(text: &str) -> Result<Value, VolumeError> {
         return Err(VolumeError::Empty);
     }
 
+    // One or two bytes are too short for `SOURCE:TARGET`, so they are the target even if one is a colon.
     let parts = if text.len() <= 2 { vec![text] } else { split(text) };
     if parts.iter().any(|part| part.is_empty()) {
         return Err(VolumeError::EmptySection { text: text.to_owned() });
@@ -43,7 +44,11 @@ pub fn long_form(text: &str) -> Result<Value, VolumeError> {
     for option in options.split(',') {
         match option {
             "ro" => volume["read_only"] = true.into(),
-            "rw" => drop(volume.as_object_mut().map(|volume| volume.shift_remove("read_only"))),
+            "rw" => {
+                if let Some(fields) = volume.as_object_mut() {
+                    fields.shift_remove("read_only");
+                }
+            }
             "nocopy" => volume["volume"] = json!({ "nocopy": true }),
             option if PROPAGATIONS.contains(&option) => volume["bind"] = json!({ "propagation": option }),
             // Docker ignores unknown options.

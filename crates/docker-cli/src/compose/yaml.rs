@@ -136,6 +136,7 @@ impl<'a> Document<'a> {
 
         let (value, anchor) = match self.next()? {
             Some(Event::Scalar { value, style, anchor_id, tag, .. }) => {
+                // Every 64 bytes of text count as one more value towards `MAX_SIZE`.
                 self.grow(value.len() / 64, depth)?;
                 is_merge = value == "<<" && matches!(style, ScalarStyle::Plain { .. });
                 let scalar = scalar(&value, style, tag.as_deref());
@@ -192,15 +193,15 @@ impl<'a> Document<'a> {
     /// Reads the entries of a mapping, including those merged in with `<<`, and raises `height` above that of each.
     fn mapping(&mut self, depth: usize, height: &mut usize) -> Result<Map<String, Value>, YamlError> {
         let mut map = Map::new();
-        let mut lines = BTreeMap::new();
-        let mut merged = Vec::new();
+        let mut line_of_key = BTreeMap::new();
+        let mut merge_sources = Vec::new();
         while let Some(key) = self.node(depth)? {
             let line = self.line;
             let name = match key.value {
                 Value::String(name) if !name.starts_with(TIMESTAMP) => name,
                 _ => return Err(YamlError::NonStringKey { line }),
             };
-            if let Some(first) = lines.insert(name.clone(), line) {
+            if let Some(first) = line_of_key.insert(name.clone(), line) {
                 return Err(YamlError::DuplicateKey { line, name, first });
             }
 
@@ -208,13 +209,13 @@ impl<'a> Document<'a> {
             *height = (*height).max(node.height + 1);
             match (key.is_merge, node.value) {
                 (false, value) => drop(map.insert(name, value)),
-                (true, Value::Array(sources)) => merged = sources,
-                (true, source) => merged = vec![source],
+                (true, Value::Array(sources)) => merge_sources = sources,
+                (true, source) => merge_sources = vec![source],
             }
         }
 
         // The mapping's own keys win, and then those of the earliest source.
-        for source in merged {
+        for source in merge_sources {
             let Value::Object(source) = source else {
                 return Err(YamlError::MergeSource);
             };
@@ -308,6 +309,7 @@ fn timestamp(text: &str) -> Option<String> {
     // A time after `T` needs a zone, and one after a space can't have one.
     let zone = match (text.contains(['T', 't']), zone) {
         (false, "") | (true, "Z") => "+0000 UTC".to_owned(),
+        // An offset such as `+02:00` has no zone name, so Go prints it twice: `+0200 +0200`.
         (true, zone) if zone.len() == 6 && zone.find(':') == Some(3) => format!("{0} {0}", zone.replace(':', "")),
         _ => return None,
     };

@@ -73,6 +73,7 @@ impl<'a> Reader<'a> {
             field.push_str(self.take_until(&['"', '\n']));
             if self.skip("\n") {
                 field.push('\n');
+                // A newline at the very end doesn't start another line in error positions.
                 if !self.rest.is_empty() {
                     self.line += 1;
                     self.from_line_start = self.rest;

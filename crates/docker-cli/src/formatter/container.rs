@@ -70,15 +70,16 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
         })
         .map(|name| if trunc { ellipsis(name, 15) } else { name.to_owned() })
         .collect();
-    let local = array(container, "Mounts").iter().filter(|mount| text(mount, "Driver") == "local").count();
+    let local_volumes = array(container, "Mounts").iter().filter(|mount| text(mount, "Driver") == "local").count();
 
     let networks: Vec<&str> = at(container, "NetworkSettings.Networks")
         .and_then(Value::as_object)
         .map_or(Vec::new(), |map| map.keys().map(String::as_str).collect());
-    let size = |key: &str| human_size(int(container, key) as f64, 3);
-    let size = match int(container, "SizeRootFs") {
-        total if total > 0 => format!("{} (virtual {})", size("SizeRw"), size("SizeRootFs")),
-        _ => size("SizeRw"),
+    let shown_size = |key: &str| human_size(int(container, key) as f64, 3);
+    let size = if int(container, "SizeRootFs") > 0 {
+        format!("{} (virtual {})", shown_size("SizeRw"), shown_size("SizeRootFs"))
+    } else {
+        shown_size("SizeRw")
     };
 
     row([
@@ -95,7 +96,7 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
         ("Labels", json!(labels(at(container, "Labels"), true))),
         (LABEL_METHOD, at(container, "Labels").cloned().unwrap_or_default()),
         ("Mounts", json!(mounts.join(","))),
-        ("LocalVolumes", json!(local.to_string())),
+        ("LocalVolumes", json!(local_volumes.to_string())),
         ("Networks", json!(networks.join(","))),
         ("Platform", Value::Null),
     ])
@@ -129,14 +130,14 @@ pub fn ports(ports: &[Value]) -> String {
     // There is one open range for each address and protocol. A gap in the ports closes it.
     let mut open: Vec<PortRange> = Vec::new();
     let mut done = Vec::new();
-    let mut mapped = Vec::new();
+    let mut renumbered = Vec::new();
     for port in sorted {
         let ip = text(port, "IP");
         let private = int(port, "PrivatePort");
         let public = int(port, "PublicPort");
         let protocol = text(port, "Type");
         if !ip.is_empty() && public != private {
-            mapped.push(format!("{}->{private}/{protocol}", host_and_port(ip, &public.to_string())));
+            renumbered.push(format!("{}->{private}/{protocol}", host_and_port(ip, &public.to_string())));
             continue;
         }
 
@@ -152,7 +153,7 @@ pub fn ports(ports: &[Value]) -> String {
     }
 
     done.extend(open.iter().map(PortRange::show));
-    done.extend(mapped);
+    done.extend(renumbered);
     done.join(", ")
 }
 

@@ -206,6 +206,7 @@ mod tests {
         assert_eq!(
             lines,
             [
+                // Of the 1000 bytes, only the 600 - 100 that are unique to the used image count as in use.
                 "Images 2 1 1kB 500B (50%)",
                 "Containers 2 1 40B 30B (75%)",
                 "Local Volumes 1 0 5B 5B (100%)",

@@ -44,8 +44,8 @@ pub const LIST_WITH_DIGESTS: Kind = Kind {
 };
 
 /// Returns the list rows for an image: one row per tag, plus rows for repositories in which the image has a digest but
-/// no tag. If `digests` is set, each tag's row is repeated for each digest.
-pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Vec<Value> {
+/// no tag. If `show_digests` is set, each tag's row is repeated for each digest.
+pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, show_digests: bool) -> Vec<Value> {
     let tagged = references(image, "RepoTags");
     let digested = references(image, "RepoDigests");
     let none = || "<none>".to_owned();
@@ -54,7 +54,7 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Ve
     let mut names: Vec<(String, String, String)> = Vec::new();
     for reference in &tagged {
         let repo_digests: Vec<&ImageReference> =
-            digested.iter().filter(|d| digests && d.familiar_name() == reference.familiar_name()).collect();
+            digested.iter().filter(|d| show_digests && d.familiar_name() == reference.familiar_name()).collect();
         let tag = reference.tag.clone().unwrap_or_else(none);
         if repo_digests.is_empty() {
             names.push((reference.familiar_name(), tag.clone(), none()));
@@ -66,7 +66,7 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Ve
 
     for reference in &digested {
         if !tagged.iter().any(|t| t.familiar_name() == reference.familiar_name()) {
-            let digest = if digests { reference.digest.clone().unwrap_or_else(none) } else { String::new() };
+            let digest = if show_digests { reference.digest.clone().unwrap_or_else(none) } else { String::new() };
             names.push((reference.familiar_name(), none(), digest));
         }
     }
@@ -133,10 +133,12 @@ pub fn history_row(layer: &Value, now: UnixTime, trunc: bool, human: bool) -> Va
 
     let id = text(layer, "Id");
     let created = UnixTime::new(int(layer, "Created"), 0);
-    let since = match (human, created.seconds <= EPOCH) {
-        (false, _) => created.to_string(),
-        (true, true) => "N/A".into(),
-        (true, false) => format!("{} ago", human_duration(now.as_nanos() - created.as_nanos())),
+    let since = if !human {
+        created.to_string()
+    } else if created.seconds <= EPOCH {
+        "N/A".into()
+    } else {
+        format!("{} ago", human_duration(now.as_nanos() - created.as_nanos()))
     };
     let by = text(layer, "CreatedBy").replace('\t', " ");
     let size = int(layer, "Size");

@@ -25,7 +25,7 @@ pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<S
     let format = match format {
         "" | "table" if quiet => "{{.ID}}",
         "" | "table" => &default,
-        "raw" if quiet => kind.raw.map_or(format, |(quiet, _)| quiet),
+        "raw" if quiet => kind.raw.map_or(format, |(brief, _)| brief),
         "raw" => kind.raw.map_or(format, |(_, full)| full),
         other => other,
     };

@@ -216,6 +216,7 @@ fn write_resources(out: &mut Page, task: &Value) {
         }
     }
 
+    // This line belongs to the limits, which the loop printed last.
     if int(resources, "Limits.Pids") > 0 {
         out.line(format_args!("  PIDs:\t\t{}", int(resources, "Limits.Pids")));
     }

@@ -116,6 +116,7 @@ impl<W: Write> Packer<W> {
         if choice == Choice::Packed {
             self.add_entry(path, name, &metadata).map_err(failed)?;
         }
+        // A directory that is neither packed nor left out is still searched for files to pack.
         if choice == Choice::LeftOut || !metadata.is_dir() {
             return Ok(());
         }
@@ -233,6 +234,7 @@ impl Unpacker<'_> {
         let kind = entry.header().entry_type();
         match kind {
             tar::EntryType::Directory => {
+                // `at.is_dir()` follows symlinks, so a symlink to a directory is accepted too.
                 if existing.is_some_and(|existing| !existing.is_dir()) && !at.is_dir() {
                     return Err(ArchiveError::NotADirectory { at, folder: self.folder.to_owned() });
                 }

@@ -51,8 +51,12 @@ impl Job {
                 let id = if self.global { (*node).to_owned() } else { format!("{}/{}", slot + 1, self.total) };
                 out.extend(task_message(id, task, STEPS, false));
             }
-            running += u64::from(observed(task) < rank("complete"));
-            complete += u64::from(text(task, "Status.State") == "complete");
+            if observed(task) < rank("complete") {
+                running += 1;
+            }
+            if text(task, "Status.State") == "complete" {
+                complete += 1;
+            }
         }
 
         self.overall(running, complete, &mut out);

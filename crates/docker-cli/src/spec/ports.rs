@@ -117,9 +117,12 @@ pub(crate) fn parse_bindings(text: &str) -> Result<Vec<PortBinding>, PortError> 
         "" => None,
         host => Some(range(host).map_err(|_| PortError::HostPort { host: host.to_owned() })?),
     };
+    let is_single_port = start == end;
+
+    // A range of container ports needs a range of host ports of the same length.
     if let Some((host_start, host_end)) = host_range
         && host_end - host_start != end - start
-        && start != end
+        && !is_single_port
     {
         return Err(PortError::UnequalRanges { container: container.to_owned(), host: host.to_owned() });
     }
@@ -131,7 +134,7 @@ pub(crate) fn parse_bindings(text: &str) -> Result<Vec<PortBinding>, PortError> 
 
     // Given a range of host ports for a single container port, the engine chooses one of them.
     let host_end = match host_range {
-        Some((first, last)) if start == end && first != last => Some(last),
+        Some((first, last)) if is_single_port && first != last => Some(last),
         _ => None,
     };
 

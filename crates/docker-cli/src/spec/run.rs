@@ -61,13 +61,14 @@ pub(crate) fn build_container_request(
     // Without `--attach`, both output streams are attached.
     let interactive = flags.interactive;
     let [stdin, stdout, stderr] = if flags.attach == [false; 3] { [false, true, true] } else { flags.attach };
-    let attach = [stdin || interactive, stdout, stderr];
+    let stdin = stdin || interactive;
+    let attach = [stdin, stdout, stderr];
 
     let mut body = json!({
         "Hostname": flags.hostname,
         "Domainname": flags.domainname,
         "User": flags.user,
-        "AttachStdin": attach[0],
+        "AttachStdin": stdin,
         "AttachStdout": stdout,
         "AttachStderr": stderr,
         "Tty": flags.tty,
@@ -240,9 +241,9 @@ fn set_volumes(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Re
 
 /// Applies `-p` and `--expose`. A published port is exposed too.
 fn set_ports(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), ContainerError> {
-    let published: Vec<String> =
+    let short_forms: Vec<String> =
         flags.publish.iter().map(|text| ports::to_short_form(text)).collect::<Result<_, _>>()?;
-    let published: Vec<_> = published.iter().map(|text| ports::parse_bindings(text)).collect::<Result<_, _>>()?;
+    let published: Vec<_> = short_forms.iter().map(|text| ports::parse_bindings(text)).collect::<Result<_, _>>()?;
 
     let mut exposed = json!({});
     let mut bindings = json!({});

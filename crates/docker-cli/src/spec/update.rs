@@ -173,6 +173,7 @@ fn change_mounts(flags: &ServiceChanges, container: &mut Value) -> Result<(), Up
     }
 
     for mount in array(container, "Mounts") {
+        // An added mount replaces the existing mount with the same target.
         by_target.entry(text(mount, "Target").to_owned()).or_insert_with(|| mount.clone());
     }
     by_target.retain(|target, _| !flags.mount_rm.contains(target));
@@ -435,12 +436,12 @@ fn change_endpoint(flags: &ServiceChanges, spec: &mut Value) {
     // Keep each existing port once, unless it is removed.
     let endpoint = child(spec, "EndpointSpec");
     let before = array(endpoint, "Ports").to_vec();
-    let mut all: BTreeMap<String, Value> = BTreeMap::new();
+    let mut kept: BTreeMap<String, Value> = BTreeMap::new();
     for port in &before {
-        all.entry(port_text(port)).or_insert_with(|| port.clone());
+        kept.entry(port_text(port)).or_insert_with(|| port.clone());
     }
-    all.retain(|_, port| !remove.iter().any(|other| removal_key(other) == removal_key(port)));
-    let mut all: Vec<Value> = all.into_values().collect();
+    kept.retain(|_, port| !remove.iter().any(|other| removal_key(other) == removal_key(port)));
+    let mut all: Vec<Value> = kept.into_values().collect();
 
     // Ignore `--publish-add` for a port that was already published before this update, even if the same command also
     // removes that port.

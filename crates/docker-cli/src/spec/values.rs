@@ -172,6 +172,7 @@ pub(crate) fn parse_ulimit(text: &str) -> Result<Value, OptionError> {
     let number = |text: &str| text.parse::<i64>().map_err(|_| OptionError::UlimitNumber { text: text.to_owned() });
     let soft = number(soft)?;
     let hard = number(hard)?;
+    // -1 means unlimited, which is above any finite hard limit.
     if hard >= 0 && (soft > hard || soft == -1) {
         return Err(OptionError::SoftAboveHard { soft, hard });
     }

@@ -224,11 +224,12 @@ fn subnets() -> impl Strategy<Value = String> {
         1 => address().prop_map(|a| format!("--aux-address a={a}")),
         1 => words(&["--ipv6", "--ipv6=false", "--ipv4=false", "--internal", "--attachable", "-d overlay", "--ingress", "--label a=b"]),
     ];
-    let create =
-        (proptest::collection::vec(subnet(), 0..3), proptest::collection::vec(flag, 0..4)).prop_map(|(s, f)| {
-            let subnets: String = s.iter().map(|s| format!("--subnet {} ", quoted(s))).collect();
-            format!("network create {subnets}{} net", f.join(" "))
-        });
+    let create = (proptest::collection::vec(subnet(), 0..3), proptest::collection::vec(flag, 0..4)).prop_map(
+        |(subnets, flags)| {
+            let subnets: String = subnets.iter().map(|subnet| format!("--subnet {} ", quoted(subnet))).collect();
+            format!("network create {subnets}{} net", flags.join(" "))
+        },
+    );
 
     let pool = (
         subnet(),

@@ -102,7 +102,7 @@ fn facts(page: &str) -> Vec<String> {
         match section {
             "Aliases:" => facts.push(text.to_owned()),
             "Commands:" => facts.extend(text.split_whitespace().next().map(str::to_owned)),
-            // A line that is indented further continues a description.
+            // A flag is indented by 2 to 6 spaces. A line that is indented further continues a description.
             "Options:"
                 if text.starts_with('-') && line.starts_with("  ") && line.find('-').is_some_and(|at| at <= 6) =>
             {

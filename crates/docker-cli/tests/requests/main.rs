@@ -60,8 +60,8 @@ fn compare() -> Result<String, String> {
     let summary = match docker {
         None => format!("{} recorded lines agree", lines.len()),
         Some(docker) => {
-            for (line, now) in lines.iter().zip(docker.run_all(&engine, &lines)?) {
-                if record.get(*line).is_some_and(|recorded| *recorded != now) {
+            for (line, current) in lines.iter().zip(docker.run_all(&engine, &lines)?) {
+                if record.get(*line).is_some_and(|recorded| *recorded != current) {
                     differences
                         .push_str(&format!("== {line}\nofficial.jsonl is out of date: record it with RECORD=1\n"));
                 }
@@ -85,16 +85,16 @@ fn compare_generated(
         differences.push_str(&Outcome::difference(line, &official, &ours::run(engine, line)?));
     }
 
-    let lists = engine
+    let engine_with_lists = engine
         .with("GET /containers/json", generate::containers(GENERATED_PER_KIND))
         .with("GET /services", generate::services(GENERATED_PER_KIND));
     let shown = ["ps --format '{{.Names}}: {{.Ports}}'", "service ls --format '{{.Name}}: {{.Ports}}'"];
-    for (line, official) in shown.iter().zip(docker.run_all(&lists, &shown)?) {
-        differences.push_str(&Outcome::difference(line, &official, &ours::run(&lists, line)?));
+    for (line, official) in shown.iter().zip(docker.run_all(&engine_with_lists, &shown)?) {
+        differences.push_str(&Outcome::difference(line, &official, &ours::run(&engine_with_lists, line)?));
     }
 
-    let (pages, texts) = help::compare(docker)?;
-    differences.push_str(&texts);
+    let (pages, help_differences) = help::compare(docker)?;
+    differences.push_str(&help_differences);
     Ok(format!(
         "{} generated lines, {} generated port lists and {pages} help pages",
         generated.len(),

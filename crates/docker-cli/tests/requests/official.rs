@@ -64,6 +64,7 @@ impl Docker {
     fn run(&self, line: &str, socket: &Path, requests: &Requests) -> Result<Outcome, String> {
         let failed = |e: std::io::Error| format!("docker {line}: {e}");
         let line = Line::parse(line)?;
+        // Select the canned responses for this line, and start with no recorded requests.
         requests.take(&line.variant);
 
         let mut child = Command::new(&self.0)

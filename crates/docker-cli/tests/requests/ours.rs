@@ -15,6 +15,7 @@ use std::time::Duration;
 pub fn run(engine: &Engine, line: &str) -> Result<Outcome, String> {
     let line = Line::parse(line)?;
     let requests = Requests::default();
+    // Select the canned responses for this line, and start with no recorded requests.
     requests.take(&line.variant);
     let output = Rc::new(RefCell::new((String::new(), String::new())));
     let host = FakeHost {

@@ -76,8 +76,8 @@ impl Random {
 
 /// Returns the contents of the files of each case.
 fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
-    let mut all = Vec::new();
-    fields(&serde_saphyr::from_str(include_str!("full.yml")).unwrap(), "@", &mut all);
+    let mut all_fields = Vec::new();
+    fields(&serde_saphyr::from_str(include_str!("full.yml")).unwrap(), "@", &mut all_fields);
     let values: Vec<&str> = VALUES.split('|').map(str::trim).collect();
 
     // The fixed cases: whole files, both byte orders of UTF-16, and Latin-1.
@@ -89,8 +89,10 @@ fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
     // The others vary one field: in another version, overridden by a second file, or with another value.
     let mut random = Random(1);
     while cases.len() < count {
-        let (file, valid) = &all[random.below(all.len())];
-        let [valid, other] = [valid, values[random.below(values.len())]].map(|value| file.replace('@', value));
+        let (template, valid_value) = &all_fields[random.below(all_fields.len())];
+        let other_value = values[random.below(values.len())];
+        let valid = template.replace('@', valid_value);
+        let other = template.replace('@', other_value);
         let files = match random.below(8) {
             0 => vec![valid.replacen('{', &format!("{{version: '3.{}', ", random.below(15)), 1)],
             1 => vec![valid.clone(), valid],

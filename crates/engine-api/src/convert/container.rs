@@ -202,7 +202,7 @@ pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
         settings.tmpfs_options.insert(target, options.parse().map_err(invalid_field)?);
     }
 
-    // `MemorySwap` includes the memory.
+    // `MemorySwap` includes the memory. Zero means unset, and a negative value means unlimited.
     settings.swap_bytes = match (host.int::<i64>("Memory")?, host.int::<i64>("MemorySwap")?) {
         (_, 0) => None,
         (_, ..0) => Some(-1),
@@ -241,7 +241,8 @@ fn read_resources(host: &Fields<'_>) -> Result<Resources> {
         if nano_cpus.is_some() {
             return Err(InvalidField::Value("conflicting options: Nano CPUs and CPU Quota cannot both be set".into()));
         }
-        let period = if period > 0 { period } else { 100_000 };
+        const DEFAULT_PERIOD_MICROS: i64 = 100_000;
+        let period = if period > 0 { period } else { DEFAULT_PERIOD_MICROS };
         nano_cpus = quota.checked_mul(1_000_000_000).map(|nanos| nanos / period);
     }
 
@@ -454,28 +455,28 @@ fn read_mac(text: &str) -> Result<Mac> {
 /// Docker's.
 fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     let dns = &request.config.dns;
-    let conflict = |what: &str| Err(InvalidField::Value(format!("conflicting options: {what} network mode")));
+    let conflict = |what: &str| Err(InvalidField::Value(format!("conflicting options: {what}")));
 
     if request.network == "container:" {
         return Err(InvalidField::Value("invalid container format container:<name|id>".into()));
     }
     if request.config.hostname.is_some() {
-        return conflict("hostname and the");
+        return conflict("hostname and the network mode");
     }
     if !dns.servers.is_empty() || !dns.search.is_empty() || !dns.options.is_empty() {
-        return conflict("dns and the");
+        return conflict("dns and the network mode");
     }
     if !request.config.extra_hosts.is_empty() {
-        return conflict("custom host-to-IP mapping and the");
+        return conflict("custom host-to-IP mapping and the network mode");
     }
     if config.is_set("MacAddress") {
-        return conflict("mac-address and the");
+        return conflict("mac-address and the network mode");
     }
     if !request.ports.publish.is_empty() || request.ports.publish_all {
-        return conflict("port publishing and the container type");
+        return conflict("port publishing and the container type network mode");
     }
     if !request.ports.exposed.is_empty() {
-        return conflict("port exposing and the container type");
+        return conflict("port exposing and the container type network mode");
     }
     Ok(())
 }

@@ -304,6 +304,7 @@ mod tests {
         };
         let tasks = |all: &[(&str, &str)]| all.iter().map(|(name, ip)| (json!(name), json!(ip))).collect::<Vec<_>>();
 
+        // Task `c` isn't serving yet, so it isn't listed. Load balancers are numbered from 256, in order of name.
         let web = tasks(&[("named-a", "10.5.0.6"), ("named-b", "10.5.0.7")]);
         assert_eq!(summary("web"), (json!("10.5.0.2"), json!(["Target: 80, Publish: 8080"]), json!(257), web));
         assert_eq!(summary("each"), (json!("<nil>"), json!([]), json!(256), tasks(&[("named-e", "10.5.0.10")])));

@@ -168,6 +168,7 @@ fn read_update_config(fields: &Fields<'_>, key: &str) -> Result<UpdateConfig> {
     let failure_action = match fields.string("FailureAction")?.as_str() {
         "" | "pause" => FailureAction::Pause,
         "continue" => FailureAction::Continue,
+        // A rollback can't itself be rolled back, so `RollbackConfig` doesn't accept this action.
         "rollback" if key == "UpdateConfig" => FailureAction::Rollback,
         other => return Err(InvalidField::Value(format!("unrecognized update failure action {other}"))),
     };

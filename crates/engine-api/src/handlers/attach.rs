@@ -65,7 +65,8 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
         let output = futures_util::stream::once(async move { source.get().await })
             .filter_map(std::future::ready)
             .flat_map(move |attached| output(attached, tty));
-        let past = futures_util::stream::iter((!past.is_empty()).then(|| Bytes::from(past)));
+        let past_chunk = if past.is_empty() { None } else { Some(Bytes::from(past)) };
+        let past = futures_util::stream::iter(past_chunk);
         return reply::stream(call.stream_content_type(tty), past.chain(output));
     }
 

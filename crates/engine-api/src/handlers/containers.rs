@@ -155,10 +155,10 @@ pub(crate) async fn prune(call: &Call) -> Result {
     let mut deleted = Vec::new();
     let mut freed = 0;
     for (inspect, ..) in engine.list() {
-        let stopped = !matches!(inspect.state.status, container_runtime::Status::Running);
+        let running = matches!(inspect.state.status, container_runtime::Status::Running);
         let created = UnixTime::from_nanos(inspect.created_at.into());
         let chosen = wanted.matches(created, |key| inspect.labels.get(key).map(String::as_str));
-        if !stopped || !chosen {
+        if running || !chosen {
             continue;
         }
 

@@ -276,17 +276,18 @@ pub(crate) async fn prune(call: &Call) -> Result {
     let mut deleted = Vec::new();
     for network in stored_networks(call).await.unwrap_or_default() {
         let annotations = &network.spec.annotations;
-        let skipped = network.spec.ingress || !chosen(network.meta.created_at.as_nanos(), &annotations.labels);
+        let prunable = !network.spec.ingress && chosen(network.meta.created_at.as_nanos(), &annotations.labels);
         // There is no need to check first whether the network is in use, because the managers refuse to remove a
         // network that is in use.
-        if !skipped && call.control(ControlRequest::RemoveNetwork(network.id.to_string())).await.is_ok() {
+        if prunable && call.control(ControlRequest::RemoveNetwork(network.id.to_string())).await.is_ok() {
             deleted.push(annotations.name.clone());
         }
     }
 
     for network in engine.networks() {
-        let skipped = network.is_predefined() || network.is_config_only() || !chosen(network.created, &network.labels);
-        if !skipped && engine.remove_network(&network).await.is_ok() {
+        let prunable =
+            !network.is_predefined() && !network.is_config_only() && chosen(network.created, &network.labels);
+        if prunable && engine.remove_network(&network).await.is_ok() {
             deleted.push(network.name);
         }
     }

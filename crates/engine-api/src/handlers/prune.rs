@@ -68,7 +68,11 @@ pub(crate) fn images(call: &Call) -> Result {
 
         let names = if info.tags.is_empty() { std::slice::from_ref(&info.image.id) } else { &info.tags };
         // If a container has started using the image in the meantime, the removal fails and the image is kept.
-        removed.extend(names.iter().filter_map(|name| runtime.remove_image(name, false).ok()).flatten());
+        for name in names {
+            if let Ok(removals) = runtime.remove_image(name, false) {
+                removed.extend(removals);
+            }
+        }
     }
 
     let freed = layers_size(&before).saturating_sub(layers_size(&runtime.images().list()));

@@ -173,9 +173,9 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     }
 
     // A rollback ignores the spec in the request.
-    let discarded = if rollback { Vec::new() } else { node_warnings(&call, &spec).await };
+    let warnings = if rollback { Vec::new() } else { node_warnings(&call, &spec).await };
     call.control(ControlRequest::UpdateService { service: id.to_owned(), version, spec, rollback }).await?;
-    Ok(reply::json(json!({"Warnings": convert::list_or_null(&discarded)})))
+    Ok(reply::json(json!({"Warnings": convert::list_or_null(&warnings)})))
 }
 
 /// Returns the request's registry credentials, which nodes use to pull the image. Returns `None` if the

@@ -90,13 +90,13 @@ pub(crate) async fn info(call: &Call) -> Result {
 /// Returns the first part of `docker info`: the containers, the drivers and the limits that can be enforced.
 fn runtime_info(call: &Call) -> Value {
     let engine = &call.api.engine;
-    let counts = engine.count();
-    let count = |state| counts.iter().filter(|other| **other == state).count();
-    let limits = engine.runtime().enforces_limits();
+    let states = engine.count();
+    let count = |state| states.iter().filter(|other| **other == state).count();
+    let enforces_limits = engine.runtime().enforces_limits();
 
     json!({
         "ID": node_identity(&call.api.hostname, &call.api.data_root.to_string_lossy()),
-        "Containers": counts.len(),
+        "Containers": states.len(),
         "ContainersRunning": count(LocalState::Running),
         "ContainersPaused": count(LocalState::Paused),
         "ContainersStopped": count(LocalState::Stopped),
@@ -109,16 +109,16 @@ fn runtime_info(call: &Call) -> Value {
         },
         "MemoryLimit": engine.runtime().enforces_memory_limits(),
         "SwapLimit": false,
-        "CpuCfsPeriod": limits,
-        "CpuCfsQuota": limits,
-        "CPUShares": limits,
+        "CpuCfsPeriod": enforces_limits,
+        "CpuCfsQuota": enforces_limits,
+        "CPUShares": enforces_limits,
         "CPUSet": engine.runtime().enforces_cpusets(),
-        "PidsLimit": limits,
+        "PidsLimit": enforces_limits,
         "IPv4Forwarding": true, "Debug": false,
         "NFd": 0, "OomKillDisable": false, "NGoroutines": 0,
         "SystemTime": docker_api::time::UnixTime::from_nanos(i128::from(container_runtime::now_nanos())).to_string(),
         "LoggingDriver": "json-file",
-        "CgroupDriver": if limits { "cgroupfs" } else { "none" },
+        "CgroupDriver": if enforces_limits { "cgroupfs" } else { "none" },
         "CgroupVersion": if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() { "2" } else { "1" },
     })
 }

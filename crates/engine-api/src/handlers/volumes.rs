@@ -76,11 +76,11 @@ pub(crate) async fn create(mut call: Call) -> Result {
         "" => container_runtime::random_id()?,
         name => name.to_owned(),
     };
-    let (created, new) = call.api.engine.volumes().ensure(&name, fields.map("Labels")?, fields.map("DriverOpts")?)?;
-    if new {
+    let (stored, is_new) = call.api.engine.volumes().ensure(&name, fields.map("Labels")?, fields.map("DriverOpts")?)?;
+    if is_new {
         call.api.engine.emit_event("volume", "create", &name, &[("driver", "local")]);
     }
-    Ok(reply::json_with(StatusCode::CREATED, volume(&call, &created)))
+    Ok(reply::json_with(StatusCode::CREATED, volume(&call, &stored)))
 }
 
 /// `DELETE /volumes/{name}`

@@ -91,6 +91,7 @@ async fn invalid_networks_fail_with_dockers_messages() {
         (json!({"Name": "x", "IPAM": {"Driver": "nope"}}), 404, "plugin \"nope\" not found"),
         (network("x", "10.5.9.0/24"), 403, "invalid pool request: Pool overlaps with other one on this address space"),
         (
+            // This overlaps with the default bridge's subnet.
             network("x", "172.17.3.0/24"),
             403,
             "invalid pool request: Pool overlaps with other one on this address space",

@@ -34,7 +34,7 @@ async fn put(lab: &Lab, id: &ContainerId, path: &str, archive: Vec<u8>) -> Resul
     within(lab.runtime.write_path(id, path, Unpacking { same_kind: true, users: false }, Cursor::new(archive))).await
 }
 
-fn one(name: &str, text: &str) -> (String, String) {
+fn tar_entry(name: &str, text: &str) -> (String, String) {
     (name.to_owned(), text.to_owned())
 }
 
@@ -46,18 +46,25 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     put(&lab, &id, "/srv/", Tar::default().file("in", "meanwhile").end()).await.unwrap();
     within(lab.runtime.wait(&id, false)).await.unwrap();
 
-    let all = [one("srv/", ""), one("srv/d/", ""), one("srv/d/f", "out\n"), one("srv/in", "meanwhile")];
+    let all = [
+        tar_entry("srv/", ""),
+        tar_entry("srv/d/", ""),
+        tar_entry("srv/d/f", "out\n"),
+        tar_entry("srv/in", "meanwhile"),
+    ];
     assert_eq!(packed(&lab, &id, "/srv").await.unwrap(), all);
-    assert_eq!(packed(&lab, &id, "srv/d/.").await.unwrap(), [one("./", ""), one("./f", "out\n")]);
+    assert_eq!(packed(&lab, &id, "srv/d/.").await.unwrap(), [tar_entry("./", ""), tar_entry("./f", "out\n")]);
 
     let missing = packed(&lab, &id, "/srv/nope").await.unwrap_err();
     assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, "Could not find the file /srv/nope"));
     assert_eq!(put(&lab, &id, "/srv/in", Tar::default().end()).await.unwrap_err().kind, Kind::InvalidArgument);
-    let kind = put(&lab, &id, "/srv", Tar::default().file("d", "x").end()).await.unwrap_err();
-    assert!(kind.message.contains("cannot overwrite directory"), "{kind}");
+    let clash = put(&lab, &id, "/srv", Tar::default().file("d", "x").end()).await.unwrap_err();
+    assert!(clash.message.contains("cannot overwrite directory"), "{clash}");
 
     let exported = unpacked(lab.runtime.export(&id).unwrap()).await.unwrap();
-    assert!(exported.contains(&one("srv/in", "meanwhile")) && exported.iter().any(|(name, _)| name == "etc/passwd"));
+    assert!(
+        exported.contains(&tar_entry("srv/in", "meanwhile")) && exported.iter().any(|(name, _)| name == "etc/passwd")
+    );
     lab
 }
 
@@ -92,7 +99,10 @@ pub async fn copies_cannot_escape_the_container(lab: Lab) -> Lab {
 
     // Archiving must not block on the FIFO or read from the device.
     let all = packed(&lab, &id, "/srv").await.unwrap();
-    assert!(all.contains(&one("srv/pipe", "")) && all.iter().all(|(_, text)| !text.contains("daemon's")), "{all:?}");
+    assert!(
+        all.contains(&tar_entry("srv/pipe", "")) && all.iter().all(|(_, text)| !text.contains("daemon's")),
+        "{all:?}"
+    );
     lab
 }
 
@@ -109,12 +119,13 @@ pub async fn a_copy_shows_volumes_and_respects_what_is_read_only(lab: Lab) -> La
             if running {
                 lab.runtime.start(&id).await.unwrap();
             }
-            assert_eq!(packed(&lab, &id, "/data/f").await.unwrap(), [one("f", "in the volume")]);
+            assert_eq!(packed(&lab, &id, "/data/f").await.unwrap(), [tar_entry("f", "in the volume")]);
 
             let file = || Tar::default().file("g", "new").end();
             let root = put(&lab, &id, "/srv", file()).await;
             let volume = put(&lab, &id, "/data", file()).await;
             assert_eq!((root.is_err(), volume.is_err()), (read_only, volume_read_only));
+            // Exactly one of the two copies failed.
             let refused = root.and(volume).unwrap_err();
             assert!(refused.kind == Kind::Forbidden && refused.message.ends_with("is marked read-only"), "{refused}");
         }
@@ -133,7 +144,8 @@ pub async fn changes_exclude_mount_points_created_by_the_engine(lab: Lab) -> Lab
     within(lab.runtime.wait(&id, false)).await.unwrap();
 
     let changes = within(lab.runtime.changes(&id)).await.unwrap();
-    let shown: Vec<String> = changes.iter().map(|one| format!("{:?} {}", one.kind, one.path.display())).collect();
+    let shown: Vec<String> =
+        changes.iter().map(|change| format!("{:?} {}", change.kind, change.path.display())).collect();
     let expected = [
         "Modified /etc",
         "Deleted /etc/group",
@@ -155,7 +167,7 @@ pub async fn the_kernels_files_are_neither_read_nor_written_by_a_copy(lab: Lab) 
         if running {
             lab.runtime.start(&id).await.unwrap();
         }
-        assert_eq!(packed(&lab, &id, "/k").await.unwrap(), [one("k/", "")]);
+        assert_eq!(packed(&lab, &id, "/k").await.unwrap(), [tar_entry("k/", "")]);
         assert_eq!(packed(&lab, &id, "/k/version").await.unwrap_err().kind, Kind::NotFound);
         for (path, name) in [("/", "k/sys/x"), ("/k", "x"), ("/k/sys", "x")] {
             let refused = put(&lab, &id, path, Tar::default().file(name, "x").end()).await.unwrap_err();

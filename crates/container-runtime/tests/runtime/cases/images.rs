@@ -63,8 +63,10 @@ pub async fn a_saved_image_loads_and_runs_with_its_settings_and_whiteouts(lab: L
     let config = ContainerConfig { image: "team/app:1".into(), mounts: usr(), ..Default::default() };
     let id = lab.create(config.clone()).await;
     let container = lab.runtime.inspect(&id).unwrap();
+    // SIGINT is signal 2.
     assert_eq!((container.stop_signal, container.labels["l"].as_str()), (2, "1"));
     let (code, out) = lab.run(config).await;
+    // The second layer hides `/a/gone` and `/b/hidden`. `/b/same` is a hard link to `/b/new`, which holds "4".
     assert_eq!((code, out.as_str()), (0, "hi\n/data\n/a:\nkept\n\n/b:\nnew\nsame\n4"));
 
     // The image index survives a restart of the daemon.
@@ -143,8 +145,10 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
 
     // A symlink that points outside the layer is harmless, because it is resolved as if the layer's directory were `/`.
     let target = format!("/../../../../../..{}", lab.dir.display());
-    if target.len() < 100 {
-        let sly = docker(Tar::default().dir(&lab.dir.to_str().unwrap()[1..]).link("l", &target).file("l/outside", "x"));
+    let fits_in_tar_header = target.len() < 100;
+    if fits_in_tar_header {
+        let dir_in_layer = &lab.dir.to_str().unwrap()[1..];
+        let sly = docker(Tar::default().dir(dir_in_layer).link("l", &target).file("l/outside", "x"));
         lab.runtime.load_images(std::io::Cursor::new(sly)).await.unwrap();
         assert!(!outside.exists());
     }
@@ -192,7 +196,8 @@ pub async fn an_image_in_use_is_not_removed_unless_forced(lab: Lab) -> Lab {
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(within(lab.runtime.wait(&id, false)).await.unwrap().exit_code, 0);
     lab.runtime.remove(&id, false).await.unwrap();
-    let gone = lab.runtime.remove_image(&loaded[0].id[7..19], false).unwrap();
+    let short_id = &loaded[0].id["sha256:".len()..][..12];
+    let gone = lab.runtime.remove_image(short_id, false).unwrap();
     assert_eq!(gone, [image::Removed::Deleted(loaded[0].id.clone())]);
     assert_eq!(
         std::fs::read_dir(lab.dir.join("images/layers")).unwrap().count(),
@@ -220,7 +225,8 @@ pub async fn randomly_corrupted_archives_load_atomically(lab: Lab) -> Lab {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     for _ in 0..150 {
         let changes = change.new_tree(&mut runner).unwrap().current();
-        let mut bytes = whole[changes[0].0].clone();
+        let (archive_index, _, _) = changes[0];
+        let mut bytes = whole[archive_index].clone();
         for (_, at, value) in changes {
             let at = at % bytes.len();
             bytes[at] = value;
@@ -230,9 +236,9 @@ pub async fn randomly_corrupted_archives_load_atomically(lab: Lab) -> Lab {
         match lab.runtime.load_images(std::io::Cursor::new(bytes)).await {
             Err(_) => assert_eq!(listing(&lab), before),
             Ok(loaded) => {
-                for l in loaded {
-                    let image = lab.runtime.images().resolve(&l.id).unwrap();
-                    assert!(image.layers.iter().all(|l| lab.dir.join("images/layers").join(&l.dir).is_dir()));
+                for entry in loaded {
+                    let image = lab.runtime.images().resolve(&entry.id).unwrap();
+                    assert!(image.layers.iter().all(|layer| lab.dir.join("images/layers").join(&layer.dir).is_dir()));
                 }
             }
         }

@@ -159,7 +159,9 @@ pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: 
     ];
 
     let (_, out) = lab.run(config).await;
+    // `/in/f` has no newline, so the "t" from `/ram/t` follows it. `grep` counts 1 tmpfs, and `ls` shows `h`.
     assert!(out.contains("from the hostt\n1\n") && out.contains("h\n"), "{out}");
+    // The writes to `/in/g` and `/r` fail.
     assert_eq!(out.matches("Read-only file system").count(), 2, "{out}");
     assert!(!host.join("g").exists());
     assert_eq!(std::fs::read_to_string(volume.join("h")).unwrap(), "data\n");

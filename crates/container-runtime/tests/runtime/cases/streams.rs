@@ -15,8 +15,10 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(lab.exec(&id, "echo $A; echo err >&2; exit 5").await.0, 5);
     let (_, out) = lab.exec(&id, "cat /proc/1/cmdline; grep CapEff /proc/self/status").await;
+    // The exec sees the container's PID 1, and has Docker's default capability mask.
     assert!(out.contains("sleep") && out.contains("00000000a80425fb"), "{out}");
 
+    // Standard input reaches the process.
     let config = ExecConfig { args: vec!["cat".into()], stdin: true, ..Default::default() };
     let exec = lab.runtime.exec_create(&id, config).unwrap();
     let streams = lab.runtime.exec_start(&exec).await.unwrap();
@@ -27,6 +29,7 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     assert_eq!(output(streams).await, (0, "to cat".into()));
     assert_eq!(within(lab.runtime.exec_wait(&exec)).await.unwrap(), 0);
 
+    // `read` holds the script back until the terminal has been resized.
     let args = ["/bin/sh", "-c", "read x; tty; stty size"].map(String::from).to_vec();
     let exec = lab.runtime.exec_create(&id, ExecConfig { args, tty: true, stdin: true, ..Default::default() }).unwrap();
     let streams = lab.runtime.exec_start(&exec).await.unwrap();

@@ -95,11 +95,11 @@ pub async fn events_report_every_change_in_order(lab: Lab) -> Lab {
     lab.runtime.remove(&id, false).await.unwrap();
 
     let mut kinds = Vec::new();
-    let mut last = 0;
+    let mut previous_at = 0;
     while kinds.last() != Some(&EventKind::Removed) {
         let event = within(events.recv()).await.unwrap();
-        assert!(event.container == id && event.name == "told" && event.at >= last);
-        last = event.at;
+        assert!(event.container == id && event.name == "told" && event.at >= previous_at);
+        previous_at = event.at;
         kinds.push(event.kind.clone());
     }
     assert_eq!(
@@ -296,7 +296,7 @@ pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -
     let lab = lab.restart().await;
     assert!(lab.runtime.inspect(&id).unwrap().state.paused, "the paused state survives a daemon restart");
 
-    let spent = || lab.runtime.top(&id).unwrap().iter().map(|one| one.cpu_ticks).sum::<u64>();
+    let spent = || lab.runtime.top(&id).unwrap().iter().map(|process| process.cpu_ticks).sum::<u64>();
     let before = spent();
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(100) {

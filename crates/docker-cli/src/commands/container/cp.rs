@@ -46,6 +46,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
 
     let quiet = flags.quiet.unwrap_or_else(|| !context.host().stdout_is_terminal());
+    // Each side is a container and a path. The container is empty for a local path.
     let copied = match (split(from), split(to)) {
         (("", _), ("", _)) => return Err(CliError::new("must specify at least one container source")),
         (("", from), (container, to)) => Some(copy_to_container(context, &flags, from, container, to).await?),
@@ -266,8 +267,8 @@ async fn copy_from_container(
     };
 
     let target = Location { kind: host.look(&local_path, true).ok(), path: local_path };
-    let (folder, renamed) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
-    let renamed = match renamed.or(link_name) {
+    let (folder, new_name) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
+    let renamed = match new_name.or(link_name) {
         // To rename the copy, strip the original name from the start of each path in the archive. If the source path
         // ends in `/.`, the archive holds only the directory's contents, so there is no name to strip.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },

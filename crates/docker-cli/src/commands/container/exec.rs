@@ -81,7 +81,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         resize: tty.then(|| path("/exec", id, "/resize")),
         signals: None,
     };
-    if conversation.run(client, options).await? {
+    let detached = conversation.run(client, options).await?;
+    if detached {
         return Err(CliError::new("read escape sequence"));
     }
 

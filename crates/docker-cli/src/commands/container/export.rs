@@ -20,7 +20,11 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         return Err(CliError::new("cowardly refusing to save to a terminal. Use the -o flag or redirect"));
     }
 
-    let parent = output.rsplit_once('/').map_or(".", |(parent, _)| if parent.is_empty() { "/" } else { parent });
+    let parent = match output.rsplit_once('/') {
+        None => ".",
+        Some(("", _)) => "/",
+        Some((parent, _)) => parent,
+    };
     if let Err(error) = context.host().look(parent, true) {
         return Err(CliError::new(format!("failed to export container: invalid output path: stat {parent}: {error}")));
     }

@@ -124,7 +124,8 @@ async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream
         head.extend_from_slice(&piece.map_err(CliError::new)?);
     }
     let is_compressed = head.starts_with(GZIP_MAGIC) || head.starts_with(ZSTD_MAGIC);
-    let is_archive = is_compressed || head.get(257..262) == Some(b"ustar");
+    let tar_magic = head.get(257..262);
+    let is_archive = is_compressed || tar_magic == Some(b"ustar");
     if is_archive {
         let head = futures_util::stream::iter([Ok(head.into())]);
         return Ok((file.to_owned(), Box::pin(head.chain(input))));
@@ -156,7 +157,7 @@ fn ustar(name: &str, content: &[u8]) -> Vec<u8> {
     put(136, "00000000000\0"); // Modification time
     put(148, "        "); // The checksum counts as spaces while it is computed
     put(156, "0"); // A regular file
-    put(257, "ustar\x0000");
+    put(257, "ustar\x0000"); // The magic `ustar\0` and the version `00`
 
     let sum: u32 = block.iter().map(|byte| u32::from(*byte)).sum();
     block[148..156].copy_from_slice(format!("{sum:06o}\0 ").as_bytes());

@@ -113,6 +113,7 @@ impl Prefixer<'_> {
                 }
             });
 
+            // Print the complete messages before reporting a decoding error that follows them.
             for (stream, message) in messages {
                 self.print(stream, &message).await?;
             }

@@ -45,15 +45,15 @@ async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {
 /// Adds a filter to `wanted` for each service in `names`. If only some of the services exist, returns an `Ok` list with
 /// an error message for each missing service. If none of them exist, returns `Err`.
 async fn add_services(context: &Context, names: &[String], wanted: &mut Filters) -> Result<Vec<String>> {
-    let mut by_id = Filters::default();
-    let mut by_name = Filters::default();
+    let mut id_filters = Filters::default();
+    let mut name_filters = Filters::default();
     for name in names {
-        by_id.add("id", name);
-        by_name.add("name", name);
+        id_filters.add("id", name);
+        name_filters.add("name", name);
     }
     let list = async |filters| context.client.list("/services", &ListServices { filters, status: false }).await;
-    let by_id = list(by_id).await?;
-    let by_name = list(by_name).await?;
+    let by_id = list(id_filters).await?;
+    let by_name = list(name_filters).await?;
 
     let mut missing = Vec::new();
     for name in names {

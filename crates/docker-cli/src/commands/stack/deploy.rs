@@ -275,6 +275,7 @@ impl Deployment {
         } else if resolve != ResolveImage::Never {
             pin_warning = registry::pin(context, &mut spec, &login).await;
         }
+        // Keep the deployed counter, because a different value would restart the tasks.
         spec["TaskTemplate"]["ForceUpdate"] = int(known, "Spec.TaskTemplate.ForceUpdate").into();
 
         let query = UpdateService { version: Some(int(known, "Version.Index") as u64), ..Default::default() };

@@ -23,7 +23,8 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         return Ok(());
     }
 
-    let rows = disk::rows(&usage, context.host().now(), format.is_empty() || format.starts_with("table"));
+    let trunc = format.is_empty() || format.starts_with("table");
+    let rows = disk::rows(&usage, context.host().now(), trunc);
     if !matches!(format, "" | "table") {
         context.print(&disk::fill_in(format, &rows)?);
         return Ok(());
