@@ -403,6 +403,7 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
     for fault in before.faults.iter().filter(|fault| !after.faults.contains(fault)) {
         let _ = writeln!(text, "healed: {}", fault.solved());
     }
+    // Healing one node of a partition leaves a new, smaller partition.
     for fault in after.faults.iter().filter(|fault| !before.faults.contains(fault)) {
         let _ = writeln!(text, "still active: {fault}");
     }

@@ -174,6 +174,7 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
             format!("{seen}; without netem, `swarmlab fault delay` delays packets in user space"),
             NETEM_REMEDY,
         ),
+        // The only remaining feature is `tap`.
         _ => Finding::note(
             "tap",
             format!(

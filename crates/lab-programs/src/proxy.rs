@@ -78,7 +78,7 @@ impl Proxy {
         let mut skipped: Vec<String> = Vec::new();
 
         // Use a Unix socket as soon as one connects. Only collect the addresses of the other backends.
-        let mut all = Vec::new();
+        let mut tcp_addresses = Vec::new();
         for backend in &self.backends {
             if let Some(path) = backend.strip_prefix("unix:") {
                 if let Ok(server) = connect_unix(path) {
@@ -91,13 +91,13 @@ impl Proxy {
                 if found.is_empty() {
                     skipped.push(backend.clone());
                 }
-                all.extend(found);
+                tcp_addresses.extend(found);
             }
         }
 
         // Try each address once, starting with the one whose turn it is.
-        for offset in 0..all.len() {
-            let address = &all[(turn + offset) % all.len()];
+        for offset in 0..tcp_addresses.len() {
+            let address = &tcp_addresses[(turn + offset) % tcp_addresses.len()];
             match TcpStream::connect_timeout(address, CONNECT_TIMEOUT) {
                 Ok(server) => {
                     let note =

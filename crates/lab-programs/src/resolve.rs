@@ -363,13 +363,15 @@ mod tests {
             let mut query = [0; 512];
             let (length, from) = udp.recv_from(&mut query).unwrap();
             let mut other_question = reply_to(&query);
+            // The name's first letter follows the 12-byte header and a length byte.
             other_question[13] = b'x';
             udp.send_to(&other_question, from).unwrap();
             let mut truncated = query[..length].to_vec();
+            // These flags mark a response with the TC (truncated) bit set.
             truncated[2..4].copy_from_slice(&[0x83, 0x80]);
             udp.send_to(&truncated, from).unwrap();
 
-            // Over TCP, send the full response.
+            // Over TCP, send the full response. Each message starts with a two-byte length.
             let (mut stream, _) = tcp.accept().unwrap();
             stream.read_exact(&mut query[..2 + length]).unwrap();
             let reply = reply_to(&query[2..]);

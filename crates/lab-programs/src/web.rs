@@ -491,6 +491,7 @@ mod tests {
 
         let mut open: Vec<TcpStream> = (0..3).map(|_| TcpStream::connect(address).unwrap()).collect();
         server.stopping.store(true, Ordering::SeqCst);
+        // One more connection wakes the thread if it's blocked in `accept`.
         open.push(TcpStream::connect(address).unwrap());
         accepting.join().unwrap();
         assert!(TcpStream::connect(address).is_err());

@@ -143,8 +143,12 @@ impl Class {
     fn read_times(&mut self, book: &mut Gradebook, links: &[Option<usize>]) {
         // Anonymous rows are linked later, through their sheets.
         let is_anonymous = book.is_anonymous();
-        for (row, link) in book.students.iter().zip(links).filter(|(_, link)| link.is_some() || !is_anonymous) {
+        for (row, link) in book.students.iter().zip(links) {
             let Some(at) = link else {
+                if is_anonymous {
+                    continue;
+                }
+
                 let found = format!(
                     "`{}` matches no single student in the roster, and gets no grade in this file",
                     row.student.shown()

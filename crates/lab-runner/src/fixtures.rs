@@ -115,7 +115,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         } else {
             fs::copy(from, to)?;
         }
-        fs::set_permissions(to, mode(found.permissions().mode() & 0o100 != 0))
+        let is_executable = found.permissions().mode() & 0o100 != 0;
+        fs::set_permissions(to, mode(is_executable))
     } else {
         Ok(())
     }
@@ -138,12 +139,14 @@ mod tests {
         fs::set_permissions(dir.join("a/run"), mode(true)).unwrap();
         assert_eq!(prepare(&dir, scratch).unwrap(), dir);
 
+        // A script with a BOM and CRLF line endings is converted in a copy. Data files stay as they are.
         fs::write(dir.join("a/run"), "\u{feff}#!/bin/sh\r\ntrue\r\n").unwrap();
         assert_eq!(prepare(&dir, scratch).unwrap(), dest);
         assert_eq!(fs::read(dest.join("a/run")).unwrap(), files[0].1);
         assert_eq!(fs::read(dest.join("data.csv")).unwrap(), files[1].1);
         assert_eq!(fs::metadata(dest.join("a/run")).unwrap().permissions().mode() & 0o777, 0o755);
 
+        // A file that only its owner can read also needs a copy, which replaces the earlier one.
         fs::remove_dir_all(dir.join("a")).unwrap();
         fs::set_permissions(dir.join("data.csv"), Permissions::from_mode(0o600)).unwrap();
         assert_eq!(prepare(&dir, scratch).unwrap(), dest);

@@ -93,7 +93,8 @@ impl Samples {
                     continue;
                 };
                 let observed = tidy(&ran.output);
-                to_recorded.extend(bindings(&recording.text, &observed).into_iter().map(|(old, new)| (new, old)));
+                to_recorded
+                    .extend(bindings(&recording.text, &observed).into_iter().map(|(recorded, live)| (live, recorded)));
 
                 let sample = substitute(&observed, &to_recorded) + "\n";
                 if fits(&sample) {
@@ -102,7 +103,8 @@ impl Samples {
             }
         }
 
-        if fresh.keys().any(|key| !kept.contains_key(key)) {
+        let has_missing_sample = fresh.keys().any(|key| !kept.contains_key(key));
+        if has_missing_sample {
             kept.extend(fresh);
         }
         Self(kept)

@@ -21,11 +21,14 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
 
     for line in text.lines() {
         let fence = line.trim_start().starts_with("```");
-        is_in_code ^= fence;
+        if fence {
+            is_in_code = !is_in_code;
+        }
 
         let verbatim = is_in_code || fence || line.trim().is_empty() || line.starts_with('|');
         let continues_item = words.first() == Some(&"-") && !line.trim_start().starts_with("- ");
-        if verbatim || (line.starts_with(['-', '>', ' ']) && !continues_item) {
+        let starts_block = line.starts_with(['-', '>', ' ']) && !continues_item;
+        if verbatim || starts_block {
             lines.extend(wrap_paragraph(&std::mem::take(&mut words), columns));
         }
 

@@ -150,7 +150,7 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     users.own(dir, &spec, &groups)?;
     // With reserved user IDs, the sandbox's users can't access the parents of the state directory. Make the state
     // directory the working directory, so that they can reach it through relative paths.
-    let shown = match users {
+    let staging_mounts = match users {
         Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec, users)?),
         Users::Machine | Users::Caller => None,
     };
@@ -176,11 +176,11 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
             let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
             return;
         }
-        let dir = if shown.is_some() { Path::new(".") } else { dir };
+        let dir = if staging_mounts.is_some() { Path::new(".") } else { dir };
         init::main(dir, &spec, socket, !groups.is_empty());
     };
     let (child, go_write) = fork_into(flags, go_write, run_init).map_err(io_error("create namespaces"))?;
-    drop((go_read, shown));
+    drop((go_read, staging_mounts));
 
     if let Err(error) = release(child, users, &spec, &groups, go_write) {
         let _ = nix::sys::signal::kill(child, Signal::SIGKILL);

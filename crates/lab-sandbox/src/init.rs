@@ -318,7 +318,8 @@ impl<'a> Init<'a> {
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
 
-            if self.on_clients(&mut clients, &ready) {
+            let must_shut_down = self.on_clients(&mut clients, &ready);
+            if must_shut_down {
                 return;
             }
             if ready.has(&self.listener)
@@ -518,13 +519,14 @@ impl<'a> Init<'a> {
         let names: Vec<String> = self.nodes.iter().map(|node| node.spec.name.clone()).collect();
         let faults_for =
             |all: &BTreeMap<String, NodeFaults>, index: usize| all.get(&names[index]).cloned().unwrap_or_default();
-        let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].state != State::Dead);
+        let powered_on = (0..self.nodes.len()).filter(|index| self.nodes[*index].state != State::Dead);
         let changed: Vec<usize> =
-            running.filter(|index| faults_for(&before, *index) != faults_for(&after, *index)).collect();
+            powered_on.filter(|index| faults_for(&before, *index) != faults_for(&after, *index)).collect();
 
-        for (done, index) in changed.iter().enumerate() {
+        for (position, index) in changed.iter().enumerate() {
             if let Err(error) = self.apply_node_faults(*index, &faults_for(&after, *index)) {
-                for index in &changed[..=done] {
+                let attempted = &changed[..=position];
+                for index in attempted {
                     // Ignore errors from the rollback, so that the caller gets the original error. They are unlikely,
                     // because the previous faults were applied successfully before.
                     let _ = self.apply_node_faults(*index, &faults_for(&before, *index));

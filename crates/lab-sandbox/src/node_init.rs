@@ -148,7 +148,8 @@ impl Server {
             self.restart_daemon_if_due();
 
             for mut client in std::mem::take(&mut self.clients) {
-                if !ready.has(&client.socket) || self.on_client(&mut client) {
+                let is_connected = !ready.has(&client.socket) || self.on_client(&mut client);
+                if is_connected {
                     self.clients.push(client);
                 } else if !client.keep
                     && let Some(pid) = client.program

@@ -89,6 +89,7 @@ fn await_exit(
         }
         let signal = signal_fd.read_signal().map_err(io_error("listen for signals"))?;
         if signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32) {
+            // A second stop signal kills the node.
             let _ = kill(first, if stopping { Signal::SIGKILL } else { Signal::SIGTERM });
             stopping = true;
         } else if let Some(code) = waitpid(first, Some(WaitPidFlag::WNOHANG)).ok().and_then(exit_code) {

@@ -504,7 +504,8 @@ impl Cluster for SandboxCluster {
         // The checkpoints were only needed for the snapshot. Remove them from the running nodes' disks, or a node would
         // boot from an outdated checkpoint after a later power loss.
         for node in &self.record.nodes {
-            state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
+            let data_disk = state::node_dir(&dir, &node.name).join(state::DISKS[0]);
+            state::remove(&data_disk.join(node_daemon::CHECKPOINT))?;
         }
 
         copied?;

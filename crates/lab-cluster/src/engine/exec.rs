@@ -121,9 +121,11 @@ impl Streams {
         let mut code = None;
         while code.is_none() || self.stdout.is_some() || self.stderr.is_some() {
             if self.written == self.pending.len() {
+                // Close the input, so that the command sees end of file.
                 self.input = None;
             }
 
+            // The first deadline kills the command. Later ones limit the wait for its exit and its remaining output.
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 if code.is_some() || self.result.timed_out {

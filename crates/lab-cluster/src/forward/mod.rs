@@ -172,8 +172,8 @@ impl Listeners {
             }
         }
 
-        let reported = self.addresses.iter().copied().find(|address| !address.is_loopback());
-        let address = reported.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let external = self.addresses.iter().copied().find(|address| !address.is_loopback());
+        let address = external.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let mut forwards = Vec::new();
         for (key, relay) in &self.open {
             let names = ports.get(key).into_iter().flatten().cloned().collect();

@@ -180,6 +180,7 @@ mod tests {
         ]);
 
         let view = swarm(&json!({"ID": "c1"}), &services, &nodes);
+        // Host-mode, SCTP and unassigned ports are left out, as is the node that is down. Managers come first.
         let keys: Vec<&Key> = view.ports.keys().collect();
         assert_eq!(keys, [&key(None, 5353, Protocol::Udp), &key(None, 8080, Protocol::Tcp)]);
         assert_eq!(view.addresses, [IpAddr::from([10, 77, 0, 11]), IpAddr::from([10, 77, 0, 12])]);

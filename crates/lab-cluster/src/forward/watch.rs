@@ -70,12 +70,17 @@ async fn report_changes(name: &str, socket: &Path, reports: &mpsc::Sender<(Strin
     loop {
         let started = Instant::now();
         let Ok(report) = query(name, socket).await else { return };
-        let (max_wait, nodes_matter) = match &report {
-            Report::Ports { swarm: Swarm::Known(view), .. } if view.pending => (PENDING_INTERVAL, true),
-            Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(started), !view.ports.is_empty()),
+        let max_wait = match &report {
+            Report::Ports { swarm: Swarm::Known(view), .. } if view.pending => PENDING_INTERVAL,
             // Poll frequently, because no event reports that a new leader has been elected.
-            Report::Ports { swarm: Swarm::Unknown, .. } => (MIN_POLL_INTERVAL, true),
-            _ => (poll_interval(started), true),
+            Report::Ports { swarm: Swarm::Unknown, .. } => MIN_POLL_INTERVAL,
+            _ => poll_interval(started),
+        };
+
+        // Node events only affect the routing mesh, so they don't matter if it's known to have no ports.
+        let nodes_matter = match &report {
+            Report::Ports { swarm: Swarm::Known(view), .. } => view.pending || !view.ports.is_empty(),
+            _ => true,
         };
 
         if reports.send((name.to_owned(), report)).await.is_err() {

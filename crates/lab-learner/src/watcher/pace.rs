@@ -64,9 +64,11 @@ impl Pace {
         let total = interval(poll_duration, self.quiet_since.elapsed(), max_interval);
         let mut slice = interval(poll_duration, Duration::ZERO, max_interval);
         while !slice.is_zero() {
-            // Use `|`, not `||`, so that `happened` always runs and clears the pending events. The next poll covers
+            // Always call `happened`, because it clears the pending events. The next poll covers
             // those events, so they must not trigger another poll.
-            if wait(slice) | self.happened() {
+            let was_woken = wait(slice);
+            let has_events = self.happened();
+            if was_woken || has_events {
                 self.quiet_since = Instant::now();
                 break;
             }

@@ -71,6 +71,7 @@ impl Work {
             collector.walk(&directory, &format!("{HANDOUTS}/{name}"), Existing::Keep);
         }
 
+        // A handout's lab doesn't count as the last chapter.
         let last = progress_file.last().filter(|last| !last.labs.as_deref().is_some_and(Content::is_handout));
         Ok(Self {
             format_version: FORMAT.version,

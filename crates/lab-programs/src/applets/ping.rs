@@ -234,8 +234,8 @@ impl Pinger {
             lock(tally).sent += 1;
 
             // Receive replies until the next request is due or, after the last request, until the timeout.
-            let last = options.count.is_some_and(|count| requests.sent_at.len() as u64 >= count);
-            let pause = if last { options.timeout } else { options.interval };
+            let is_last_request = options.count.is_some_and(|count| requests.sent_at.len() as u64 >= count);
+            let pause = if is_last_request { options.timeout } else { options.interval };
             let until = end.map_or(now + pause, |end| end.min(now + pause));
             while let Some((bytes, ttl)) = self.receive(until) {
                 let Some(sequence) = reply(&bytes, self.to, self.raw.then_some(self.id)) else { continue };
@@ -252,12 +252,12 @@ impl Pinger {
                     println!("{length} bytes from {}: seq={sequence}{ttl} time={time} ms", self.to);
                 }
 
-                if last && requests.all_answered() {
+                if is_last_request && requests.all_answered() {
                     return Ok(());
                 }
             }
 
-            if last || end.is_some_and(|end| Instant::now() >= end) {
+            if is_last_request || end.is_some_and(|end| Instant::now() >= end) {
                 return Ok(());
             }
         }
@@ -282,6 +282,7 @@ impl Pinger {
             if !self.raw || self.to.is_ipv6() {
                 return Some((packet.to_vec(), None));
             }
+            // The low four bits of the first byte are the header's length in 32-bit words.
             let header_length = usize::from(packet.first()? & 15) * 4;
             let ttl = packet.get(8).copied();
             if let Some(message) = packet.get(header_length..) {

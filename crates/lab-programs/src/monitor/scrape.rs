@@ -120,9 +120,9 @@ fn cut(line: &str) -> String {
 
 /// Parses a line such as `name{label="value"} 1.5`.
 pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
-    let name = line.find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != ':')?;
-    let mut labels = Labels::of(&[(NAME, &line[..name])]);
-    let mut rest = line[name..].trim_start();
+    let name_end = line.find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != ':')?;
+    let mut labels = Labels::of(&[(NAME, &line[..name_end])]);
+    let mut rest = line[name_end..].trim_start();
 
     if let Some(inside) = rest.strip_prefix('{') {
         rest = inside.trim_start();
@@ -137,7 +137,10 @@ pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
     }
 
     let value = rest.split_whitespace().next()?;
-    (name > 0).then_some((labels, value.parse().ok()?))
+    if name_end == 0 {
+        return None;
+    }
+    Some((labels, value.parse().ok()?))
 }
 
 /// Parses a quoted string and returns it with the remaining text. The escapes are `\\`, `\"` and `\n`.

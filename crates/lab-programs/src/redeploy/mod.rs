@@ -219,7 +219,7 @@ impl Redeploy {
 
         // Remember unreachable registries, so that each causes only one timeout per poll.
         let mut unavailable = BTreeSet::new();
-        let mut all = Outcome::Done;
+        let mut overall = Outcome::Done;
         for service in &services {
             let digest = tags
                 .entry(service.image.clone())
@@ -231,9 +231,9 @@ impl Redeploy {
                     Outcome::Failed
                 }
             };
-            all = all.max(outcome);
+            overall = overall.max(outcome);
         }
-        Some(all)
+        Some(overall)
     }
 
     /// Lists the services to keep up to date: the named ones, or else those with the label.
@@ -312,6 +312,7 @@ impl Redeploy {
             }
         };
 
+        // Once the tag has moved, that is remembered across polls until an update succeeds.
         let last = self.last_digests.remove(&service.name);
         let mut moved = last.is_some_and(|last| last.moved || last.digest != now);
         let step = service.step(now, &tasks, self.back, moved);

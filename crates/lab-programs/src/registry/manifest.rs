@@ -102,25 +102,33 @@ mod tests {
 
     #[test]
     fn a_manifest_is_an_image_or_an_index_and_never_both() {
+        let [docker_image, oci_image] = IMAGES;
+        let [docker_index, oci_index] = INDEXES;
         let digest = Digest::of(b"x");
-        let one = format!("{{\"digest\":\"{digest}\"}}");
+        let descriptor = format!("{{\"digest\":\"{digest}\"}}");
         let read = |text: String, kind| Manifest::parse(text.as_bytes(), kind);
 
-        let image =
-            format!("\"schemaVersion\":2,\"config\":{one},\"layers\":[{one},{{\"digest\":\"?\",\"urls\":[\"u\"]}}]");
-        let found = read(format!("{{{image}}}"), Some(IMAGES[1])).unwrap();
-        assert_eq!((found.kind.as_str(), found.blobs.len()), (IMAGES[1], 2), "foreign layers are not required");
+        let image_fields = format!(
+            "\"schemaVersion\":2,\"config\":{descriptor},\"layers\":[{descriptor},{{\"digest\":\"?\",\"urls\":[\"u\"]}}]"
+        );
+        let found = read(format!("{{{image_fields}}}"), Some(oci_image)).unwrap();
+        assert_eq!((found.kind.as_str(), found.blobs.len()), (oci_image, 2), "foreign layers are not required");
 
-        let index =
-            read(format!("{{\"schemaVersion\":2,\"mediaType\":\"{}\",\"manifests\":[{one}]}}", INDEXES[0]), None);
+        let index = read(
+            format!("{{\"schemaVersion\":2,\"mediaType\":\"{docker_index}\",\"manifests\":[{descriptor}]}}"),
+            None,
+        );
         assert_eq!(index.unwrap().manifests, [digest]);
 
-        assert!(read(format!("{{{image},\"manifests\":[{one}]}}"), None).is_err(), "both an image and an index");
         assert!(
-            read(format!("{{{image},\"mediaType\":\"{}\"}}", INDEXES[1]), None).is_err(),
+            read(format!("{{{image_fields},\"manifests\":[{descriptor}]}}"), None).is_err(),
+            "both an image and an index"
+        );
+        assert!(
+            read(format!("{{{image_fields},\"mediaType\":\"{oci_index}\"}}"), None).is_err(),
             "an image with an index's media type"
         );
-        assert!(read(format!("{{{image}}}"), Some(IMAGES[0])).is_err(), "sent with a different media type");
+        assert!(read(format!("{{{image_fields}}}"), Some(docker_image)).is_err(), "sent with a different media type");
         assert!(read("{\"schemaVersion\":1}".to_owned(), None).is_err());
     }
 }

@@ -149,6 +149,7 @@ mod tests {
         let users = Users::new("lab".into(), path.clone()).unwrap();
 
         let admits = |credentials: &str| users.admits(basic(credentials).as_deref()).unwrap();
+        // The second call is answered from the cache.
         assert!(admits("alice:secret") && admits("alice:secret"));
         assert!(!admits("alice:Secret") && !admits("bob:secret") && !admits("alice"));
         assert!(!users.admits(None).unwrap() && !users.admits(Some("Bearer x")).unwrap());

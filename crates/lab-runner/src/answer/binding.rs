@@ -103,6 +103,7 @@ impl Bindings {
         inventory: &Inventory,
     ) -> Option<Unbound> {
         let mut unbound = None;
+        // Unrecorded words are grouped by the values that they could stand for, and paired with those values below.
         let mut words_by_candidates: BTreeMap<BTreeSet<String>, BTreeSet<&str>> = BTreeMap::new();
         for mention in mentions {
             if self.values.contains_key(mention.word) {
@@ -132,10 +133,11 @@ impl Bindings {
         // If one call names two of two containers, it doesn't matter which is which.
         let is_one_call = classroom::shell::calls(&command.line).len() == 1;
         for (candidates, words) in words_by_candidates {
-            if candidates.len() == words.len() && (is_one_call || words.len() == 1) {
+            let is_order_irrelevant = is_one_call || words.len() == 1;
+            if candidates.len() == words.len() && is_order_irrelevant {
                 self.values.extend(words.into_iter().map(str::to_owned).zip(candidates));
-            } else {
-                unbound = unbound.or(words.first().map(|word| Unbound::Unknown((*word).to_owned())));
+            } else if unbound.is_none() {
+                unbound = words.first().map(|word| Unbound::Unknown((*word).to_owned()));
             }
         }
         unbound
@@ -157,13 +159,17 @@ impl Bindings {
         if let Some(shown) = self.shown(mention) {
             // Output can differ without naming an object, as a random password does.
             let is_object = |value: &String| inventory.objects().any(|object| object.value.starts_with(value));
-            return (shown.is_empty() || shown.iter().any(is_object)).then_some(shown);
+            let may_name_object = shown.is_empty() || shown.iter().any(is_object);
+            return may_name_object.then_some(shown);
         }
 
         // Some values are the same everywhere, such as the IDs of the built-in images.
         let shape = Shape::of(word);
         let may_be_constant = mention.is_distinctive() && shape != Some(Shape::Address);
-        if !mention.looks_copied() || may_be_constant && inventory.identified_by(mention, &command.node).is_some() {
+        if !mention.looks_copied() {
+            return None;
+        }
+        if may_be_constant && inventory.identified_by(mention, &command.node).is_some() {
             return None;
         }
 

@@ -81,7 +81,8 @@ impl Inventory {
         for (node, answer) in answers {
             match answer {
                 Ok(section) => {
-                    self.has_leader |= node.is_none();
+                    let is_swarm_section = node.is_none();
+                    self.has_leader |= is_swarm_section;
                     self.insert(section);
                 }
                 Err(error) => self.has_gaps |= matches!(error, ApiError::Transport(_)),
@@ -186,6 +187,7 @@ impl Section {
 
         // Docker lists the newest container first, but a service's replicas start in any order.
         let mut containers: Vec<&Value> = list(&containers).collect();
+        // Sort them by slot, which is the middle of a task's name: `SERVICE.SLOT.ID`.
         containers.sort_by_key(|container| text(container, "/Labels/com.docker.swarm.task.name").split('.').nth(1));
         containers.into_iter().for_each(|container| section.add_container(container));
 

@@ -149,12 +149,14 @@ fn operands(text: &str) -> Vec<(Range<usize>, &'static [Kind])> {
         for (word, kinds) in call.words.iter().zip(kinds) {
             // A word isn't in the text if the shell removed quotes from its middle.
             let Some(offset) = text[cursor..].find(word.as_str()) else { continue };
+            let word_start = cursor + offset;
+
             // An operand may have a suffix, as in `SERVICE=3` and `CONTAINER:PATH`.
             let name = word.split(['=', ':', '`']).next().unwrap_or_default();
             if !kinds.is_empty() {
-                found.push((cursor + offset..cursor + offset + name.len(), kinds));
+                found.push((word_start..word_start + name.len(), kinds));
             }
-            cursor += offset + word.len();
+            cursor = word_start + word.len();
         }
     }
     found
@@ -198,6 +200,7 @@ fn kinds_of_operand(command: &Command, position: usize, word: &str) -> &'static 
         return if word.contains(':') { CONTAINER } else { &[] };
     }
 
+    // The usage line names each operand. Extra operands repeat the last one, as in `[CONTAINER...]`.
     let placeholders: Vec<&str> = command.usage.split(' ').filter(|word| *word != "[OPTIONS]").collect();
     let placeholder = placeholders.get(position).or(placeholders.last()).copied().unwrap_or_default();
     match placeholder.trim_matches(['[', ']', '.']) {

@@ -152,7 +152,8 @@ pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut List
     let mut reports: Vec<StepReport> = Vec::new();
     for step in steps {
         listen(Event::Step(step));
-        let missing = step.needs.iter().find(|need| !reports.iter().any(|r| r.id == **need && r.holds()));
+        let is_satisfied = |id: &str| reports.iter().any(|report| report.id == id && report.holds());
+        let missing = step.needs.iter().find(|need| !is_satisfied(need));
         let report = match missing {
             None => executor.step(step, listen),
             Some(need) => {

@@ -59,6 +59,7 @@ impl Executor<'_> {
                 api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
             });
 
+            // After a success, the next round confirms that no node is left unnoticed.
             // A 404 means that the engine doesn't support the request, so give up. Retry after any other error, such as
             // one from a demoted manager.
             if unnoticed.is_empty() || matches!(result, Err(ApiError::Refused { status: 404, .. })) {

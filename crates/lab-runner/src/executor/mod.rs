@@ -189,6 +189,7 @@ impl<'a> Executor<'a> {
         let mut report = StepReport::new(step, Status::Pass, None);
         match self.run_commands(step, &mut report, listen) {
             Ok(true) => report.checks.extend(self.judge(step, WaitPolicy::Timeouts, listen).checks),
+            // A command failed, and the report already says why.
             Ok(false) => {}
             Err(error) => report.reason = Some(error.to_string()),
         }
@@ -210,18 +211,18 @@ impl<'a> Executor<'a> {
         report: &mut StepReport,
         listen: &mut Listener<'_>,
     ) -> Result<bool, EngineError> {
-        let last = step.commands_to_run().len();
+        let command_count = step.commands_to_run().len();
         // Only the last command is repeated until it settles. The ones before it run once, so they must not see a swarm
         // that is still working on an earlier step.
-        if last > 1
+        if command_count > 1
             && let Some(rule) = step.settle
         {
             self.await_convergence(step, rule, listen);
         }
 
         for (index, command) in step.commands_to_run().iter().enumerate() {
-            let number = index + 1;
-            let settle = step.settle.filter(|_| number == last);
+            let is_last = index + 1 == command_count;
+            let settle = step.settle.filter(|_| is_last);
             let finished = self.until_settled(step, command, settle, listen)?;
             listen(Event::CommandDone(&finished.done));
 

@@ -57,10 +57,13 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         );
     }
 
-    (!swarm.same_machines && counts_machines(step)).then(|| {
-        "the step depends on the number or names of the lab's nodes, but the remote swarm has different nodes"
-            .to_owned()
-    })
+    if !swarm.same_machines && counts_machines(step) {
+        return Some(
+            "the step depends on the number or names of the lab's nodes, but the remote swarm has different nodes"
+                .to_owned(),
+        );
+    }
+    None
 }
 
 fn inspects_containers(check: &Check) -> bool {

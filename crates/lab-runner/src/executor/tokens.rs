@@ -60,8 +60,8 @@ mod tests {
 
     #[test]
     fn rotated_tokens_are_not_mapped() {
-        let digits = |digit: &str| format!("SWMTKN-1-{}-{}", digit.repeat(50), digit.repeat(25));
-        let [old, new, of_managers] = ["a", "b", "c"].map(digits);
+        let token_of = |digit: &str| format!("SWMTKN-1-{}-{}", digit.repeat(50), digit.repeat(25));
+        let [old, new, of_managers] = ["a", "b", "c"].map(token_of);
         let step =
             |id: &str, line: &str, output: &str| format!("```console {{step={id}}}\nmanager1$ {line}\n{output}\n```\n");
         let chapter = [
@@ -75,6 +75,7 @@ mod tests {
         let text = format!("format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\n{steps}");
         let lab = lab::parse("c.md", &chapter.concat(), "labs/t/lab.toml", &text).unwrap();
 
+        // Each valid token is paired with whether it's the manager token.
         let valid = |id: &str| tokens_at(&lab, lab.step(id).unwrap());
         assert_eq!(valid("managers"), [(old, false), (of_managers.clone(), true)]);
         assert_eq!(valid("refused"), [(of_managers, true), (new, false)]);

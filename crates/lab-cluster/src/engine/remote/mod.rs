@@ -66,8 +66,9 @@ impl Engine for Remote {
 
         let swarm = find()?;
         let (external, loaded_images) = wait(prepare_swarm(&swarm, spec))?;
-        let only = ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
-        let sandbox = Bare.boot(&only, progress)?;
+        let single_node =
+            ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
+        let sandbox = Bare.boot(&single_node, progress)?;
 
         let outside = sandbox.socket("manager1")?;
         let inside = outside.with_file_name(state::INSIDE).join("docker.sock");

@@ -247,7 +247,8 @@ impl Notes {
 
         // Once a journal is over its limit, the cursor stops advancing.
         let mut end = offset;
-        for line in lines.filter(|_| offset < MAX_JOURNAL) {
+        let is_within_limit = offset < MAX_JOURNAL;
+        for line in lines.filter(|_| is_within_limit) {
             end += line.len() as u64;
             // A power cut can leave a truncated event.
             if let Ok(event) = serde_json::from_slice(line) {
@@ -257,7 +258,8 @@ impl Notes {
 
         self.seen.remove(node);
         self.journals.insert(node.to_owned(), Cursor { id, offset: end });
-        end > offset && end < size
+        let has_advanced = end > offset;
+        has_advanced && end < size
     }
 
     /// Returns the nodes whose journals have exceeded the size limit.

@@ -55,6 +55,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
 
     for (index, best) in results {
         let Some((position, replayed)) = best else { continue };
+        // Move the best candidate to the front, and keep the others in order.
         choices[index].candidates[..=position].rotate_right(1);
         choices[index].replay = Some(replayed);
     }

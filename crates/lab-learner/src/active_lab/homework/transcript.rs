@@ -370,6 +370,7 @@ mod tests {
             ran("a", (10, 11), 0, "for f in a; do vi $f; done"),
         ];
 
+        // The first line is split at its editor, and `write 0` is overwritten before any command reads it.
         let expected = [
             "cd app",
             "write 1",
@@ -395,6 +396,7 @@ mod tests {
             Line { ended: None, status: None, ..ran("b", (60, 0), 0, "sleep 999") },
         ];
 
+        // Exit code 130 is Ctrl-C, and 127 is an unknown command. `create b` is cut off when the next command starts.
         let expected = [
             "docker service create a  # Ctrl-C after 2.0 s",
             "swarmlab fault kill worker1",

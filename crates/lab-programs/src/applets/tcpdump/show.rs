@@ -46,6 +46,7 @@ fn describe_payload(ip: &Ip<'_>, depth: usize) -> Option<String> {
     let length = ip.payload.len();
     Some(match ip.protocol {
         UDP => {
+            // The UDP header has 8 bytes.
             let data = ip.payload.get(8..)?;
             let (_, destination) = ip.ports()?;
             let tunneled = if destination == VXLAN { vxlan(data, depth) } else { None };
@@ -53,6 +54,7 @@ fn describe_payload(ip: &Ip<'_>, depth: usize) -> Option<String> {
         }
         TCP => tcp(ip)?,
         ICMP => match ip.payload.first()? {
+            // Type 0 is an echo reply, and type 8 is an echo request.
             kind @ (0 | 8) => {
                 let what = if *kind == 8 { "request" } else { "reply" };
                 let id = read_u16(ip.payload, 4)?;
@@ -86,6 +88,7 @@ fn tcp(ip: &Ip<'_>) -> Option<String> {
     let segment = ip.payload;
     let sequence = read_u32(segment, 4)?;
     let acknowledged = read_u32(segment, 8)?;
+    // The high four bits are the header's length in 32-bit words. Options follow the fixed 20 bytes.
     let header_length = usize::from(segment.get(12)? >> 4) * 4;
     let flags = *segment.get(13)?;
     let window = read_u16(segment, 14)?;
@@ -210,9 +213,11 @@ mod tests {
     /// The expected output matches that of tcpdump 4.99.3 for the same packets.
     #[test]
     fn packets_are_formatted_like_tcpdump() {
+        // The header has the ports 40000 and 8000, the length and an empty checksum.
         let udp = ip(UDP, &[&[0x9c, 0x40, 0x1f, 0x40, 0, 17, 0, 0][..], b"card 4711"].concat());
         assert_eq!(line_text(&udp), "IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9");
 
+        // Wrap that packet in an Ethernet frame, and put UDP and VXLAN headers in front of it.
         let frame = [&[0; 12][..], &[8, 0], &udp].concat();
         let vxlan = [&[0xe1, 0xf5, 0x12, 0xb5, 0, 0, 0, 0][..], &[8, 0, 0, 0, 0, 0x10, 1, 0], &frame].concat();
         assert_eq!(
@@ -228,6 +233,7 @@ mod tests {
         assert_eq!(line_text(&echo), "IP 10.0.1.3 > 10.0.1.4: ICMP echo request, id 7, seq 1, length 64");
 
         let options = [1, 1, 8, 10, 0, 0, 0, 1, 0, 0, 0, 2];
+        // Ports, sequence and acknowledgment numbers, header length, flags, window, checksum and urgent pointer.
         let head = [0xa9, 0x30, 0, 80, 0, 0, 3, 0xe9, 0, 0, 7, 0xd1, 0x80, 0x18, 1, 0xf6, 0, 0, 0, 0];
         let tcp = ip(TCP, &[&head[..], &options, b"GET /?card=4711 HTTP/1.1\r\nHost: bank\r\n\r\n"].concat());
         assert_eq!(

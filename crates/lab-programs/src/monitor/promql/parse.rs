@@ -184,14 +184,15 @@ impl<'t> Parser<'t> {
             return Err(ParseError::TooDeep);
         }
 
+        let power_level = OPERATORS.len() - 1;
         let expr = if self.take("-") {
             // Unary minus has lower precedence than `^`.
-            let right = self.binary(OPERATORS.len() - 1)?;
+            let right = self.binary(power_level)?;
             let left = Expr::Number(-1.0);
             let matching = Grouping::Without(Vec::new());
             Expr::Binary(Box::new(Binary { operator: "*", left, right, as_number: false, matching }))
         } else if self.take("+") {
-            self.binary(OPERATORS.len() - 1)?
+            self.binary(power_level)?
         } else if self.take("(") {
             let inner = self.binary(0)?;
             self.expect(")")?;
