@@ -59,13 +59,13 @@ pub fn fork_sibling() -> nix::Result<Option<Pid>> {
     Ok((pid != 0).then(|| Pid::from_raw(i32::try_from(pid).unwrap_or(i32::MAX))))
 }
 
-/// Runs `child` in a forked process with new `namespaces` (`CLONE_NEW*` flags). The child closes its copy of `parents`,
+/// Runs `child` in a forked process with new `namespaces` (`CLONE_NEW*` flags). The child closes its copy of `parent_only`,
 /// which is returned along with its PID. If `child` returns, its process exits with code 1. The caller must be single-threaded.
 ///
 /// This goes through the C library's `clone`, because musl caches the thread ID and uses it to lock its thread list. After
 /// the raw system call, the child would keep its parent's ID. Inside a container that ID is small, so one of the child's
 /// own threads could get the same one, and the process would exit silently. `clone` refreshes the ID from musl 1.2.5 on.
-pub fn fork_into<T>(namespaces: i32, parents: T, child: impl FnOnce()) -> nix::Result<(Pid, T)> {
+pub fn fork_into<T>(namespaces: i32, parent_only: T, child: impl FnOnce()) -> nix::Result<(Pid, T)> {
     extern "C" fn start(run: *mut c_void) -> c_int {
         // SAFETY: `clone_here` passes a pointer to this type, which is in a frame above the child's stack.
         unsafe { (*run.cast::<&mut dyn FnMut()>())() };
@@ -82,16 +82,16 @@ pub fn fork_into<T>(namespaces: i32, parents: T, child: impl FnOnce()) -> nix::R
         Errno::result(unsafe { libc::clone(start, top, flags, std::ptr::from_mut(run).cast()) }).map(Pid::from_raw)
     }
 
-    let mut both = Some((parents, child));
+    let mut handover = Some((parent_only, child));
     let mut run: &mut dyn FnMut() = &mut || {
-        if let Some((parents, child)) = both.take() {
-            drop(parents);
+        if let Some((parent_only, child)) = handover.take() {
+            drop(parent_only);
             child();
         }
     };
     let pid = clone_here(namespaces | libc::SIGCHLD, &mut run)?;
-    // Only the child has taken its copy.
-    both.map(|(parents, _)| (pid, parents)).ok_or(Errno::EINVAL)
+    // `run` ran only in the child's copy of the memory, so `handover` is still `Some` here.
+    handover.map(|(parent_only, _)| (pid, parent_only)).ok_or(Errno::EINVAL)
 }
 
 /// Reopens stdin and stdout as `/dev/null`.

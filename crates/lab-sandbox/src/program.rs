@@ -33,7 +33,7 @@ pub fn put(dir: &Path) -> Result<PathBuf, SandboxError> {
         return Ok(PathBuf::from("/proc/self/exe"));
     }
 
-    let here = dir.join(PROGRAM);
+    let installed = dir.join(PROGRAM);
     let cache = cache().filter(|cache| allows_programs(cache));
     if cache.is_none() && !allows_programs(dir) {
         return Err(SandboxError::Refused(format!(
@@ -43,38 +43,38 @@ pub fn put(dir: &Path) -> Result<PathBuf, SandboxError> {
         )));
     }
 
-    Ok(match install(cache.as_deref(), dir, &here) {
-        Ok(()) => here,
+    Ok(match install(cache.as_deref(), dir, &installed) {
+        Ok(()) => installed,
         Err(error) => {
             tracing::warn!(%error, "couldn't remove the exercise solutions from the nodes' copy of swarmlab, so they can be read on the nodes");
-            let _ = fs::remove_file(&here);
+            let _ = fs::remove_file(&installed);
             PathBuf::from("/proc/self/exe")
         }
     })
 }
 
-fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
+fn install(cache: Option<&Path>, dir: &Path, installed: &Path) -> io::Result<()> {
     /// When several sandboxes boot concurrently, as during grading, this lock ensures that only one thread copies the
     /// binary while the others wait.
     static COPYING: Mutex<()> = Mutex::new(());
 
-    let Some(cache) = cache else { return copy_to(here) };
+    let Some(cache) = cache else { return copy_to(installed) };
     let id = build_id()?;
-    let copy = cache.join(format!("{COPY}{id}"));
+    let cached = cache.join(format!("{COPY}{id}"));
 
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
-    if !copy.exists() {
-        let next = cache.join(format!(".{COPY}{id}.{}", std::process::id()));
-        let result = copy_to(&next).and_then(|()| fs::rename(&next, &copy));
+    if !cached.exists() {
+        let temporary = cache.join(format!(".{COPY}{id}.{}", std::process::id()));
+        let result = copy_to(&temporary).and_then(|()| fs::rename(&temporary, &cached));
         if result.is_err() {
-            let _ = fs::remove_file(&next);
-            return copy_to(here);
+            let _ = fs::remove_file(&temporary);
+            return copy_to(installed);
         }
-        remove_other_builds(cache, &copy);
+        remove_other_builds(cache, &cached);
     }
     drop(copying);
 
-    if fs::hard_link(&copy, here).is_ok() {
+    if fs::hard_link(&cached, installed).is_ok() {
         return Ok(());
     }
 
@@ -82,8 +82,8 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     // cache instead, and symlink to it from the state directory.
     let link = cache.join(super::cgroup::id_of(dir));
     let _ = fs::remove_file(&link);
-    fs::hard_link(&copy, &link)?;
-    std::os::unix::fs::symlink(&link, here)
+    fs::hard_link(&cached, &link)?;
+    std::os::unix::fs::symlink(&link, installed)
 }
 
 /// Returns `false` if `dir` is on a file system that is mounted `noexec`.

@@ -181,13 +181,13 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
 fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     let tools = below(root, Path::new(TOOLS));
     let mount_point = tools.join("swarmlab");
-    let installed = [dir.join(users::STAGING), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
-    let installed = installed.into_iter().find(|path| same_file(path));
+    let candidates = [dir.join(users::STAGING), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
+    let installed = candidates.into_iter().find(|path| is_running_binary(path));
     let path =
         installed.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
 
     fs::write(&mount_point, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
-    if same_file(&path) {
+    if is_running_binary(&path) {
         bind_read_only(&path, &mount_point)?;
     } else {
         // The binary was replaced or removed since this process started, but `/proc/self/exe` still has its contents.
@@ -205,7 +205,7 @@ fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sand
     Ok(())
 }
 
-fn same_file(path: &Path) -> bool {
+fn is_running_binary(path: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
     match (fs::metadata(path), fs::metadata("/proc/self/exe")) {
         (Ok(a), Ok(b)) => (a.dev(), a.ino()) == (b.dev(), b.ino()),

@@ -100,11 +100,11 @@ pub fn open_pipe(file: BorrowedFd<'_>) {
 /// Creates and locks the state directory of a new sandbox.
 pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), SandboxError> {
     let dir = base.join(&spec.name);
-    let longest = spec.nodes.iter().map(|node| node.name.len()).max();
-    let socket = dir.as_os_str().len() + "/nodes//docker.sock".len() + longest.unwrap_or(0);
-    if socket > MAX_SOCKET_PATH {
+    let longest_name = spec.nodes.iter().map(|node| node.name.len()).max();
+    let socket_path_len = dir.as_os_str().len() + "/nodes//docker.sock".len() + longest_name.unwrap_or(0);
+    if socket_path_len > MAX_SOCKET_PATH {
         return Err(SandboxError::Refused(format!(
-            "the path of a node's socket in {} would be {socket} bytes long, but the kernel allows at most \
+            "the path of a node's socket in {} would be {socket_path_len} bytes long, but the kernel allows at most \
              {MAX_SOCKET_PATH}: use a shorter cluster name, or set SWARMLAB_STATE_DIR to a shorter path",
             dir.display()
         )));
@@ -433,6 +433,8 @@ mod tests {
         let base = tempfile::tempdir().unwrap();
         let base = base.path();
         let note = base.join("lab/nodes/manager1/home/note");
+
+        // The `KEPT` file makes the cleanup spare the disks.
         let (dir, lock) = create(base, &spec(true)).unwrap();
         fs::write(&note, "mine").unwrap();
         fs::write(dir.join("nodes/manager1/daemon.log"), "old").unwrap();
@@ -443,6 +445,7 @@ mod tests {
         drop(lock);
         assert!(is_kept(&dir) && list(base).is_empty() && reap(base).is_empty());
 
+        // Resuming keeps the disks, but not the logs. Without `KEPT`, the cleanup removes everything.
         let (_, lock) = create(base, &spec(true)).unwrap();
         assert_eq!(fs::read_to_string(&note).unwrap(), "mine");
         assert!(!dir.join("nodes/manager1/daemon.log").exists());
@@ -458,6 +461,7 @@ mod tests {
         let (_, lock) = create(base, &spec(false)).unwrap();
         assert!(!note.exists(), "a boot without resume starts with empty disks");
         drop(lock);
+        // The last sandbox exited without a cleanup.
         assert_eq!(reap(base).len(), 1);
         assert_eq!(folders(base), [] as [&str; 0]);
     }

@@ -108,22 +108,25 @@ impl Switch {
         machines: &mut dyn Machines,
         disk_lock: BorrowedFd<'_>,
     ) -> Result<Self, SandboxError> {
-        let mut doors = Vec::new();
+        let mut socket_dirs = Vec::new();
         let mut listeners = Vec::new();
         for node in &spec.nodes {
             let folder = create_socket_dir(&state::node_dir(dir, &node.name))?;
             let listener = protocol::listen_at(&folder.join(SWITCH_SOCKET))?;
             make_world_accessible(&folder.join(SWITCH_SOCKET))?;
             listeners.push(listener);
-            doors.push((node.name.clone(), folder));
+            socket_dirs.push((node.name.clone(), folder));
         }
-        machines.start(spec, &doors)?;
+        machines.start(spec, &socket_dirs)?;
 
         // Send every machine its spec before waiting for any, so that they boot in parallel.
         let mut started = Vec::new();
-        for (number, ((node, doors), listener)) in doors.into_iter().zip(&listeners).enumerate() {
+        for (number, ((node, socket_dir), listener)) in socket_dirs.into_iter().zip(&listeners).enumerate() {
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
-                return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", read_log(&doors))));
+                return Err(SandboxError::Remote(format!(
+                    "the machine for {node} didn't start: {}",
+                    read_log(&socket_dir)
+                )));
             }
             let connection =
                 protocol::accept(listener.as_fd()).map_err(io_error("accept the connection from a node's machine"))?;
@@ -133,7 +136,7 @@ impl Switch {
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: inner_dir };
             let machine_spec = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
             protocol::send(connection.as_fd(), &machine_spec, &[disk_lock])?;
-            started.push(Machine { node, doors, connection });
+            started.push(Machine { node, doors: socket_dir, connection });
         }
 
         started.iter().try_for_each(Machine::await_boot)?;
@@ -274,11 +277,11 @@ fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
 /// Serves requests until shutdown, or until the process that booted the lab exits without detaching. The lab also
 /// powers off if its state directory is deleted, or if a machine exits, as when Docker restarts.
 fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd, is_orphaned: &dyn Fn() -> bool) {
-    let Ok((end, shutdown_pipe)) = process::pipe() else { return };
-    let shutdown_pipe = Arc::new(shutdown_pipe);
+    let Ok((shutdown_reader, shutdown_writer)) = process::pipe() else { return };
+    let shutdown_writer = Arc::new(shutdown_writer);
     let mut attached = true;
     loop {
-        let mut fds = vec![end.as_fd(), listener.as_fd()];
+        let mut fds = vec![shutdown_reader.as_fd(), listener.as_fd()];
         fds.extend(switch.machines.iter().map(|machine| machine.connection.as_fd()));
         if attached {
             fds.push(runner.as_fd());
@@ -291,7 +294,7 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd, is_orphaned
 
         // A machine sends nothing after its boot, so its connection becomes readable only when it exits.
         let has_lost_machine = switch.machines.iter().any(|machine| ready.has(&machine.connection));
-        if ready.has(&end) || has_lost_machine || is_orphaned() {
+        if ready.has(&shutdown_reader) || has_lost_machine || is_orphaned() {
             return;
         }
 
@@ -304,8 +307,8 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd, is_orphaned
             && let Ok(client) = protocol::accept(listener.as_fd())
         {
             let switch = Arc::clone(switch);
-            let shutdown_pipe = Arc::clone(&shutdown_pipe);
-            std::thread::spawn(move || serve_client(&switch, &client, &shutdown_pipe));
+            let shutdown_writer = Arc::clone(&shutdown_writer);
+            std::thread::spawn(move || serve_client(&switch, &client, &shutdown_writer));
         }
     }
 }
@@ -343,7 +346,8 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
         let path = entry.path();
         let name = entry.file_name();
-        if !name.to_str().is_some_and(|name| root::is_visible(name) && !matches!(name, "etc" | "opt")) {
+        let is_shared = name.to_str().is_some_and(|name| root::is_visible(name) && !matches!(name, "etc" | "opt"));
+        if !is_shared {
             continue;
         }
         match fs::read_link(&path) {

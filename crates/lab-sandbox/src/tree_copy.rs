@@ -188,6 +188,7 @@ mod tests {
         let mut middle = [0; 6];
         File::open(to.join("sparse")).unwrap().read_exact_at(&mut middle, 1 << 29).unwrap();
         assert_eq!((&middle, copy("sparse").len()), (b"middle", 1 << 30));
+        // The holes were kept: the 1 GiB file takes less than 8 MiB, in blocks of 512 bytes.
         assert!(copy("sparse").blocks() < 1 << 14);
 
         let directory = c_path(&to.join("opaque")).unwrap();

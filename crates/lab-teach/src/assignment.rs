@@ -39,9 +39,9 @@ pub fn create(
     let sources: Vec<_> = lab_ids.iter().filter_map(|id| book.iter().find(|source| source.id == *id)).collect();
 
     let zone = time_zone.map(str::to_owned).unwrap_or_else(local_time_zone);
-    let week = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * 7);
-    let in_a_week = week.to_string().chars().take(10).collect::<String>();
-    let due = due.unwrap_or(&in_a_week);
+    let in_a_week = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * 7);
+    let default_date = in_a_week.to_string().chars().take("YYYY-MM-DD".len()).collect::<String>();
+    let due = due.unwrap_or(&default_date);
 
     let random = random_secret()?;
     let files = classroom::assignment::create(&New { id: &id, chapters: &sources, due, time_zone: &zone, random })

@@ -87,7 +87,8 @@ fn too_small(window: Rect, buffer: &mut Buffer) {
 pub fn draw_justified(area: Rect, left: Line<'static>, right: Line<'static>, buffer: &mut Buffer, ellipsis: &str) {
     let width = usize::from(area.width);
     let right_width = right.width().min(width);
-    let room = width.saturating_sub(right_width + usize::from(right_width > 0));
+    let gap = usize::from(right_width > 0);
+    let room = width.saturating_sub(right_width + gap);
 
     let mut used = 0;
     let mut spans = Vec::new();
@@ -127,26 +128,27 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
         return;
     }
 
-    let (first, rest) = areas::split_rows(area, 1);
+    let (first_row, rest) = areas::split_rows(area, 1);
     if areas.text.is_empty() {
         // A small window has room for only a summary above the shell.
-        draw_justified(first, Line::default(), panel::marks(model, symbols), buffer, symbols.cut);
+        draw_justified(first_row, Line::default(), panel::marks(model, symbols), buffer, symbols.cut);
         return step_lines(area, view, buffer);
     }
 
     // The first row is a rule that contains the heading, and says if the text above it continues.
     let has_more_text = model.top + model.page.seen < model.page.lines;
     let below = if has_more_text { format!(" {} more ", symbols.below) } else { String::new() };
-    let room = usize::from(first.width).saturating_sub(columns(&below) + 4);
+    // The heading needs a space and at least one piece of the rule on each side.
+    let room = usize::from(first_row.width).saturating_sub(columns(&below) + 4);
     let heading = format!(" {} ", cut(&panel::heading(model), room, symbols.cut));
-    let rule = usize::from(first.width).saturating_sub(columns(&heading) + columns(&below) + 1);
+    let trailing_rule_width = usize::from(first_row.width).saturating_sub(columns(&heading) + columns(&below) + 1);
     let line = Line::from(vec![
         Span::styled(symbols.across, theme::FAINT),
         Span::styled(heading, theme::STRONG),
-        Span::styled(symbols.across.repeat(rule), theme::FAINT),
+        Span::styled(symbols.across.repeat(trailing_rule_width), theme::FAINT),
         Span::styled(below, theme::FAINT),
     ]);
-    buffer.set_line(first.x, first.y, &line, first.width);
+    buffer.set_line(first_row.x, first_row.y, &line, first_row.width);
 
     step_lines(rest, view, buffer);
 }

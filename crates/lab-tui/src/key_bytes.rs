@@ -19,13 +19,14 @@ pub struct Modes {
 pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
     let modifiers = event.modifiers;
     // xterm's modifier parameter starts at 1. Shift adds 1, Alt adds 2 and Ctrl adds 4.
-    let number = 1
+    let modifier_code = 1
         + u8::from(modifiers.contains(KeyModifiers::SHIFT))
         + 2 * u8::from(modifiers.contains(KeyModifiers::ALT))
         + 4 * u8::from(modifiers.contains(KeyModifiers::CONTROL));
 
-    let letter = |last| letter_sequence(last, number, modes.application_cursor);
-    let tilde = |code: u8| if number == 1 { format!("\x1b[{code}~") } else { format!("\x1b[{code};{number}~") };
+    let letter = |last| letter_sequence(last, modifier_code, modes.application_cursor);
+    let tilde =
+        |code: u8| if modifier_code == 1 { format!("\x1b[{code}~") } else { format!("\x1b[{code};{modifier_code}~") };
 
     let text = match event.code {
         KeyCode::Char(c) => return with_alt(character(c, modifiers), modifiers),
@@ -47,7 +48,8 @@ pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
         KeyCode::Delete => tilde(3),
         KeyCode::PageUp => tilde(5),
         KeyCode::PageDown => tilde(6),
-        KeyCode::F(n @ 1..=4) => letter_sequence(char::from(b'P' + n - 1), number, true),
+        // F1 to F4 are the letters P to S, in either cursor mode. The codes of the others have gaps.
+        KeyCode::F(n @ 1..=4) => letter_sequence(char::from(b'P' + n - 1), modifier_code, true),
         KeyCode::F(n @ 5..=12) => tilde([15, 17, 18, 19, 20, 21, 23, 24][usize::from(n) - 5]),
         _ => String::new(),
     };

@@ -131,8 +131,9 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
 /// Draws a centred box that fits `lines`.
 fn frame(title: &str, lines: &[Line<'_>], symbols: &Symbols, buffer: &mut Buffer) {
     let window = buffer.area;
-    let inner = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
-    let width = u16::try_from(inner + 4).unwrap_or(u16::MAX).min(window.width);
+    // The title has a space on each side. The box adds a border all around, and a column of padding on each side.
+    let inner_width = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
+    let width = u16::try_from(inner_width + 4).unwrap_or(u16::MAX).min(window.width);
     let height = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX).min(window.height);
     let area = Rect::new((window.width - width) / 2, (window.height - height) / 2, width, height);
 

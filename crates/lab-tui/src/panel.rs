@@ -124,10 +124,11 @@ fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let step = model.step();
     let mut lines = vec![Line::default()];
 
+    // The first line of a check's hint repeats the check's words, so it is skipped.
     let failure_hint = model.checks.iter().find(|check| !is_satisfied(check)).and_then(|check| check.hint.as_ref());
     for line in failure_hint.iter().flat_map(|text| text.lines().skip(1)) {
-        let next = vec![(" ".repeat(8), theme::PLAIN)];
-        lines.extend(wrap(&[(line.trim().to_owned(), theme::PLAIN)], width, &Vec::new(), &next));
+        let hanging_indent = vec![(" ".repeat(8), theme::PLAIN)];
+        lines.extend(wrap(&[(line.trim().to_owned(), theme::PLAIN)], width, &Vec::new(), &hanging_indent));
     }
     if failure_hint.is_some() && hint.shown > 0 {
         lines.push(Line::default());

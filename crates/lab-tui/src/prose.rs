@@ -117,22 +117,22 @@ pub fn pieces(runs: &[Run], style: Style, symbols: &Symbols) -> Pieces {
 
 fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     // The first line has the list marker, and the following lines hang below its text.
-    let depth = item.depth.saturating_sub(1) * 2 + if item.quoted { 2 } else { 0 };
+    let margin = item.depth.saturating_sub(1) * 2 + if item.quoted { 2 } else { 0 };
     let marker = item.marker.as_ref().map_or_else(String::new, |marker| format!("{marker} "));
     let hang = if item.depth > 0 { columns(&marker).max(2) } else { 0 };
-    let first = vec![(format!("{}{marker:hang$}", " ".repeat(depth)), theme::PLAIN)];
-    let next = vec![(" ".repeat(depth + hang), theme::PLAIN)];
+    let first_prefix = vec![(format!("{}{marker:hang$}", " ".repeat(margin)), theme::PLAIN)];
+    let next_prefix = vec![(" ".repeat(margin + hang), theme::PLAIN)];
 
     match &item.block {
         Block::Heading(level, runs) => {
             let style = if *level <= 2 { theme::TITLE } else { theme::STRONG };
-            wrap(&pieces(runs, style, symbols), width, &first, &next)
+            wrap(&pieces(runs, style, symbols), width, &first_prefix, &next_prefix)
         }
-        Block::Text(runs) => wrap(&pieces(runs, theme::PLAIN, symbols), width, &first, &next),
-        Block::Fold(runs) => wrap(&pieces(runs, theme::STRONG, symbols), width, &first, &next),
-        Block::Picture(words) => wrap(&[(format!("[{words}]"), theme::FAINT)], width, &first, &next),
+        Block::Text(runs) => wrap(&pieces(runs, theme::PLAIN, symbols), width, &first_prefix, &next_prefix),
+        Block::Fold(runs) => wrap(&pieces(runs, theme::STRONG, symbols), width, &first_prefix, &next_prefix),
+        Block::Picture(words) => wrap(&[(format!("[{words}]"), theme::FAINT)], width, &first_prefix, &next_prefix),
         Block::Code(code) => {
-            let indent = vec![(" ".repeat(depth + hang + 2), theme::PLAIN)];
+            let indent = vec![(" ".repeat(margin + hang + 2), theme::PLAIN)];
             code.lines().flat_map(|line| wrap_verbatim(line, theme::TYPED_TEXT, width, &indent)).collect()
         }
         Block::Table(rows) => table(rows, width, symbols),

@@ -27,17 +27,18 @@ impl Shell {
     ) -> Self {
         let (typed, keys) = channel();
         let emulator = Arc::new(Mutex::new(Emulator::new(size, typed.clone())));
-        let has_output = Arc::new(AtomicBool::new(false));
+        let dirty = Arc::new(AtomicBool::new(false));
 
         let screen = Arc::clone(&emulator);
-        let notified = Arc::clone(&has_output);
+        let shared_dirty = Arc::clone(&dirty);
         let print = move |bytes: &[u8]| {
             lock(&screen).print(bytes);
-            if !notified.swap(true, Ordering::SeqCst) {
+            let was_dirty = shared_dirty.swap(true, Ordering::SeqCst);
+            if !was_dirty {
                 on_output();
             }
         };
-        Self { emulator, terminal: Terminal::start(open, size, (typed, keys), print, on_exit), dirty: has_output }
+        Self { emulator, terminal: Terminal::start(open, size, (typed, keys), print, on_exit), dirty }
     }
 
     /// Locks the emulator and marks its output as seen.

@@ -58,8 +58,8 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
 
             // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
             // Plots don't count, because they also change in an idle lab.
-            let (now, changes) = app.board().since(revision);
-            revision = now;
+            let (latest_revision, changes) = app.board().since(revision);
+            revision = latest_revision;
             let changed = changes.keys().any(|name| name != crate::picture::PLOTS);
             pace.wait(changed, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
         }

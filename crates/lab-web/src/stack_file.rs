@@ -34,9 +34,12 @@ pub fn first_problem(text: &str) -> Option<Problem> {
     let fails_alike =
         |end: usize, value: &str| check(&text[..end], value, whole.as_ref()).is_err_and(|found| found == error);
 
-    let ends = text.match_indices('\n').map(|(at, _)| at + 1).chain([text.len()]);
-    let (index, end) = ends.enumerate().find(|(_, end)| fails_alike(*end, value))?;
-    if text.lines().nth(index)?.contains('$') && !other_values.iter().all(|other| fails_alike(end, other)) {
+    // The wrong line is the last one of the shortest prefix that gives the same error.
+    let line_ends = text.match_indices('\n').map(|(at, _)| at + 1).chain([text.len()]);
+    let (index, end) = line_ends.enumerate().find(|(_, end)| fails_alike(*end, value))?;
+    let has_variable = text.lines().nth(index)?.contains('$');
+    let depends_on_value = has_variable && other_values.iter().any(|other| !fails_alike(end, other));
+    if depends_on_value {
         return None;
     }
 

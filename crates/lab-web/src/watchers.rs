@@ -58,18 +58,22 @@ impl Watchers {
             }
             None => self.steps_of_book(active, look),
         };
-        let requested = (on_screen.filter(|index| !exercises.contains(index)), actions);
+        // An exercise has its own watcher.
+        let on_screen = on_screen.filter(|index| !exercises.contains(index));
+        let (previous_on_screen, previous_actions) = self.requested;
+        let has_new_action = actions != previous_actions;
 
         self.exercises.retain(|index, _| exercises.contains(index));
         for index in exercises {
             let watcher = self.exercises.entry(index).or_insert_with(|| subscribe(app, active, Some(index)));
-            if actions != self.requested.1 {
+            if has_new_action {
                 watcher.watch_step_soon(Some(index));
             }
         }
 
-        if std::mem::replace(&mut self.requested, requested) != requested {
-            self.on_screen.watch_step_soon(requested.0);
+        self.requested = (on_screen, actions);
+        if has_new_action || on_screen != previous_on_screen {
+            self.on_screen.watch_step_soon(on_screen);
         }
     }
 

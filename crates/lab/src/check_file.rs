@@ -110,7 +110,9 @@ fn read(
 
     let mut known: Vec<&str> = CHECK_KEYS.iter().chain(kind.keys()).copied().collect();
     // A starting state earns nothing, and an assignment lists the weights of its hidden checks itself.
-    known.retain(|name| *name != "weight" || key == "check");
+    if key != "check" {
+        known.retain(|name| *name != "weight");
+    }
     table.only(&known, sink);
 
     // Read these before giving up on any of them, so that the author sees all their errors.

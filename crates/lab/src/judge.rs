@@ -99,7 +99,9 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
         Seen::Value(value) => {
             let passes = match conditions(check) {
                 Some(predicate) => predicate.test(value.as_ref()),
-                None => !matches!(check.probe(), Probe::File { .. }) || value.is_some(),
+                // Without conditions, a file must exist, and any other probe only has to succeed.
+                None if matches!(check.probe(), Probe::File { .. }) => value.is_some(),
+                None => true,
             };
             observed = value;
             (if passes { Status::Pass } else { Status::Fail }, describe_seen(check, observed.as_ref()))

@@ -46,11 +46,11 @@ impl<'c> ListExpectation<'c> {
         for condition in check.expect.as_ref()?.conditions() {
             match (condition, field) {
                 (Condition::Count(number), _) => count = Some(number),
-                (Condition::All(all), Some(last)) if STATES.contains(&last) => match all.conditions() {
+                (Condition::All(all), Some(field)) if STATES.contains(&field) => match all.conditions() {
                     [Condition::Eq(Value::String(state))] => shape = Shape::State(state),
                     _ => return None,
                 },
-                (Condition::Any(any), Some(last)) if STATES.contains(&last) => match any.conditions() {
+                (Condition::Any(any), Some(field)) if STATES.contains(&field) => match any.conditions() {
                     [Condition::Eq(Value::String(state))] => shape = Shape::Some(state),
                     _ => return None,
                 },

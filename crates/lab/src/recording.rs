@@ -249,8 +249,10 @@ fn time(text: &str) -> Option<(usize, &'static str)> {
             return Some((len + known.len(), "<time>"));
         }
     }
-    let has_offset = zone.len() >= 6 && zone.starts_with(['+', '-']) && zone.as_bytes().get(3) == Some(&b':');
-    Some((len + if has_offset { 6 } else { 0 }, "<time>"))
+    let offset_len = "+hh:mm".len();
+    let has_offset =
+        zone.len() >= offset_len && zone.starts_with(['+', '-']) && zone.as_bytes().get("+hh".len()) == Some(&b':');
+    Some((len + if has_offset { offset_len } else { 0 }, "<time>"))
 }
 
 /// Matches Docker's human-readable durations, such as `3 seconds`, `About a minute ago` or `Less than a second`.
@@ -326,6 +328,7 @@ pub fn matches(recorded: &str, observed: &str) -> bool {
         let mut reached_earlier = false;
         for at in 0..=observed.len() {
             if line.trim() == ANY_LINES {
+                // The wildcard can skip from any position that was reached to any later one.
                 reached_earlier |= reached[at];
                 next[at] = reached_earlier;
             } else if at > 0 && reached[at - 1] && line_matches(line, observed[at - 1]) {

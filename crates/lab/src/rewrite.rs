@@ -97,11 +97,13 @@ fn new_recording(recorded: &str, observed: &str) -> String {
 
 /// Puts the `changed` recordings into the chapter, and makes its ids consistent.
 fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> String {
+    const FULL_ID_LEN: usize = 25;
+
     // Drop the pairs of short ids, because replacing a short id could alter part of some other text. `substitute` still
     // replaces a short id if it's the start of a long id in the list.
     let Ids { mut unchanged, mut replaced } = ids;
     for pairs in [&mut unchanged, &mut replaced] {
-        pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
+        pairs.retain(|(old, new)| old.len() >= FULL_ID_LEN && new.len() >= FULL_ID_LEN);
     }
 
     // An id in an unchanged recording keeps its old value everywhere.

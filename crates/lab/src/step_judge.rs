@@ -216,7 +216,7 @@ impl StepJudge {
         self.results = round.results;
 
         let all_pass = self.history.iter().all(|history| history.passing.is_some());
-        self.all_since = all_pass.then(|| self.all_since.unwrap_or(now));
+        self.all_since = if all_pass { self.all_since.or(Some(now)) } else { None };
     }
 
     fn is_wait_over(&self, now: Duration) -> bool {

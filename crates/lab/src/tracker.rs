@@ -52,14 +52,15 @@ impl Tracker {
     }
 
     pub(crate) fn asks_among<'l>(steps: &[&'l Step], known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
-        let front = steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
+        let after_last_done = steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
         let mut watched = Vec::new();
-        for &step in &steps[front..] {
+        for &step in &steps[after_last_done..] {
             let checks = observable_checks(step);
             if step.kind == StepKind::Demo && !checks.is_empty() {
                 watched.push((step, checks));
             }
 
+            // Don't look past a step whose fault the learner has yet to inject.
             let awaits_fault = step.faults().next().is_some() && !known(&step.id).struck;
             if awaits_fault || watched.len() == LOOKAHEAD {
                 break;

@@ -267,17 +267,21 @@ fn outputs_of_many_runs_are_judged_as_a_distribution() {
     )
     .unwrap();
     let ran = |out: &str| Ran { exit: 0, stdout: format!("{out}\n"), stderr: String::new(), timed_out: false };
-    let runs = |first: usize| Observation::Output((0..10).map(|at| ran(if at < first { "a" } else { "b" })).collect());
+    let runs = |count_of_a: usize| {
+        Observation::Output((0..10).map(|at| ran(if at < count_of_a { "a" } else { "b" })).collect())
+    };
 
     let fair = judge(&check, &runs(7));
     assert_eq!((fair.status, fair.seen.as_str()), (Status::Pass, "\"a\" (7 of 10), \"b\" (3 of 10)"));
     assert_eq!(fair.expected, "the outputs of 10 runs: 2 different ones and each distinct value's share at least 0.3");
+    // With 8 of "a", the share of "b" is below 0.3. With 10, there is only one distinct output.
     assert_eq!(judge(&check, &runs(8)).status, Status::Fail);
     assert_eq!(judge(&check, &runs(10)).status, Status::Fail);
 
     let mut broken = vec![ran("a"), Ran { exit: 3, stderr: "gone".into(), ..ran("") }];
     let seen = judge(&check, &Observation::Output(broken.clone()));
     assert_eq!((seen.status, seen.seen.as_str()), (Status::Fail, "exit code 3 instead of 0: gone"));
+    // Without the failed run, there are too few outputs to judge.
     broken.pop();
     assert_eq!(judge(&check, &Observation::Output(broken)).status, Status::Error);
 
@@ -384,22 +388,22 @@ fn a_new_token_is_recorded_in_both_output_and_commands() {
     let chapter = block("", &placeholder);
     let lab = parse("c.md", &chapter, "l/lab.toml", toml).unwrap();
 
-    let ran = |now: &str| {
+    let outputs_with = |token: &str| {
         let new = |command, ran: String, output: &str| lab::NewOutput {
             step: "look".into(),
             command,
             ran,
             output: output.into(),
         };
-        vec![new(0, "token".into(), now), new(1, format!("join {now}"), "")]
+        vec![new(0, "token".into(), token), new(1, format!("join {token}"), "")]
     };
 
     // The first run replaces the placeholder. A later run changes nothing, although its token differs.
-    let recorded = lab::rewrite("c.md", &chapter, &lab, &ran(&real)).unwrap();
+    let recorded = lab::rewrite("c.md", &chapter, &lab, &outputs_with(&real)).unwrap();
     assert_eq!(recorded, block(&format!("{real}\n"), &real));
 
     let lab = parse("c.md", &recorded, "l/lab.toml", toml).unwrap();
-    assert_eq!(lab::rewrite("c.md", &recorded, &lab, &ran(&later)).unwrap(), recorded);
+    assert_eq!(lab::rewrite("c.md", &recorded, &lab, &outputs_with(&later)).unwrap(), recorded);
 }
 
 #[test]

@@ -64,13 +64,15 @@ proptest! {
     ) {
         // For each tick, the timeline says whether each of two checks passes, and whether the swarm is busy.
         let step = exercise(&stable_for);
+        let results_at = |tick: u32| timeline[tick as usize].0;
+        let is_busy = |tick: u32| timeline[tick as usize].1;
         let lasted = |tick: u32, check: usize| {
-            tick >= stable_for[check] && (tick - stable_for[check]..=tick).all(|t| timeline[t as usize].0[check])
+            tick >= stable_for[check] && (tick - stable_for[check]..=tick).all(|t| results_at(t)[check])
         };
-        let first_pass = (0..60).find(|tick| lasted(*tick, 0) && lasted(*tick, 1) && !timeline[*tick as usize].1);
+        let first_pass = (0..60).find(|tick| lasted(*tick, 0) && lasted(*tick, 1) && !is_busy(*tick));
 
         for policy in WAITS {
-            match verdict(&step, policy, 60, |tick| (timeline[tick as usize].0.to_vec(), timeline[tick as usize].1)) {
+            match verdict(&step, policy, 60, |tick| (results_at(tick).to_vec(), is_busy(tick))) {
                 Some((tick, Standing::Passed, _)) => prop_assert_eq!(Some(tick), first_pass),
                 Some((tick, _, statuses)) => {
                     prop_assert!(first_pass.is_none_or(|pass| pass > tick) && statuses.contains(&Status::Fail));

@@ -271,6 +271,7 @@ impl Socket {
 
         let mut result = Ok(());
         self.receive(|part| {
+            // This tests for `first..=last`, even if the sequence numbers wrap around.
             let in_batch = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
             if !in_batch || i32::from(part.kind) != libc::NLMSG_ERROR {
                 return ControlFlow::Continue(());

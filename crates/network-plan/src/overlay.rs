@@ -385,7 +385,11 @@ fn remote_tables<'a>(
         let is_remote =
             peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
         let multicast_or_zero = peer.mac.0[0] & 1 == 1 || peer.mac.0 == [0; 6];
-        if !is_remote || multicast_or_zero || !taken_macs.insert(peer.mac) {
+        if !is_remote || multicast_or_zero {
+            continue;
+        }
+        let is_first_claim = taken_macs.insert(peer.mac);
+        if !is_first_claim {
             continue;
         }
 
@@ -479,18 +483,19 @@ mod tests {
 
     #[test]
     fn invalid_records_are_skipped_without_affecting_others() {
-        let mut group = peer(20, node(2));
-        group.mac = Mac([0x33, 0x33, 0, 0, 0, 1]);
-        let mut elsewhere = peer(21, node(2));
-        elsewhere.addresses.push(Ipv4Addr::new(172, 16, 0, 1).into());
+        let mut multicast_mac = peer(20, node(2));
+        multicast_mac.mac = Mac([0x33, 0x33, 0, 0, 0, 1]);
+        let mut with_foreign_address = peer(21, node(2));
+        with_foreign_address.addresses.push(Ipv4Addr::new(172, 16, 0, 1).into());
         let peers = [
             peer(3, node(2)),
+            // These VTEPs are this node, unspecified, multicast, and in the wrong family.
             peer(4, node(1)),
             peer(5, Ipv4Addr::UNSPECIFIED.into()),
             peer(6, Ipv4Addr::new(224, 0, 0, 1).into()),
             peer(7, "fd00::2".parse().unwrap()),
-            group,
-            elsewhere,
+            multicast_mac,
+            with_foreign_address,
             peer(8, node(2)),
             peer(1, node(2)),
             peer(9, node(2)),

@@ -70,6 +70,7 @@ fn test_nftables() -> Result<Vec<Finding>, NetError> {
     let mut found = vec![("nftables", Ok(()))];
 
     let imitated = Missing::known();
+    // Without `numgen`, the `statistic` match balances connections. Its result is listed last.
     let mut substitute = None;
     for (name, chain) in chains() {
         let result = match name {

@@ -193,17 +193,17 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
         let ingress = driver.reserve_ingress("gw").unwrap();
         assert_eq!(ip(&ingress), Ipv4Addr::new(172, 18, 0, 2));
 
-        let one = Container::start();
-        let two = Container::start();
-        let first = driver.attach("gw", "one", &AUTOMATIC, one.pid(), "eth1").await.unwrap();
-        driver.attach("gw", "two", &AUTOMATIC, two.pid(), "eth1").await.unwrap();
-        assert_eq!(ip(&first), Ipv4Addr::new(172, 18, 0, 3), "the ingress network keeps its address");
+        let container1 = Container::start();
+        let container2 = Container::start();
+        let endpoint1 = driver.attach("gw", "one", &AUTOMATIC, container1.pid(), "eth1").await.unwrap();
+        driver.attach("gw", "two", &AUTOMATIC, container2.pid(), "eth1").await.unwrap();
+        assert_eq!(ip(&endpoint1), Ipv4Addr::new(172, 18, 0, 3), "the ingress network keeps its address");
 
-        let _listener = listen(one.pid(), ip(&first));
-        TcpStream::connect((ip(&first), 80)).unwrap();
-        assert!(!reaches(two.pid(), ip(&first)));
+        let _listener = listen(container1.pid(), ip(&endpoint1));
+        TcpStream::connect((ip(&endpoint1), 80)).unwrap();
+        assert!(!reaches(container2.pid(), ip(&endpoint1)));
         let node = TcpListener::bind(("172.18.0.1", 80)).unwrap();
-        assert!(reaches(two.pid(), Ipv4Addr::new(172, 18, 0, 1)));
+        assert!(reaches(container2.pid(), Ipv4Addr::new(172, 18, 0, 1)));
 
         drop(node);
         driver.reconcile(|_, _| false).await.unwrap();
@@ -227,25 +227,25 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
 
         let dir = tempfile::tempdir().unwrap();
         let mut driver = BridgeDriver::open(dir.path()).await.unwrap();
-        let mut both = network("six", "172.18.0.0/16");
-        both.pools.push(AddressPool::of("fd00:5::/64".parse().unwrap(), None));
-        driver.ensure(&both).await.unwrap();
+        let mut dual_stack = network("six", "172.18.0.0/16");
+        dual_stack.pools.push(AddressPool::of("fd00:5::/64".parse().unwrap(), None));
+        driver.ensure(&dual_stack).await.unwrap();
 
-        let one = Container::start();
-        let two = Container::start();
-        let first = driver.attach("six", "one", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
-        let texts: Vec<String> = first.addresses.iter().map(ToString::to_string).collect();
+        let container1 = Container::start();
+        let container2 = Container::start();
+        let endpoint1 = driver.attach("six", "one", &AUTOMATIC, container1.pid(), "eth0").await.unwrap();
+        let texts: Vec<String> = endpoint1.addresses.iter().map(ToString::to_string).collect();
         assert_eq!(texts, ["172.18.0.2/16", "fd00:5::2/64"]);
-        assert_eq!(first.gateway6().unwrap().to_string(), "fd00:5::1");
+        assert_eq!(endpoint1.gateway6().unwrap().to_string(), "fd00:5::1");
 
         let request = EndpointRequest { ipv6: Some("fd00:5::99".parse().unwrap()), ..AUTOMATIC };
-        let second = driver.attach("six", "two", &request, two.pid(), "eth0").await.unwrap();
-        assert_eq!(second.ipv6(), Some(("fd00:5::99".parse().unwrap(), 64)));
-        BridgeDriver::route(two.pid(), "eth0", &second).await.unwrap();
+        let endpoint2 = driver.attach("six", "two", &request, container2.pid(), "eth0").await.unwrap();
+        assert_eq!(endpoint2.ipv6(), Some(("fd00:5::99".parse().unwrap(), 64)));
+        BridgeDriver::route(container2.pid(), "eth0", &endpoint2).await.unwrap();
 
-        let to = first.ipv6().unwrap().0;
-        let _listener = inside(one.pid(), move || TcpListener::bind((to, 80)).unwrap());
-        let reached = inside(two.pid(), move || {
+        let to = endpoint1.ipv6().unwrap().0;
+        let _listener = inside(container1.pid(), move || TcpListener::bind((to, 80)).unwrap());
+        let reached = inside(container2.pid(), move || {
             TcpStream::connect_timeout(&SocketAddr::new(to.into(), 80), Duration::from_secs(2)).map(|_| ())
         });
         reached.unwrap();
@@ -256,17 +256,18 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
 fn leases_survive_a_restart_and_stale_ones_are_dropped() {
     in_namespaces("leases_survive_a_restart_and_stale_ones_are_dropped", async || {
         let dir = tempfile::tempdir().unwrap();
-        let one = Container::start();
-        let two = Container::start();
+        let container1 = Container::start();
+        let container2 = Container::start();
         let mut driver = docker0(dir.path()).await;
-        driver.attach("default", "aaaaaaaaaaaa", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
-        let kept = driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, two.pid(), "eth0").await.unwrap();
+        driver.attach("default", "aaaaaaaaaaaa", &AUTOMATIC, container1.pid(), "eth0").await.unwrap();
+        let kept = driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, container2.pid(), "eth0").await.unwrap();
         drop(driver);
 
         let mut driver = docker0(dir.path()).await;
         assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), Some(kept.clone()));
         driver.reconcile(|_, container| container == "bbbbbbbbbbbb").await.unwrap();
         assert_eq!(driver.lookup("default", "aaaaaaaaaaaa"), None);
+        // Only docker0, lo and the kept container's veth remain.
         let names = links().await;
         assert_eq!((names.len(), names[2].starts_with("veth")), (3, true), "{names:?}");
         let freed = driver.reserve("default", "cccccccccccc", &AUTOMATIC).unwrap();
@@ -280,9 +281,9 @@ fn leases_survive_a_restart_and_stale_ones_are_dropped() {
         let mut driver = docker0(dir.path()).await;
         assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), None, "a corrupt lease file should count as empty");
         let request = EndpointRequest { ipv4: Some(ip(&kept)), ..AUTOMATIC };
-        assert_eq!(driver.attach("default", "bbbbbbbbbbbb", &request, two.pid(), "eth0").await.unwrap(), kept);
+        assert_eq!(driver.attach("default", "bbbbbbbbbbbb", &request, container2.pid(), "eth0").await.unwrap(), kept);
         assert!(driver.reserve("default", "dddddddddddd", &request).is_err(), "the address should be leased again");
-        drop(one);
+        drop(container1);
     });
 }
 

@@ -267,6 +267,7 @@ fn unknown_names_are_forwarded_with_a_new_id() {
         let reply = ask_tcp(&mut container.tcp(), "example.com.", RecordType::A).await;
         assert_eq!(addresses(&reply), ["192.0.2.7"]);
 
+        // The IDs are random, so allow for one collision.
         let ids: std::collections::BTreeSet<u16> = ids.try_iter().collect();
         assert!(ids.len() >= 4, "five questions under {} ids", ids.len());
         assert_eq!(
@@ -292,6 +293,7 @@ fn a_failing_upstream_falls_back_to_the_next() {
             (vec![failing, refusing, good], "NoError 192.0.2.8"),
             (vec![nxdomain, good], "NXDomain"),
             (vec![failing, refusing, closed_port()], "ServFail"),
+            // Only the first three servers are tried.
             (vec![failing, refusing, closed_port(), good], "ServFail"),
         ] {
             servers.start("c", container.tid, view(&list)).await.unwrap();
@@ -419,6 +421,8 @@ fn stopping_a_server_cancels_its_pending_queries() {
         socket.send(&query(3, "web.", RecordType::A).to_vec().unwrap()).await.unwrap();
         assert_eq!(receive(&socket).await.unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
         assert!(container.try_tcp().is_err());
+
+        // Changing a stopped server is harmless too.
         servers.change("c", view(&[]));
     });
 }

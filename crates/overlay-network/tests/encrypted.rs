@@ -82,21 +82,26 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
     test_skip::needs!(Tun);
     in_namespaces("only_encrypted_traffic_is_unreadable_on_the_wire", async || {
         let lab = Lab::new().await;
-        let (mut nodes, places, [encrypted_net, open]) = two_nodes(&lab).await;
+        let (mut nodes, places, [encrypted_net, plain_net]) = two_nodes(&lab).await;
         let wire = Capture::on(&nodes[0].namespace, "eth0");
-        assert_eq!(on_the_wire(&wire, &open, places[1].v4()), (vec![UDP], true));
+        // The boolean says whether the message was readable.
+        assert_eq!(on_the_wire(&wire, &plain_net, places[1].v4()), (vec![UDP], true));
         assert_eq!(on_the_wire(&wire, &encrypted_net, places[1].v4()), (vec![ESP], false));
 
         // A packet that fills the containers' MTU must fit in one underlay packet.
-        let one = encrypted_net[0].namespace();
-        let two = encrypted_net[1].namespace();
+        let ns_a = encrypted_net[0].namespace();
+        let ns_b = encrypted_net[1].namespace();
+        let ip_and_udp_headers: usize = 28;
+        let max_payload = MTU as usize - ip_and_udp_headers;
+        // Discard the packets captured so far.
         wire.packets();
-        udp_echo(&two, &one, places[1].v4(), MTU as usize - 28).unwrap();
-        let sizes: Vec<usize> = wire.packets().iter().filter(|one| protocol(one) == Some(ESP)).map(Vec::len).collect();
+        udp_echo(&ns_b, &ns_a, places[1].v4(), max_payload).unwrap();
+        let sizes: Vec<usize> =
+            wire.packets().iter().filter(|packet| protocol(packet) == Some(ESP)).map(Vec::len).collect();
         assert_eq!(sizes, [1500, 1500]);
-        assert!(udp_echo(&two, &one, places[1].v4(), MTU as usize - 27).is_err());
-        tcp_echo(&two, &one, places[1].v4()).unwrap();
-        tcp_echo(&one, &two, places[0].v6()).unwrap();
+        assert!(udp_echo(&ns_b, &ns_a, places[1].v4(), max_payload + 1).is_err());
+        tcp_echo(&ns_b, &ns_a, places[1].v4()).unwrap();
+        tcp_echo(&ns_a, &ns_b, places[0].v6()).unwrap();
         assert_eq!(wire.udp_to(4789), 0);
 
         // The namespace for encryption (ESP) is removed when the last encrypted network is removed.
@@ -115,13 +120,13 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
     in_namespaces("a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection", async || {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, _]) = two_nodes(&lab).await;
-        let one = encrypted_net[0].namespace();
-        let two = encrypted_net[1].namespace();
+        let ns_a = encrypted_net[0].namespace();
+        let ns_b = encrypted_net[1].namespace();
 
-        let there = places[1].v4();
-        let receiving = within(&two, || UdpSocket::bind((there, 0)).unwrap());
+        let address_b = places[1].v4();
+        let receiving = within(&ns_b, || UdpSocket::bind((address_b, 0)).unwrap());
         receiving.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        let sending = within(&one, || UdpSocket::bind("0.0.0.0:0").unwrap());
+        let sending = within(&ns_a, || UdpSocket::bind("0.0.0.0:0").unwrap());
         sending.connect(receiving.local_addr().unwrap()).unwrap();
 
         // In each round, the two nodes rotate their keys one after the other, while packets are in flight.
@@ -145,8 +150,8 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
         nodes[1].restart().await;
         nodes[1].driver.set_secrets(secrets(&[5, 6, 4]));
         join(&mut nodes[1], 2).await;
-        tcp_echo(&two, &one, there).unwrap();
-        tcp_echo(&one, &two, places[0].v4()).unwrap();
+        tcp_echo(&ns_b, &ns_a, address_b).unwrap();
+        tcp_echo(&ns_a, &ns_b, places[0].v4()).unwrap();
     });
 }
 
@@ -182,23 +187,24 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
     test_skip::needs!(Tun);
     in_namespaces("injected_plaintext_does_not_enter_an_encrypted_network", async || {
         let lab = Lab::new().await;
-        let (nodes, [here, there], [encrypted_net, open]) = two_nodes(&lab).await;
-        let [into_encrypted, into_open] = [&encrypted_net, &open].map(|pair| listen(&pair[1].namespace(), there.v4()));
+        let (nodes, [source, destination], [encrypted_net, plain_net]) = two_nodes(&lab).await;
+        let [into_encrypted, into_plain] =
+            [&encrypted_net, &plain_net].map(|pair| listen(&pair[1].namespace(), destination.v4()));
 
         // Send from a legitimate peer node, so that only the missing encryption can cause a rejection.
-        let stranger = within(&nodes[0].namespace, || UdpSocket::bind("0.0.0.0:0").unwrap());
+        let on_node = within(&nodes[0].namespace, || UdpSocket::bind("0.0.0.0:0").unwrap());
         for vni in [4097, 4098] {
-            let packet = forged(vni, &here, &there, 99, b"open the safe");
-            stranger.send_to(&packet, (Ipv4Addr::new(10, 99, 0, 2), 4789)).unwrap();
+            let packet = forged(vni, &source, &destination, 99, b"open the safe");
+            on_node.send_to(&packet, (Ipv4Addr::new(10, 99, 0, 2), 4789)).unwrap();
         }
         let mut buffer = [0; 99];
-        until("the unencrypted network delivers the forged packet", || into_open.recv(&mut buffer).is_ok());
+        until("the unencrypted network delivers the forged packet", || into_plain.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..13], b"open the safe");
 
         // This genuine packet is sent after the forged packet, so receiving it first proves that the forged packet was
         // dropped.
-        let friend = within(&encrypted_net[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
-        friend.send_to(b"good morning", (there.v4(), 99)).unwrap();
+        let in_container = within(&encrypted_net[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
+        in_container.send_to(b"good morning", (destination.v4(), 99)).unwrap();
         until("the encrypted network delivers the legitimate packet", || into_encrypted.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..12], b"good morning");
     });

@@ -138,8 +138,8 @@ fn every_generated_rule_is_read_back_unchanged() {
 fn overlay_links_and_static_tables_are_listed() {
     in_namespaces("overlay_links_and_static_tables_are_listed", async || {
         let lab = Lab::new().await;
-        let ([one, _two], [here, there], _containers) = two_nodes(&lab).await;
-        let view = NetNamespace::at(&one.driver.pin(NETWORK)).unwrap().inspect().await.unwrap();
+        let ([node1, _node2], [local_place, remote_place], _containers) = two_nodes(&lab).await;
+        let view = NetNamespace::at(&node1.driver.pin(NETWORK)).unwrap().inspect().await.unwrap();
 
         let link = |name: &str| view.links.iter().find(|link| link.name == name).unwrap();
         let vxlan = link("vxlan0");
@@ -153,15 +153,15 @@ fn overlay_links_and_static_tables_are_listed() {
         let port = view.links.iter().find(|link| link.kind == "veth").unwrap();
         assert!(port.up && port.carrier && port.peer.is_some() && port.master.as_deref() == Some("br0"));
 
-        let mac = Mac::of_ip(there.v4()).to_string();
+        let mac = Mac::of_ip(remote_place.v4()).to_string();
         let of_bridge = view.forwarding.iter().find(|entry| entry.mac == mac && entry.bridge.is_some()).unwrap();
         assert_eq!((of_bridge.dev.as_str(), of_bridge.bridge.as_deref()), ("vxlan0", Some("br0")));
         let remote = view.forwarding.iter().find(|entry| entry.mac == mac && entry.bridge.is_none()).unwrap();
         assert_eq!((remote.dev.as_str(), remote.remote, remote.state), ("vxlan0", "10.99.0.2".parse().ok(), "static"));
-        let neighbor = view.neighbors.iter().find(|entry| entry.ip == there.v4()).unwrap();
+        let neighbor = view.neighbors.iter().find(|entry| entry.ip == remote_place.v4()).unwrap();
         assert_eq!((neighbor.mac.as_deref(), neighbor.state), (Some(mac.as_str()), "permanent"));
 
-        let own = Mac::of_ip(here.v4()).to_string();
+        let own = Mac::of_ip(local_place.v4()).to_string();
         assert!(
             view.forwarding.iter().all(|entry| entry.mac != own || entry.remote.is_none()),
             "{:?}",

@@ -20,22 +20,22 @@ use swarm_types::Cidr;
 fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
     in_namespaces("containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6", async || {
         let lab = Lab::new().await;
-        let (_nodes, [here, there], [one, two]) = two_nodes(&lab).await;
-        let one = one.namespace();
-        let two = two.namespace();
+        let (_nodes, [place_a, place_b], [a, b]) = two_nodes(&lab).await;
+        let ns_a = a.namespace();
+        let ns_b = b.namespace();
 
         // The connection must work immediately, because the network doesn't wait for IPv6 duplicate address detection
         // or MAC address learning.
-        tcp_echo(&two, &one, there.v6()).unwrap();
-        tcp_echo(&one, &two, here.v6()).unwrap();
-        ping(&one, there.v4()).unwrap();
-        ping(&two, here.v4()).unwrap();
-        tcp_echo(&two, &one, there.v4()).unwrap();
-        udp_echo(&two, &one, there.v4(), 100).unwrap();
-        udp_echo(&one, &two, here.v6(), 100).unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v6()).unwrap();
+        tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap();
+        ping(&ns_a, place_b.v4()).unwrap();
+        ping(&ns_b, place_a.v4()).unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+        udp_echo(&ns_b, &ns_a, place_b.v4(), 100).unwrap();
+        udp_echo(&ns_a, &ns_b, place_a.v6(), 100).unwrap();
 
         // The network's gateway exists on every node.
-        ping(&one, Ipv4Addr::new(10, 0, 1, 1).into()).unwrap();
+        ping(&ns_a, Ipv4Addr::new(10, 0, 1, 1).into()).unwrap();
     });
 }
 
@@ -43,12 +43,12 @@ fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
 fn an_unused_address_causes_no_traffic_between_nodes() {
     in_namespaces("an_unused_address_causes_no_traffic_between_nodes", async || {
         let lab = Lab::new().await;
-        let ([one, _two], [_, there], [a, b]) = two_nodes(&lab).await;
+        let ([node1, _node2], [_, place_b], [a, b]) = two_nodes(&lab).await;
         let a = a.namespace();
         let b = b.namespace();
 
-        let underlay = Capture::on(&one.namespace, "eth0");
-        udp_echo(&b, &a, there.v4(), 10).unwrap();
+        let underlay = Capture::on(&node1.namespace, "eth0");
+        udp_echo(&b, &a, place_b.v4(), 10).unwrap();
         assert!(underlay.udp_to(4789) >= 2, "the capture should see traffic to the other node");
 
         for unused in ["10.0.1.77", "fd00:1::77"] {
@@ -70,7 +70,7 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
             });
         }
 
-        udp_echo(&b, &a, there.v4(), 10).unwrap();
+        udp_echo(&b, &a, place_b.v4(), 10).unwrap();
         assert_eq!(underlay.udp_to(4789), 2, "only the echo and its reply should cross the underlay");
     });
 }
@@ -79,11 +79,12 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
 fn containers_see_nothing_that_is_meant_for_others() {
     in_namespaces("containers_see_nothing_that_is_meant_for_others", async || {
         let lab = Lab::new().await;
-        let ([mut one, _two], [_, there], [a, b]) = two_nodes(&lab).await;
-        let observer = one.run(NETWORK, &place(8, 1)).await;
+        let ([mut node1, _node2], [_, place_b], [a, b]) = two_nodes(&lab).await;
+        let observer = node1.run(NETWORK, &place(8, 1)).await;
         let seen = Capture::on(&observer.namespace(), "eth0");
-        let server = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
-        let _listening = within(&b.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", server)).unwrap());
+        // Pick a free port.
+        let port = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
+        let _listening = within(&b.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", port)).unwrap());
 
         // Add a neighbour entry for a MAC address that no container has.
         let unused: IpAddr = Ipv4Addr::new(10, 0, 1, 77).into();
@@ -91,10 +92,10 @@ fn containers_see_nothing_that_is_meant_for_others() {
         let plan = NetPlan { neighbors: BTreeMap::from([("eth0".into(), known)]), ..NetPlan::default() };
         NetNamespace::at(&a.namespace()).unwrap().apply(&plan).await.unwrap();
 
-        for to in [there.v4(), unused] {
+        for to in [place_b.v4(), unused] {
             within(&a.namespace(), || {
                 let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
-                socket.send_to(b"for one only", (to, server)).unwrap();
+                socket.send_to(b"for one only", (to, port)).unwrap();
             });
         }
 
@@ -102,11 +103,11 @@ fn containers_see_nothing_that_is_meant_for_others() {
         // would have arrived too.
         within(&a.namespace(), || {
             let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
-            socket.send_to(b"for you", (place(8, 1).v4(), server)).unwrap();
+            socket.send_to(b"for you", (place(8, 1).v4(), port)).unwrap();
         });
         let mut count = 0;
         until("the observer receives its own datagram", || {
-            count += seen.udp_to(server);
+            count += seen.udp_to(port);
             count > 0
         });
         assert_eq!(count, 1);
@@ -118,34 +119,36 @@ fn the_underlay_may_be_ipv6() {
     in_namespaces("the_underlay_may_be_ipv6", async || {
         let lab = Lab::new().await;
         let mut nodes = [lab.node(1).await, lab.node(2).await];
-        let ends = [1, 2].map(|n| format!("fd99::{n}").parse::<IpAddr>().unwrap());
+        let vteps = [1, 2].map(|n| format!("fd99::{n}").parse::<IpAddr>().unwrap());
         let places = [place(3, 1), place(4, 2)];
 
         let mut containers = Vec::new();
         for (index, node) in nodes.iter_mut().enumerate() {
             let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
-            eth0.addresses.extend(Cidr::new(ends[index], 64));
+            eth0.addresses.extend(Cidr::new(vteps[index], 64));
             let plan = NetPlan { links: vec![eth0], ..NetPlan::default() };
             NetNamespace::at(&node.namespace).unwrap().apply(&plan).await.unwrap();
-            node.config.data_path = ends[index];
+            node.config.data_path = vteps[index];
             node.restart().await;
 
             let mut network = network(NETWORK, 4097, places[index].node);
+            // The outer IPv6 header takes 20 bytes more than an IPv4 header.
             network.mtu = 1430;
             node.driver.ensure(&network).await.unwrap();
             containers.push(node.run(NETWORK, &places[index]).await);
 
             // Each node's only peer is the other node's container.
             let mut peer = places[1 - index].peer();
-            peer.vtep = ends[1 - index];
+            peer.vtep = vteps[1 - index];
             node.driver.set_peers(NETWORK, &BTreeSet::from([peer])).await.unwrap();
             assert_eq!(node.missing(NETWORK).await, 0);
         }
 
-        let [one, two] = [containers[0].namespace(), containers[1].namespace()];
-        tcp_echo(&two, &one, places[1].v4()).unwrap();
-        tcp_echo(&one, &two, places[0].v6()).unwrap();
-        udp_echo(&two, &one, places[1].v4(), 1430 - 28).unwrap();
+        let [ns_a, ns_b] = [containers[0].namespace(), containers[1].namespace()];
+        tcp_echo(&ns_b, &ns_a, places[1].v4()).unwrap();
+        tcp_echo(&ns_a, &ns_b, places[0].v6()).unwrap();
+        // With its 28 bytes of IP and UDP headers, this datagram fills the MTU.
+        udp_echo(&ns_b, &ns_a, places[1].v4(), 1430 - 28).unwrap();
     });
 }
 
@@ -153,15 +156,15 @@ fn the_underlay_may_be_ipv6() {
 fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
     in_namespaces("packets_of_1450_bytes_pass_whole_and_larger_ones_do_not", async || {
         let lab = Lab::new().await;
-        let (_nodes, [_, there], [one, two]) = two_nodes(&lab).await;
-        let one = one.namespace();
-        let two = two.namespace();
+        let (_nodes, [_, place_b], [a, b]) = two_nodes(&lab).await;
+        let ns_a = a.namespace();
+        let ns_b = b.namespace();
 
         // The headers take 20 bytes for IPv4 or 40 for IPv6, plus 8 for UDP.
-        udp_echo(&two, &one, there.v4(), 1450 - 28).unwrap();
-        udp_echo(&two, &one, there.v6(), 1450 - 48).unwrap();
-        assert!(matches!(udp_echo(&two, &one, there.v4(), 1450 - 28 + 1), Err(EchoError::Send(_))));
-        assert!(matches!(udp_echo(&two, &one, there.v6(), 1450 - 48 + 1), Err(EchoError::Send(_))));
+        udp_echo(&ns_b, &ns_a, place_b.v4(), 1450 - 28).unwrap();
+        udp_echo(&ns_b, &ns_a, place_b.v6(), 1450 - 48).unwrap();
+        assert!(matches!(udp_echo(&ns_b, &ns_a, place_b.v4(), 1450 - 28 + 1), Err(EchoError::Send(_))));
+        assert!(matches!(udp_echo(&ns_b, &ns_a, place_b.v6(), 1450 - 48 + 1), Err(EchoError::Send(_))));
     });
 }
 
@@ -169,26 +172,26 @@ fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
 fn networks_do_not_see_each_other() {
     in_namespaces("networks_do_not_see_each_other", async || {
         let lab = Lab::new().await;
-        let ([mut one, mut two], [_, there], [_a, _b]) = two_nodes(&lab).await;
+        let ([mut node1, mut node2], [_, place_b], [_a, _b]) = two_nodes(&lab).await;
 
         // Create a second network with the same subnets.
-        one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
-        two.driver.ensure(&network(OTHER, 4098, 2)).await.unwrap();
-        let near = place(5, 1);
-        let far = place(6, 2);
-        let local = place(7, 1);
-        let x = one.run(OTHER, &near).await;
-        let y = two.run(OTHER, &far).await;
-        let z = one.run(OTHER, &local).await;
-        one.driver.set_peers(OTHER, &peers([&far])).await.unwrap();
-        two.driver.set_peers(OTHER, &peers([&near, &local])).await.unwrap();
+        node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
+        node2.driver.ensure(&network(OTHER, 4098, 2)).await.unwrap();
+        let client_place = place(5, 1);
+        let remote_place = place(6, 2);
+        let local_place = place(7, 1);
+        let client = node1.run(OTHER, &client_place).await;
+        let remote_server = node2.run(OTHER, &remote_place).await;
+        let local_server = node1.run(OTHER, &local_place).await;
+        node1.driver.set_peers(OTHER, &peers([&remote_place])).await.unwrap();
+        node2.driver.set_peers(OTHER, &peers([&client_place, &local_place])).await.unwrap();
 
-        tcp_echo(&y.namespace(), &x.namespace(), far.v4()).unwrap();
-        tcp_echo(&z.namespace(), &x.namespace(), local.v4()).unwrap();
+        tcp_echo(&remote_server.namespace(), &client.namespace(), remote_place.v4()).unwrap();
+        tcp_echo(&local_server.namespace(), &client.namespace(), local_place.v4()).unwrap();
 
         // Containers of the first network must not answer at all, not even with a refusal.
-        for stranger in [there.v4(), there.v6(), place(3, 1).v4()] {
-            let connected = within(&x.namespace(), || {
+        for stranger in [place_b.v4(), place_b.v6(), place(3, 1).v4()] {
+            let connected = within(&client.namespace(), || {
                 std::net::TcpStream::connect_timeout(&(stranger, 80).into(), std::time::Duration::from_millis(300))
             });
             let error = connected.unwrap_err();
@@ -201,16 +204,16 @@ fn networks_do_not_see_each_other() {
 fn repeating_a_call_needs_no_steps() {
     in_namespaces("repeating_a_call_needs_no_steps", async || {
         let lab = Lab::new().await;
-        let ([mut one, _two], [here, _], [a, _b]) = two_nodes(&lab).await;
-        assert_eq!(one.missing(NETWORK).await, 0);
-        one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-        one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
-        assert_eq!(one.missing(NETWORK).await, 0);
+        let ([mut node1, _node2], [place_a, _], [a, _b]) = two_nodes(&lab).await;
+        assert_eq!(node1.missing(NETWORK).await, 0);
+        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+        assert_eq!(node1.missing(NETWORK).await, 0);
 
-        one.restart().await;
-        one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-        one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
-        assert_eq!(one.missing(NETWORK).await, 0);
+        node1.restart().await;
+        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+        assert_eq!(node1.missing(NETWORK).await, 0);
     });
 }
 
@@ -218,22 +221,22 @@ fn repeating_a_call_needs_no_steps() {
 fn a_daemon_restart_does_not_disturb_containers() {
     in_namespaces("a_daemon_restart_does_not_disturb_containers", async || {
         let lab = Lab::new().await;
-        let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
+        let ([mut node1, _node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
         let ns_a = a.namespace();
         let ns_b = b.namespace();
 
-        one.restart().await;
-        tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
-        one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.restart().await;
+        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         // Traffic must still flow before the new daemon knows its peers.
-        tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
 
-        one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
-        tcp_echo(&ns_a, &ns_b, here.v4()).unwrap();
-        one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
-        tcp_echo(&ns_a, &ns_b, here.v6()).unwrap();
-        one.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
-        tcp_echo(&ns_b, &ns_a, there.v6()).unwrap();
+        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+        tcp_echo(&ns_a, &ns_b, place_a.v4()).unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap();
+        tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap();
+        node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v6()).unwrap();
     });
 }
 
@@ -246,34 +249,34 @@ async fn links(namespace: &Path) -> Vec<String> {
 fn removing_leaves_nothing_behind() {
     in_namespaces("removing_leaves_nothing_behind", async || {
         let lab = Lab::new().await;
-        let ([mut one, _two], [here, there], [a, _b]) = two_nodes(&lab).await;
+        let ([mut node1, _node2], [place_a, place_b], [a, _b]) = two_nodes(&lab).await;
 
-        let pin = one.driver.pin(NETWORK);
+        let pin = node1.driver.pin(NETWORK);
         assert!(pin.ends_with("1-aaaaaaaaaa") && NetNamespace::is_pinned(&pin));
-        let veth = veth_name(&here.port(0).endpoint);
+        let veth = veth_name(&place_a.port(0).endpoint);
         assert_eq!(links(&pin).await, ["br0", "lo", &veth, "vxlan0"]);
 
-        one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
-        one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
+        node1.driver.detach(NETWORK, &place_a.port(0).endpoint).await.unwrap();
+        node1.driver.detach(NETWORK, &place_a.port(0).endpoint).await.unwrap();
         assert_eq!(links(&pin).await, ["br0", "lo", "vxlan0"]);
         assert_eq!(links(&a.namespace()).await, ["lo"], "the container lost its interface");
 
         // Remove the network while another handle holds its namespace open and a container is still attached.
-        one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
+        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
         let handle = std::fs::File::open(&pin).unwrap();
-        one.driver.remove(NETWORK).await.unwrap();
-        one.driver.remove(NETWORK).await.unwrap();
+        node1.driver.remove(NETWORK).await.unwrap();
+        node1.driver.remove(NETWORK).await.unwrap();
         assert_eq!(links(&a.namespace()).await, ["lo"]);
-        assert_eq!(std::fs::read_dir(&one.config.netns_dir).unwrap().count(), 0);
+        assert_eq!(std::fs::read_dir(&node1.config.netns_dir).unwrap().count(), 0);
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap();
-        assert!(!mounts.contains(one.config.netns_dir.to_str().unwrap()));
-        assert_eq!(links(&one.namespace).await, ["eth0", "lo"]);
+        assert!(!mounts.contains(node1.config.netns_dir.to_str().unwrap()));
+        assert_eq!(links(&node1.namespace).await, ["eth0", "lo"]);
 
-        let error = one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap_err();
+        let error = node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap_err();
         assert!(error.to_string().contains("not set up on this node"), "{error}");
 
         // The network can be recreated immediately with the same VXLAN ID.
-        one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         drop(handle);
     });
 }
@@ -282,28 +285,28 @@ fn removing_leaves_nothing_behind() {
 fn retain_removes_networks_of_previous_daemons_too() {
     in_namespaces("retain_removes_networks_of_previous_daemons_too", async || {
         let lab = Lab::new().await;
-        let mut one = lab.node(1).await;
+        let mut node1 = lab.node(1).await;
         for (id, vni) in [(NETWORK, 4097), (OTHER, 4098), ("ccccccccccccccccccccccccc", 4099)] {
-            one.driver.ensure(&network(id, vni, 1)).await.unwrap();
+            node1.driver.ensure(&network(id, vni, 1)).await.unwrap();
         }
 
         // The driver must not remove namespaces that other programs have bind-mounted in the same directory.
-        let foreign = one.config.netns_dir.join("0123456789ab");
+        let foreign = node1.config.netns_dir.join("0123456789ab");
         NetNamespace::pinned(&foreign, None).unwrap();
 
-        one.restart().await;
-        one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
-        one.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
+        node1.restart().await;
+        node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
+        node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
         let mut left: Vec<_> =
-            std::fs::read_dir(&one.config.netns_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+            std::fs::read_dir(&node1.config.netns_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, ["0123456789ab", "1-aaaaaaaaaa"]);
         assert!(NetNamespace::is_pinned(&foreign));
 
         // A new network reuses the VXLAN ID of a network that a previous daemon left behind.
-        one.restart().await;
-        one.driver.ensure(&network(OTHER, 4097, 1)).await.unwrap();
-        assert!(!NetNamespace::is_pinned(&one.driver.pin(NETWORK)));
+        node1.restart().await;
+        node1.driver.ensure(&network(OTHER, 4097, 1)).await.unwrap();
+        assert!(!NetNamespace::is_pinned(&node1.driver.pin(NETWORK)));
     });
 }
 
@@ -311,53 +314,53 @@ fn retain_removes_networks_of_previous_daemons_too() {
 fn external_damage_is_repaired() {
     in_namespaces("external_damage_is_repaired", async || {
         let lab = Lab::new().await;
-        let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
+        let ([mut node1, _node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
         let ns_a = a.namespace();
         let ns_b = b.namespace();
-        let pin = one.driver.pin(NETWORK);
+        let pin = node1.driver.pin(NETWORK);
         let inside = NetNamespace::at(&pin).unwrap();
         let desired = network(NETWORK, 4097, 1);
-        let veth = veth_name(&here.port(0).endpoint);
+        let veth = veth_name(&place_a.port(0).endpoint);
 
         for link in ["vxlan0", "br0", veth.as_str()] {
             inside.delete_link(link).await.unwrap();
-            one.driver.ensure(&desired).await.unwrap();
-            tcp_echo(&ns_b, &ns_a, there.v4()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
-            tcp_echo(&ns_a, &ns_b, here.v6()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
-            assert_eq!(one.missing(NETWORK).await, 0);
+            node1.driver.ensure(&desired).await.unwrap();
+            tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
+            tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
+            assert_eq!(node1.missing(NETWORK).await, 0);
         }
 
         inside.set_up("vxlan0", false).await.unwrap();
-        one.driver.ensure(&desired).await.unwrap();
-        tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+        node1.driver.ensure(&desired).await.unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
 
         // Delete all neighbour and forwarding entries. Then add a peer and remove it again, which must make the driver
         // restore the entries.
-        let mut plan = one.driver.plan(NETWORK).unwrap();
+        let mut plan = node1.driver.plan(NETWORK).unwrap();
         plan.neighbors.values_mut().for_each(BTreeSet::clear);
         plan.forwarding.values_mut().for_each(BTreeSet::clear);
         inside.apply(&plan).await.unwrap();
         assert_eq!(
-            one.missing(NETWORK).await,
+            node1.missing(NETWORK).await,
             3,
             "expected steps for the neighbours, the VXLAN FDB and the container's FDB entry"
         );
-        one.driver.set_peers(NETWORK, &peers([&there, &place(9, 2)])).await.unwrap();
-        one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
-        assert_eq!(one.missing(NETWORK).await, 0);
-        tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&place_b, &place(9, 2)])).await.unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap();
+        assert_eq!(node1.missing(NETWORK).await, 0);
+        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
 
         // Bring down the container's end of the veth pair.
         let container = NetNamespace::at(&ns_a).unwrap();
         container.set_up("eth0", false).await.unwrap();
-        one.driver.ensure(&desired).await.unwrap();
-        tcp_echo(&ns_b, &ns_a, there.v6()).unwrap();
+        node1.driver.ensure(&desired).await.unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v6()).unwrap();
 
         // Remove the namespace's pin (its bind mount). The daemon's handle keeps the namespace alive.
         NetNamespace::unpin(&pin).unwrap();
-        one.driver.ensure(&desired).await.unwrap();
+        node1.driver.ensure(&desired).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
-        tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
+        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
     });
 }
 
@@ -365,15 +368,15 @@ fn external_damage_is_repaired() {
 fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
     in_namespaces("pin_files_without_a_namespace_are_handled_after_a_reboot", async || {
         let lab = Lab::new().await;
-        let mut one = lab.node(1).await;
-        let pin = one.driver.pin(NETWORK);
+        let mut node1 = lab.node(1).await;
+        let pin = node1.driver.pin(NETWORK);
         std::fs::create_dir_all(pin.parent().unwrap()).unwrap();
         std::fs::write(&pin, "").unwrap();
-        std::fs::write(one.driver.pin(OTHER), "").unwrap();
-        one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        std::fs::write(node1.driver.pin(OTHER), "").unwrap();
+        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
-        one.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
-        assert!(!one.driver.pin(OTHER).exists());
+        node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
+        assert!(!node1.driver.pin(OTHER).exists());
     });
 }
 
@@ -381,28 +384,29 @@ fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
 fn setup_recovers_from_a_crash_at_any_step() {
     in_namespaces("setup_recovers_from_a_crash_at_any_step", async || {
         let lab = Lab::new().await;
-        let ([mut one, two], [here, there], [a, b]) = two_nodes(&lab).await;
-        let whole = one.driver.plan(NETWORK).unwrap();
+        let ([mut node1, node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
+        let whole = node1.driver.plan(NETWORK).unwrap();
         let desired = network(NETWORK, 4097, 1);
-        let underlay = NetNamespace::at(&one.namespace).unwrap();
+        let underlay = NetNamespace::at(&node1.namespace).unwrap();
 
         // Simulate a daemon crash at each stage of the setup: after the namespace is bind-mounted, and after each link
         // is created. In every case, the peers haven't been set yet.
-        for links in 0..=whole.links.len() {
-            one.driver.remove(NETWORK).await.unwrap();
+        for links_created in 0..=whole.links.len() {
+            node1.driver.remove(NETWORK).await.unwrap();
             let mut half = NetPlan { links: whole.links.clone(), ..NetPlan::default() };
-            half.links.truncate(links);
+            half.links.truncate(links_created);
+            // The newest link was created, but not yet configured.
             if let Some(last) = half.links.last_mut() {
                 last.master = None;
                 last.mac = None;
                 last.mtu = None;
             }
-            let namespace = NetNamespace::pinned(&one.driver.pin(NETWORK), None).unwrap();
+            let namespace = NetNamespace::pinned(&node1.driver.pin(NETWORK), None).unwrap();
             namespace.apply_over(&half, &underlay).await.unwrap();
 
-            if links == whole.links.len() {
+            if links_created == whole.links.len() {
                 // Leave a veth pair that has no bridge or addresses.
-                let port = here.port(a.pid());
+                let port = place_a.port(a.pid());
                 let kind = LinkKind::Veth {
                     peer: port.interface.clone(),
                     peer_mac: None,
@@ -413,14 +417,14 @@ fn setup_recovers_from_a_crash_at_any_step() {
             }
 
             // The next daemon completes the setup.
-            one.restart().await;
-            one.driver.ensure(&desired).await.unwrap();
-            one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
-            one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
-            tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
-            assert_eq!(one.missing(NETWORK).await, 0);
+            node1.restart().await;
+            node1.driver.ensure(&desired).await.unwrap();
+            node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+            node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap();
+            tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
+            assert_eq!(node1.missing(NETWORK).await, 0);
         }
-        assert_eq!(two.missing(NETWORK).await, 0);
+        assert_eq!(node2.missing(NETWORK).await, 0);
     });
 }
 
@@ -428,31 +432,31 @@ fn setup_recovers_from_a_crash_at_any_step() {
 fn a_container_that_moves_is_found_at_once() {
     in_namespaces("a_container_that_moves_is_found_at_once", async || {
         let lab = Lab::new().await;
-        let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
-        tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
+        let ([mut node1, mut node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
+        tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
 
         // Move the container from the second node to the first, keeping its address. The first node still has a peer
         // record that places the address on the second node.
-        two.driver.detach(NETWORK, &there.port(0).endpoint).await.unwrap();
+        node2.driver.detach(NETWORK, &place_b.port(0).endpoint).await.unwrap();
         drop(b);
         let moved = place(4, 1);
-        let b = one.run(NETWORK, &moved).await;
-        assert_eq!(one.missing(NETWORK).await, 0, "the local endpoint should override the stale peer record");
+        let b = node1.run(NETWORK, &moved).await;
+        assert_eq!(node1.missing(NETWORK).await, 0, "the local endpoint should override the stale peer record");
         tcp_echo(&b.namespace(), &a.namespace(), moved.v4()).unwrap();
 
-        two.driver.set_peers(NETWORK, &peers([&here, &moved])).await.unwrap();
-        let c = two.run(NETWORK, &place(5, 2)).await;
-        one.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
+        node2.driver.set_peers(NETWORK, &peers([&place_a, &moved])).await.unwrap();
+        let c = node2.run(NETWORK, &place(5, 2)).await;
+        node1.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
 
         // Move the container back to its original node while the other containers still have its MAC address cached.
-        one.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
+        node1.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
         drop(b);
-        let b = two.run(NETWORK, &there).await;
-        one.driver.set_peers(NETWORK, &peers([&there, &place(5, 2)])).await.unwrap();
-        two.driver.set_peers(NETWORK, &peers([&here])).await.unwrap();
-        tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
-        tcp_echo(&b.namespace(), &c.namespace(), there.v6()).unwrap();
+        let b = node2.run(NETWORK, &place_b).await;
+        node1.driver.set_peers(NETWORK, &peers([&place_b, &place(5, 2)])).await.unwrap();
+        node2.driver.set_peers(NETWORK, &peers([&place_a])).await.unwrap();
+        tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
+        tcp_echo(&b.namespace(), &c.namespace(), place_b.v6()).unwrap();
     });
 }
 
@@ -460,19 +464,19 @@ fn a_container_that_moves_is_found_at_once() {
 fn an_existing_interface_name_is_rejected() {
     in_namespaces("an_existing_interface_name_is_rejected", async || {
         let lab = Lab::new().await;
-        let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
-        one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
-        let error = one.driver.attach(OTHER, &here.port(a.pid())).await.unwrap_err();
+        let ([mut node1, _node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
+        node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
+        let error = node1.driver.attach(OTHER, &place_a.port(a.pid())).await.unwrap_err();
         assert!(error.to_string().contains("already has another interface named eth0"), "{error}");
 
-        let mut second = here.port(a.pid());
+        let mut second = place_a.port(a.pid());
         second.interface = "eth1".into();
-        one.driver.attach(OTHER, &second).await.unwrap();
-        tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
+        node1.driver.attach(OTHER, &second).await.unwrap();
+        tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
 
         for bad in ["", "a b", "sixteen-and-more", "../up"] {
             second.interface = bad.into();
-            assert!(matches!(one.driver.attach(OTHER, &second).await, Err(NetError::Invalid(_))), "{bad}");
+            assert!(matches!(node1.driver.attach(OTHER, &second).await, Err(NetError::Invalid(_))), "{bad}");
         }
     });
 }
@@ -492,28 +496,28 @@ fn thousand_peers() -> BTreeSet<RemotePort> {
 fn reconciling_many_containers_and_peers_is_cheap() {
     in_namespaces("reconciling_many_containers_and_peers_is_cheap", async || {
         let lab = Lab::new().await;
-        let mut one = lab.node(1).await;
+        let mut node1 = lab.node(1).await;
         let mut wide = network(NETWORK, 4097, 1);
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
 
         let begin = std::time::Instant::now();
-        one.driver.ensure(&wide).await.unwrap();
+        node1.driver.ensure(&wide).await.unwrap();
         eprintln!("measured: created a network in {:?}", begin.elapsed());
-        one.driver.set_peers(NETWORK, &thousand_peers()).await.unwrap();
+        node1.driver.set_peers(NETWORK, &thousand_peers()).await.unwrap();
 
         let mut containers = Vec::new();
         let begin = std::time::Instant::now();
         for number in 10..50 {
-            containers.push(one.run(NETWORK, &place(number, 1)).await);
+            containers.push(node1.run(NETWORK, &place(number, 1)).await);
         }
         eprintln!("measured: 40 containers started and attached in {:?}", begin.elapsed());
 
         let begin = std::time::Instant::now();
-        one.driver.ensure(&wide).await.unwrap();
+        node1.driver.ensure(&wide).await.unwrap();
         let took = begin.elapsed();
         eprintln!("measured: reconciled a network with 40 containers and 1000 peers in {took:?}");
         assert!(took < std::time::Duration::from_secs(5), "{took:?}");
-        assert_eq!(one.missing(NETWORK).await, 0);
+        assert_eq!(node1.missing(NETWORK).await, 0);
     });
 }
 
@@ -521,25 +525,25 @@ fn reconciling_many_containers_and_peers_is_cheap() {
 fn updating_a_thousand_peers_is_fast() {
     in_namespaces("updating_a_thousand_peers_is_fast", async || {
         let lab = Lab::new().await;
-        let mut one = lab.node(1).await;
+        let mut node1 = lab.node(1).await;
         let mut wide = network(NETWORK, 4097, 1);
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
-        one.driver.ensure(&wide).await.unwrap();
+        node1.driver.ensure(&wide).await.unwrap();
         let many = thousand_peers();
 
-        let mut took = async |what: &str, peers: &BTreeSet<RemotePort>| {
+        let mut time_update = async |what: &str, peers: &BTreeSet<RemotePort>| {
             let begin = std::time::Instant::now();
-            one.driver.set_peers(NETWORK, peers).await.unwrap();
+            node1.driver.set_peers(NETWORK, peers).await.unwrap();
             let took = begin.elapsed();
             eprintln!("measured: {what} in {took:?}");
             // The limit is deliberately generous, so that only a drastic slowdown fails the test.
             assert!(took < std::time::Duration::from_secs(5), "{what}: {took:?}");
-            assert_eq!(one.missing(NETWORK).await, 0);
+            assert_eq!(node1.missing(NETWORK).await, 0);
         };
 
-        took("a thousand peers added", &many).await;
-        took("the same again", &many).await;
-        took("one less", &many.iter().skip(1).cloned().collect()).await;
-        took("all removed", &BTreeSet::new()).await;
+        time_update("a thousand peers added", &many).await;
+        time_update("the same again", &many).await;
+        time_update("one less", &many.iter().skip(1).cloned().collect()).await;
+        time_update("all removed", &BTreeSet::new()).await;
     });
 }

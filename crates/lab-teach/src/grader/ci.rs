@@ -112,20 +112,23 @@ impl Autograder<'_> {
             return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
         }
 
-        let files = self.fill(&[
+        let filled_templates = self.fill(&[
             ("setup.sh", include_str!("ci/setup.sh")),
             ("trial.md", &trial_sheet(self.class)),
             ("run_autograder", include_str!("ci/run_autograder")),
         ])?;
 
         let extra = self.extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice()));
-        let own = self.assignment.iter().chain(extra);
-        let own: Vec<(String, &[u8])> = own.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
-        let mut large: Vec<(&str, &[u8])> = own.iter().map(|(path, content)| (path.as_str(), *content)).collect();
-        large.push(("swarmlab", &self.program));
+        let assignment_files = self.assignment.iter().chain(extra);
+        let prefixed: Vec<(String, &[u8])> =
+            assignment_files.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
+        let mut verbatim: Vec<(&str, &[u8])> =
+            prefixed.iter().map(|(path, content)| (path.as_str(), *content)).collect();
+        verbatim.push(("swarmlab", &self.program));
 
         let zip = out.join("autograder.zip");
-        replace(&zip, &archive::pack_with("", &files, &large)).map_err(CliError::io("cannot write the autograder"))?;
+        replace(&zip, &archive::pack_with("", &filled_templates, &verbatim))
+            .map_err(CliError::io("cannot write the autograder"))?;
         Ok(format!(
             "{}: upload this file to Gradescope as the assignment's autograder. If Gradescope's containers don't allow namespaces, \
                      its setup fails and names the alternative",

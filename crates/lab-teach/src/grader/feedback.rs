@@ -38,9 +38,9 @@ impl<'a> Feedback<'a> {
             return;
         }
 
-        let is_own = self.results.is_own(id);
+        let is_own_upload = self.results.is_own(id);
         let top = grade.submission.split('/').next().unwrap_or_default();
-        let label = Label::parse(top).filter(|label| label.system == System::Moodle && is_own);
+        let label = Label::parse(top).filter(|label| label.system == System::Moodle && is_own_upload);
         let is_group = match self.worksheet {
             Some(book) => book.has_group_submissions(),
             None => label.as_ref().is_some_and(|label| self.class.directory.is_group(&label.owner)),
@@ -61,9 +61,9 @@ impl<'a> Feedback<'a> {
             self.add_for(label, grade, self.results.remarks_of(id));
         } else {
             // The worksheet may be another assignment's, so the download's own number comes first.
-            let own = label.map(|label| label.number).filter(|number| !number.is_empty());
-            let number = own.or_else(|| row?.number.clone());
-            self.files.extend(feedback_file(grade, number.as_deref(), is_own, markdown, page));
+            let number_in_download = label.map(|label| label.number).filter(|number| !number.is_empty());
+            let number = number_in_download.or_else(|| row?.number.clone());
+            self.files.extend(feedback_file(grade, number.as_deref(), is_own_upload, markdown, page));
         }
     }
 

@@ -133,7 +133,7 @@ pub fn grade(
 
     // List the answers of the submissions that count.
     let (counted, origins): (Vec<_>, Vec<_>) =
-        intake.submissions.iter().zip(&intake.origins).filter(|(one, _)| one.counts).unzip();
+        intake.submissions.iter().zip(&intake.origins).filter(|(submission, _)| submission.counts).unzip();
     let editions = editions(class, origins.iter().map(|origin| &origin.variant))?;
     let attempts = attempts(&counted, &editions, &assignment.images);
 
@@ -147,7 +147,9 @@ pub fn grade(
 
     // Turn the replays into points.
     let variants = assignment.variants(roster);
-    let grades = attempts.iter().map(|one| assignment.grade(one.edition, &variants, one.submission, &replays.of(one)));
+    let grades = attempts
+        .iter()
+        .map(|attempt| assignment.grade(attempt.edition, &variants, attempt.submission, &replays.of(attempt)));
     let mut results = Results::new(assignment, any, roster, &intake, grades.collect());
 
     // Add what the teacher has to know or decide.
@@ -246,8 +248,12 @@ impl<'o> Replays<'o> {
         pending: &BTreeSet<String>,
     ) -> Result<Vec<&'a Task<'a>>, CliError> {
         let mut seen = BTreeSet::new();
-        let tasks = attempts.iter().flat_map(|attempt| &attempt.tasks);
-        let mut distinct: Vec<&Task<'_>> = tasks.filter(|task| seen.insert(&task.key)).collect();
+        let mut distinct: Vec<&Task<'_>> = Vec::new();
+        for task in attempts.iter().flat_map(|attempt| &attempt.tasks) {
+            if seen.insert(&task.key) {
+                distinct.push(task);
+            }
+        }
         distinct.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
 
         // Dealing out all answers, cached or not, gives every shard the same division and a similar load.

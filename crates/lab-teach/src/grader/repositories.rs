@@ -177,24 +177,25 @@ impl Commit {
 /// Returns the commits to grade, oldest first.
 fn commits(git: &Git<'_>, class: &Class, student: &str) -> io::Result<Vec<Commit>> {
     let lateness = |commit: &Commit| class.assignment.lateness_of(student, Some(commit.time));
+    // Git lists the newest commit first, so each `find` returns the latest match.
     let all = git.log(&[])?;
     let on_time = all.iter().find(|commit| lateness(commit).is_none()).cloned();
 
     // Of the late commits, only those that changed the sheet matter, unless there would be nothing to grade.
-    let mut changes = git.log(&[&format!(":(glob,icase)**/{}", sheet::FILE)])?;
-    if changes.is_empty() && on_time.is_none() {
-        changes = all;
+    let mut sheet_changes = git.log(&[&format!(":(glob,icase)**/{}", sheet::FILE)])?;
+    if sheet_changes.is_empty() && on_time.is_none() {
+        sheet_changes = all;
     }
 
     // The commit that was on time is left out if the sheet only appeared later.
     let mut chosen = Vec::new();
-    if changes.is_empty() || changes.iter().any(|commit| lateness(commit).is_none()) {
+    if sheet_changes.is_empty() || sheet_changes.iter().any(|commit| lateness(commit).is_none()) {
         chosen.extend(on_time);
     }
 
     // A commit after the cutoff is only passed on so that the student learns why there is no mark.
-    let accepted = changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
-    let refused = changes.first().filter(|commit| lateness(commit).is_some());
+    let accepted = sheet_changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
+    let refused = sheet_changes.first().filter(|commit| lateness(commit).is_some());
     chosen.extend(accepted.or(refused).cloned());
     Ok(chosen)
 }

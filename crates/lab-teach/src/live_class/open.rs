@@ -96,22 +96,30 @@ async fn run_server(
 
     let reached = reachable_addresses(listen);
     let code = saved.code()?;
-    let first = reached.first().copied().unwrap_or(saved.listen);
-    let class = Invitation { address: first.to_string(), code };
-    let join = format!("swarmlab start --class {class}");
+    let address = reached.first().copied().unwrap_or(saved.listen);
+    let invitation = Invitation { address: address.to_string(), code };
+    let join = format!("swarmlab start --class {invitation}");
 
     let tls = TlsAcceptor::from(saved.identity.server().map_err(CliError::io("cannot load the class certificate"))?);
-    let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
+    let live_class = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
     for listener in listeners {
-        tokio::spawn(serve(listener, tls.clone(), open.clone()));
+        tokio::spawn(serve(listener, tls.clone(), live_class.clone()));
     }
 
     store.save(&saved)?;
     let page = format!("http://127.0.0.1:{}/{}", listen.port(), saved.page);
-    let remote_page = format!("https://{first}/{}", saved.page);
-    announce(&Opened { title: saved.room.plan.title.clone(), class, join, page, remote_page, reached, resumed });
+    let remote_page = format!("https://{address}/{}", saved.page);
+    announce(&Opened {
+        title: saved.room.plan.title.clone(),
+        class: invitation,
+        join,
+        page,
+        remote_page,
+        reached,
+        resumed,
+    });
 
-    save_until_closed(store, saved, &open).await
+    save_until_closed(store, saved, &live_class).await
 }
 
 /// Listens on `requested`, and returns the address that was bound, with all listeners.

@@ -10,6 +10,10 @@ fn extensions_overrides_and_a_tutors_grade_count() {
     // Bob answered only an exercise that this assignment doesn't have.
     course.configure("[[adjustment]]\nstudent = \"bob@example.org\"\npoints = 1\n");
     course.write("worksheet.csv", course.read("worksheet.csv") + "Total,,,,,,,80,800,,,,\n");
+
+    // In the worksheet's order: Ada was on time, Bob has a tutor's grade, Çağla has an extension, one Dan was late and
+    // the other on time, and Minjun has a later due date. Fay's extension is still running, and Gus submitted nothing.
+    // Grading again must change nothing.
     for _ in 0..2 {
         let results = course.grade("download.zip");
         assert_eq!(course.uploaded(), "100,80.00,100,70,100,100,,0");
@@ -22,6 +26,7 @@ fn extensions_overrides_and_a_tutors_grade_count() {
     assert_eq!(course.uploaded(), "100,100,100,70,100,100,,0");
     assert!(course.read("grades/moodle.csv").contains("Oral exam by the TA: fine.<p>1 of 1 points"));
 
+    // Once "Grade can be changed" is "No", even overwriting keeps the tutor's grade.
     course.edit("worksheet.csv", "80.00,100.00,Yes", "80.00,100.00,No");
     course.grade("download.zip");
     assert!(course.uploaded().starts_with("100,80.00,"));

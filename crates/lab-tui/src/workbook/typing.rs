@@ -80,26 +80,26 @@ impl Workbook {
     pub(super) fn mouse(&mut self, window: &mut Window, mouse: &MouseEvent) -> Vec<Effect> {
         let MouseEvent { column, row, .. } = *mouse;
         let is_click = matches!(mouse.kind, MouseEventKind::Down(_));
-        let wheel = match mouse.kind {
+        let lines_up = match mouse.kind {
             MouseEventKind::ScrollUp => 3,
             MouseEventKind::ScrollDown => -3,
             _ => 0,
         };
 
         if let Some(Dialog::Details(top)) = self.model.dialog {
-            self.model.scroll_details(top, -wheel);
+            self.model.scroll_details(top, -lines_up);
         } else if self.areas.in_book(column, row) {
             if is_click {
                 self.model.focus = Focus::Book;
             } else {
-                self.model.scroll(-wheel);
+                self.model.scroll(-lines_up);
             }
         } else if is_click && self.areas.tabs.contains((column, row).into()) {
             if let Some(tab) = draw::tab_at(&self.model, self.areas.tabs, column) {
                 return self.model.go_to_tab(tab);
             }
         } else if let Some(at) = self.areas.in_shell(column, row) {
-            self.mouse_in_shell(window, mouse, at, wheel);
+            self.mouse_in_shell(window, mouse, at, lines_up);
         }
         Vec::new()
     }

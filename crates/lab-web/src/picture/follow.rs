@@ -145,9 +145,9 @@ impl<'a> Follower<'a> {
     /// Sleeps for up to a tick, and then does whatever is due.
     fn turn(&mut self, requests: &Receiver<Option<PictureRequest>>) -> Option<()> {
         let tick = if self.swarm.is_running() && !self.seen.is_leaderless() { BUSY_TICK } else { TICK };
-        let changed = self.events.wait(self.schedule.delay(Instant::now()).min(tick));
-        if self.notice_activity()? || self.notice_faults()? || !changed.is_empty() {
-            self.stale.extend(changed);
+        let changed_nodes = self.events.wait(self.schedule.delay(Instant::now()).min(tick));
+        if self.notice_activity()? || self.notice_faults()? || !changed_nodes.is_empty() {
+            self.stale.extend(changed_nodes);
             self.schedule.trigger(Instant::now());
         }
 
@@ -157,13 +157,13 @@ impl<'a> Follower<'a> {
             self.seen.set_swarm(answer);
             // Waiting for a leader costs no CPU time.
             let cost = if was_leaderless || self.seen.is_leaderless() { Duration::ZERO } else { took };
-            let changed = self.publish()?;
-            self.schedule.record(Instant::now(), cost, changed || is_due);
+            let picture_changed = self.publish()?;
+            self.schedule.record(Instant::now(), cost, picture_changed || is_due);
         } else if is_due {
             let began = Instant::now();
             self.query()?;
-            let changed = self.publish()?;
-            self.schedule.record(Instant::now(), began.elapsed(), changed);
+            let picture_changed = self.publish()?;
+            self.schedule.record(Instant::now(), began.elapsed(), picture_changed);
         }
 
         self.update_trace(requests);

@@ -22,8 +22,10 @@ pub fn withhold(picture: &mut Picture, spec: Option<&Spec>, lab: &Lab, progress:
         }
     }
 
+    // A secret fault is the riddle of the first exercise after the step that injects it.
     for step in &lab.steps {
-        let next = lab.steps.iter().skip(step.number).find(|step| step.kind == StepKind::Exercise);
+        let mut later_steps = lab.steps.iter().skip(step.number);
+        let next = later_steps.find(|later| later.kind == StepKind::Exercise);
         let Some(exercise) = next.and_then(|exercise| unsolved(lab, progress, &exercise.id)) else { continue };
 
         for fault in step.faults().filter(|fault| is_secret_and_in_force(fault, broken)) {
@@ -97,11 +99,11 @@ fn hide_services(picture: &mut Picture, riddle: &Riddle, title: &str) {
     }
 
     for store in &mut picture.stores {
-        store.holders.retain_mut(|holder| {
-            let was_unused = holder.users.is_empty();
+        // Hide the holders that only the riddle's services use, and remove those services from the others.
+        store.holders.retain(|holder| holder.users.is_empty() || holder.users.iter().any(|user| !covers(user)));
+        for holder in &mut store.holders {
             holder.users.retain(|user| !covers(user));
-            was_unused || !holder.users.is_empty()
-        });
+        }
     }
     let shows_volumes = !riddle.also.contains(&Clue::Volumes);
     picture.stores.retain(|store| store.kind != StoreKind::Volume || (shows_volumes && !store.holders.is_empty()));

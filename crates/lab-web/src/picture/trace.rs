@@ -90,8 +90,12 @@ impl Trace {
                 let exists =
                     services.flat_map(|found| &found.endpoint.ports).any(|found| found.published_port == *port)
                         || seen.containers().any(|(_, container)| binds(container, *port));
+                if !exists {
+                    return Err(TraceError::NoDestination);
+                }
+
                 let url = format!("http://{}:{port}/", node.address);
-                exists.then(|| Probe { node: node.name.clone(), url, container: None }).ok_or(TraceError::NoDestination)
+                Ok(Probe { node: node.name.clone(), url, container: None })
             }
             Route::Internal { from, to } => {
                 let exists = services.any(|service| service.spec.name == *to)
@@ -100,9 +104,13 @@ impl Trace {
                 let (_, client) = client.ok_or(TraceError::NoClient)?;
                 self.client = Some(short_id(client.task_id()));
 
+                if !exists {
+                    return Err(TraceError::NoDestination);
+                }
+
                 let url = format!("http://{to}/");
                 let container = Some(client.id.clone());
-                exists.then(|| Probe { node: node.name.clone(), url, container }).ok_or(TraceError::NoDestination)
+                Ok(Probe { node: node.name.clone(), url, container })
             }
         }
     }

@@ -98,6 +98,7 @@ fn execute(app: &AppState, active: &ActiveLab, step: &Step, address: &CommandAdd
 
     let output = run_command::follow(&running, pipe, &mut |so_far| app.show(&entry, json!(Run::of(so_far, None))));
     let code = running.finish();
+    // Halting a command removes its entry.
     let stopped = lock(&app.running).remove(&entry).is_none();
     Ok(Run { stopped, ..Run::of(&output, Some(code.map_err(EngineError::from)?)) })
 }

@@ -23,10 +23,11 @@ pub fn swarmlab(name: &str) -> Command {
 pub fn run(command: &mut Command, on_progress: impl Fn(&str)) -> Result {
     let mut child = command.spawn().map_err(RequestError::Spawn)?;
     let mut printed = String::new();
-    for line in
-        child.stderr.take().into_iter().flat_map(|pipe| BufReader::new(pipe).lines().map_while(|line| line.ok()))
-    {
+    let stderr = child.stderr.take();
+    let lines = stderr.into_iter().flat_map(|pipe| BufReader::new(pipe).lines().map_while(|line| line.ok()));
+    for line in lines {
         printed += &format!("{line}\n");
+        // Everything from the error prefix on is the error message, not progress.
         if !printed.contains(ERROR_PREFIX) {
             on_progress(line.trim());
         }

@@ -45,6 +45,7 @@ pub(super) fn edits(
         let Some(index) = find_step(&section, lab, steps, &mut sink) else { continue };
         let end = end_of_step(lab, steps, index);
 
+        // These markers let diagnostics point to the file and line that the text came from.
         let enter = format!("{ORIGIN}{FILE}:{}", sink.line(section.range.start));
         let leave = format!("{ORIGIN}{LAB_FILE}:{}", lab_lines.at(end));
         let tables = &text[section.range];

@@ -130,8 +130,10 @@ impl Expression {
             Self::Payload { base, offset, length, to } => ("payload", numbers([register(to), *base, *offset, *length])),
             Self::Connection { key, to } => ("ct", numbers([register(to), *key])),
             Self::DestinationType { to } => ("fib", numbers([register(to), FIB_TYPE, FIB_DESTINATION])),
+            // The last attribute is an offset that the kernel adds to the number.
             Self::Number { kind, modulus, to } => ("numgen", numbers([register(to), *modulus, *kind, 0])),
             Self::NetworkOrder { at } => {
+                // The attributes are the source, the destination, the operation, the length and the size of an element.
                 ("byteorder", numbers([register(at), register(at), libc::NFT_BYTEORDER_HTON.cast_unsigned(), 4, 4]))
             }
             Self::Mask { at, mask } => {
@@ -184,7 +186,7 @@ impl Expression {
     /// The inverse of [`parts`](Self::parts). Returns `None` for anything that `parts` doesn't produce.
     fn read_parts(name: &str, list: &[u8]) -> Option<Self> {
         // Each of these reads the attribute with the given number.
-        let find = |number| attributes::find(list, number);
+        let find = |at| attributes::find(list, at);
         let number = |at| find(at).and_then(attributes::network_number);
         let bytes = |at| find(at).and_then(|data| attributes::find(data, 1)).map(<[u8]>::to_vec);
         let register = |at| number(at).and_then(word_of);
@@ -198,9 +200,11 @@ impl Expression {
             "fib" if (number(2)?, number(3)?) == (FIB_TYPE, FIB_DESTINATION) => {
                 Self::DestinationType { to: register(1)? }
             }
+            // An offset in attribute 4 isn't supported.
             "numgen" if number(4).unwrap_or(0) == 0 => {
                 Self::Number { to: register(1)?, modulus: number(2)?, kind: number(3)? }
             }
+            // Both must work in place: `byteorder` on four bytes, and `bitwise` without an XOR in attribute 5.
             "byteorder" if register(1)? == register(2)? && number(4)? == 4 => Self::NetworkOrder { at: register(1)? },
             "bitwise" if register(1)? == register(2)? && bytes(5)?.iter().all(|byte| *byte == 0) => {
                 Self::Mask { at: register(1)?, mask: bytes(4)? }

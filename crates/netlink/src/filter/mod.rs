@@ -236,11 +236,13 @@ pub fn add_periodic_rule(
     const NTH: u16 = 1;
 
     // `struct xt_statistic_info`: mode, flags, every, packet, count, and a pointer that the kernel fills in. The kernel
-    // matches when its counter has reached `every`, and then restarts it at 0.
-    let last = (period.get() - 1).to_ne_bytes();
-    let info = [&NTH.to_ne_bytes()[..], &[0; 2], &last, &[0; 4], &last, &[0; 8]].concat();
-    let statistic = Attributes::new().text(1, "statistic").network_number(2, 0).with(3, &info);
-    let statistic = Attributes::new().text(1, IPTABLES_MATCH).list(2, statistic);
+    // matches when its counter has reached `every`, and then restarts it at 0. The count starts at `every`, so that the
+    // first packet matches.
+    let every = (period.get() - 1).to_ne_bytes();
+    let info = [&NTH.to_ne_bytes()[..], &[0; 2], &every, &[0; 4], &every, &[0; 8]].concat();
+    // The attributes are the name, revision and data of the match.
+    let parameters = Attributes::new().text(1, "statistic").network_number(2, 0).with(3, &info);
+    let statistic = Attributes::new().text(1, IPTABLES_MATCH).list(2, parameters);
 
     let conditions = conditions.iter().map(Expression::attributes);
     let action = action.iter().map(Expression::attributes);

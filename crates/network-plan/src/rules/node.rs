@@ -298,10 +298,11 @@ fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bo
         let nets: BTreeSet<(IpAddr, u8)> = bridge.subnets.iter().map(|subnet| network(*subnet)).collect();
         for (address, prefix) in nets {
             let from = Match::Network(End::Source, address, prefix);
-            let via_bridge = |is| Match::Interface(Side::Out, bridge.name.clone(), is);
-            rules.push(Rule::new([from.clone(), via_bridge(true), Match::Translated], Action::Masquerade));
+            let to_bridge = Match::Interface(Side::Out, bridge.name.clone(), true);
+            rules.push(Rule::new([from.clone(), to_bridge, Match::Translated], Action::Masquerade));
             if bridge.masquerade {
-                rules.push(Rule::new([from, via_bridge(false)], Action::Masquerade));
+                let to_elsewhere = Match::Interface(Side::Out, bridge.name.clone(), false);
+                rules.push(Rule::new([from, to_elsewhere], Action::Masquerade));
             }
         }
     }

@@ -50,7 +50,7 @@ fn basics() -> impl Strategy<Value = Basics> {
 }
 
 fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridges: &[&str]) -> LinkPlan {
-    let (mac, addresses, only, localnet, bridge, port) = basics;
+    let (mac, addresses, only, localnet, bridge_index, port) = basics;
     let mut link = LinkPlan::new(name, kind);
     link.mac = mac;
     link.mtu = Some(mtu);
@@ -64,7 +64,8 @@ fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridge
 
     let setting = |localnet: bool| (format!("net/ipv4/conf/{name}/route_localnet"), u8::from(localnet).to_string());
     link.sysctls = vec![setting(localnet)];
-    if let Some(bridge) = bridges.get(bridge).filter(|_| !bridges.contains(&name)) {
+    let is_bridge = bridges.contains(&name);
+    if !is_bridge && let Some(bridge) = bridges.get(bridge_index) {
         link.master = Some((*bridge).to_owned());
         link.port = port;
     }
@@ -77,12 +78,13 @@ pub fn a_plan() -> impl Strategy<Value = NetPlan> {
         subsequence(VXLANS.to_vec(), 0..=VXLANS.len()),
         subsequence(VETHS.to_vec(), 0..=VETHS.len()),
     );
-    let numbers = (1..3_u32, 1..3_u8, prop_oneof![Just(1400), Just(1450), Just(1500)]);
+    let vni_node_and_mtu = (1..3_u32, 1..3_u8, prop_oneof![Just(1400), Just(1450), Just(1500)]);
+    // An entry has a MAC address, an interface's index and a host number. A route maps a destination to a link's index.
     let entries = proptest::collection::vec((a_mac(), 0..8_usize, 1..4_u8), 0..12);
     let routes = proptest::collection::btree_map(0..3_u8, 0..7_usize, 0..3);
     let basics = proptest::collection::vec(basics(), BRIDGES.len() + VXLANS.len() + VETHS.len());
 
-    let inputs = (names, numbers, basics, entries, routes, any::<[bool; 2]>());
+    let inputs = (names, vni_node_and_mtu, basics, entries, routes, any::<[bool; 2]>());
     inputs.prop_map(|((bridges, vxlans, veths), (vni, node, mtu), basics, entries, routes, [ipv6, forward])| {
         let mut kinds = Vec::new();
         kinds.extend(bridges.iter().map(|name| (name, LinkKind::Bridge)));
@@ -143,13 +145,14 @@ fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]
     let mut in_bridge: BTreeMap<(String, Mac), String> = BTreeMap::new();
     let mut remote: BTreeMap<(String, Mac), IpAddr> = BTreeMap::new();
     let mut neighbors: BTreeMap<(String, IpAddr), Mac> = BTreeMap::new();
-    for (mac, interface, n) in entries {
+    for (mac, interface, host) in entries {
         if let Some((port, bridge)) = ports.get(*interface) {
             in_bridge.insert((bridge.clone(), *mac), port.clone());
         }
+        // There are at most two VXLAN links, so some entries go to none.
         if let Some(vxlan) = vxlans.get(interface % 3) {
-            remote.insert(((*vxlan).to_owned(), *mac), ip(192, *n));
-            neighbors.insert(((*vxlan).to_owned(), ip(10, *n)), *mac);
+            remote.insert(((*vxlan).to_owned(), *mac), ip(192, *host));
+            neighbors.insert(((*vxlan).to_owned(), ip(10, *host)), *mac);
         }
     }
 

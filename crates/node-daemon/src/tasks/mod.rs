@@ -106,15 +106,15 @@ impl EngineTasks {
         let pulled = self.engine.try_pull_for_task(image, login).await;
         let is_builtin_image = match (self.engine.runtime().images().resolve(image), pulled) {
             (Ok(found), _) => found.machine_userland,
-            // Docker 28 reports only the first half, and 29.7 only the second. Checks look for either.
+            // Docker 28 reports only "No such image", and 29.7 only why the pull failed. Checks look for either.
             (Err(_), Err(why)) => return Err(refused(format!("No such image: {}: {why}", familiar(image)))),
             (Err(_), Ok(())) => return Err(refused(format!("No such image: {}", familiar(image)))),
         };
 
         let networks = task_networks(task, &inputs.networks).map_err(refused)?;
-        let wanted = bridges::of(task, inputs);
-        let _bridges = if wanted.is_empty() { None } else { Some(self.bridges.lock().await) };
-        let bridges = bridges::create(&self.engine, &wanted).await.map_err(failed)?;
+        let wanted_bridges = bridges::of(task, inputs);
+        let _bridges_lock = if wanted_bridges.is_empty() { None } else { Some(self.bridges.lock().await) };
+        let bridges = bridges::create(&self.engine, &wanted_bridges).await.map_err(failed)?;
 
         let context = TaskContext::of(task, &self.hostname, ARCHITECTURE);
         let lab_node = is_builtin_image.then_some(self.hostname.as_str());

@@ -146,9 +146,10 @@ impl PortAllocator {
 
         // Try each port once, starting after the one that was given out last and wrapping around.
         let count = u32::from(last.saturating_sub(first)) + 1;
-        let start = ports.last.get(&(first, last)).map_or(0, |given| u32::from(given.saturating_sub(first)) + 1);
+        let previous_port = ports.last.get(&(first, last));
+        let start_offset = previous_port.map_or(0, |port| u32::from(port.saturating_sub(first)) + 1);
         for step in 0..count {
-            let offset = u16::try_from((start + step) % count).unwrap_or(0);
+            let offset = u16::try_from((start_offset + step) % count).unwrap_or(0);
             let port = first.saturating_add(offset);
             match ports.take(owner, protocol, addresses, port) {
                 Ok(()) => {

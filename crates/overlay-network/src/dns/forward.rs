@@ -51,6 +51,7 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
 
         match tokio::time::timeout(TIMEOUT, exchange).await {
             Ok(Ok(mut reply)) => {
+                // The response code is the low half of the fourth byte.
                 let code = reply.get(3).map_or(0, |byte| byte & 0xf);
                 if code == ResponseCode::ServFail.low() || code == ResponseCode::Refused.low() {
                     continue;

@@ -298,21 +298,28 @@ fn invalid_queries_are_rejected_or_ignored() {
     // Returns the good query with one byte replaced.
     let with = |at: usize, value: u8| [&good[..at], &[value], &good[at + 1..]].concat();
 
+    // These are offsets in the query. For a count, it is the offset of the low byte.
+    let flags: usize = 2;
+    let question_count: usize = 5;
+    let answer_count: usize = 7;
+    let additional_count: usize = 11;
+    let name_start: usize = 12;
+
     assert_eq!(code(&[]), "Ignore");
-    assert_eq!(code(&good[..11]), "Ignore");
-    assert_eq!(code(&with(2, 0x81)), "Ignore", "answering a response could make two servers loop forever");
+    assert_eq!(code(&good[..name_start - 1]), "Ignore");
+    assert_eq!(code(&with(flags, 0x81)), "Ignore", "answering a response could make two servers loop forever");
 
-    assert_eq!(code(&with(2, 0x21)), "NotImp", "NOTIFY");
-    assert_eq!(code(&with(2, 0x29)), "NotImp", "UPDATE");
+    assert_eq!(code(&with(flags, 0x21)), "NotImp", "NOTIFY");
+    assert_eq!(code(&with(flags, 0x29)), "NotImp", "UPDATE");
 
-    assert_eq!(code(&good[..12]), "FormErr");
+    assert_eq!(code(&good[..name_start]), "FormErr");
     assert_eq!(code(&good[..good.len() - 1]), "FormErr");
-    assert_eq!(code(&with(5, 0)), "FormErr", "no question");
-    assert_eq!(code(&with(5, 2)), "FormErr", "two questions");
-    assert_eq!(code(&with(7, 1)), "FormErr", "a query with an answer record");
-    assert_eq!(code(&with(11, 1)), "FormErr", "a missing additional record");
-    assert_eq!(code(&with(12, 0xc0)), "FormErr", "a compressed question name");
-    assert_eq!(code(&with(12, 64)), "FormErr", "a label of an unknown kind");
+    assert_eq!(code(&with(question_count, 0)), "FormErr", "no question");
+    assert_eq!(code(&with(question_count, 2)), "FormErr", "two questions");
+    assert_eq!(code(&with(answer_count, 1)), "FormErr", "a query with an answer record");
+    assert_eq!(code(&with(additional_count, 1)), "FormErr", "a missing additional record");
+    assert_eq!(code(&with(name_start, 0xc0)), "FormErr", "a compressed question name");
+    assert_eq!(code(&with(name_start, 64)), "FormErr", "a label of an unknown kind");
 
     // Repeat the OPT record (the last 11 bytes), and count it in the header.
     let mut two_opt = question("web.", A);
@@ -320,7 +327,7 @@ fn invalid_queries_are_rejected_or_ignored() {
     let mut two_opt = two_opt.to_vec().unwrap();
     let opt = two_opt[two_opt.len() - 11..].to_vec();
     two_opt.extend(opt);
-    two_opt[11] = 2;
+    two_opt[additional_count] = 2;
     assert_eq!(code(&two_opt), "FormErr", "two OPT records");
 }
 
@@ -408,6 +415,7 @@ proptest! {
         prop_assert_eq!(reply.metadata.truncation, got.len() < wanted.len());
         prop_assert!(got.iter().all(|address| wanted.contains(address)));
 
+        // A truncated reply has no room for the largest record: an AAAA record takes 28 bytes.
         let room = limit - bytes.len();
         prop_assert!(!reply.metadata.truncation || room < 28, "{room} bytes of room were not used");
         prop_assert!(reply.answers.iter().all(|record| record.ttl == 600 && matches!(record.data, RData::A(_) | RData::AAAA(_))));

@@ -214,21 +214,21 @@ mod tests {
         // newest secret isn't used for encryption yet.
         let before = [2, 3, 1];
         let after = [3, 4, 2];
-        let mut one = node(1, &before);
-        let mut two = node(2, &before);
+        let mut node1 = node(1, &before);
+        let mut node2 = node(2, &before);
 
-        let early = seal(&mut one, 2);
-        two.rotate(secrets(&after));
-        assert!(opens(&mut two, 1, &early), "sent before, received after");
-        assert!(opens(&mut two, 1, &seal(&mut one, 2)), "the sender has not rotated yet");
-        let by_new = seal(&mut two, 1);
-        assert!(opens(&mut one, 2, &by_new), "the receiver has not rotated yet");
+        let early = seal(&mut node1, 2);
+        node2.rotate(secrets(&after));
+        assert!(opens(&mut node2, 1, &early), "sent before, received after");
+        assert!(opens(&mut node2, 1, &seal(&mut node1, 2)), "the sender has not rotated yet");
+        let by_new = seal(&mut node2, 1);
+        assert!(opens(&mut node1, 2, &by_new), "the receiver has not rotated yet");
 
-        one.rotate(secrets(&after));
-        assert!(opens(&mut one, 2, &seal(&mut two, 1)) && opens(&mut two, 1, &seal(&mut one, 2)));
+        node1.rotate(secrets(&after));
+        assert!(opens(&mut node1, 2, &seal(&mut node2, 1)) && opens(&mut node2, 1, &seal(&mut node1, 2)));
 
-        two.rotate(secrets(&[5, 6, 4]));
-        assert!(!opens(&mut two, 1, &seal(&mut one, 2)), "the packet's secret has been removed");
+        node2.rotate(secrets(&[5, 6, 4]));
+        assert!(!opens(&mut node2, 1, &seal(&mut node1, 2)), "the packet's secret has been removed");
     }
 
     #[test]

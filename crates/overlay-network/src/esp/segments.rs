@@ -204,11 +204,13 @@ fn split_tcp(datagram: &[u8], head: Headers, segment_size: usize, mut each: impl
 
         // Advance the IPv4 packet ID and the TCP sequence number.
         if !head.ipv6 {
-            let id = number(headers, IP + 4).unwrap_or(0);
-            head.change(&mut segment_headers, IP + 4, id.wrapping_add(index as u16));
+            let id_offset = IP + 4;
+            let id = number(headers, id_offset).unwrap_or(0);
+            head.change(&mut segment_headers, id_offset, id.wrapping_add(index as u16));
         }
         let sequence = first_sequence.wrapping_add((index * segment_size) as u32);
-        segment_headers[head.tcp + 4..head.tcp + 8].copy_from_slice(&sequence.to_be_bytes());
+        let sequence_field = head.tcp + 4..head.tcp + 8;
+        segment_headers[sequence_field].copy_from_slice(&sequence.to_be_bytes());
 
         // Some flags belong only to the first or the last segment.
         if index > 0 {
@@ -304,12 +306,13 @@ impl Coalescer {
         let Some(expected) = &mut self.expected else { return false };
         let (headers, payload) = datagram.split_at(head.end);
         // The first segment's payload sets the size of all segments.
-        let segment = if self.offload.segment > 0 { self.offload.segment } else { self.length - expected.head.end };
+        let segment_size =
+            if self.offload.segment > 0 { self.offload.segment } else { self.length - expected.head.end };
 
         let continues = self.from == Some(from)
             && head == expected.head
             && head.sequence(headers) == expected.sequence
-            && payload.len() <= segment
+            && payload.len() <= segment_size
             && self.length + payload.len() <= MAX_DATAGRAM
             && head.common_fields(headers) == expected.common_fields;
         if !continues {
@@ -319,13 +322,13 @@ impl Coalescer {
         let end = self.room + self.length;
         self.buffer[end..end + payload.len()].copy_from_slice(payload);
         self.length += payload.len();
-        self.offload.segment = segment;
+        self.offload.segment = segment_size;
         expected.sequence = expected.sequence.wrapping_add(payload.len() as u32);
 
         // A segment that is short or has one of these flags is the datagram's last.
         let flags = datagram[head.tcp + FLAGS] & (FIN | PUSH);
         self.buffer[self.room + head.tcp + FLAGS] |= flags;
-        if flags != 0 || payload.len() < segment {
+        if flags != 0 || payload.len() < segment_size {
             self.close();
         }
         true
@@ -360,6 +363,7 @@ mod tests {
 
     use super::*;
 
+    const ACK: u8 = 0x10;
     const FROM: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
     const ADDRESSES: [u8; 32] = [7; 32];
 
@@ -421,28 +425,32 @@ mod tests {
             options in 0..10usize,
             payload in proptest::collection::vec(any::<u8>(), 1..3000),
             segment in 1..1500usize,
-            flags in prop_oneof![Just(0x10), Just(0x18), Just(0x11)],
+            flags in prop_oneof![Just(ACK), Just(ACK | PUSH), Just(ACK | FIN)],
         ) {
             let (whole, offload) = datagram(ipv6, options, &payload, flags);
             let offload = Offload { segment, ..offload };
             let pieces = segments_of(&whole, offload);
-            let mut coalescer = Coalescer::new(9, true);
+            let headroom = 9;
+            let mut coalescer = Coalescer::new(headroom, true);
             let count = payload.len().div_ceil(segment);
             prop_assert_eq!(pieces.len(), count);
 
             for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
                 // The segment must equal a segment built by the kernel, apart from the sequence number, the IP ID and
                 // the marker for a pending checksum.
-                let (mut expected, _) = datagram(ipv6, options, part, if index + 1 < count { 0x10 } else { flags });
+                let (mut expected, _) = datagram(ipv6, options, part, if index + 1 < count { ACK } else { flags });
                 let tcp = offload.sum.unwrap().0;
+                // The sequence number and the IP ID count up from the values in `datagram`.
                 let sequence = 0xffff_ff00_u32.wrapping_add((index * segment) as u32);
                 expected[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
                 expected[UDP_CHECKSUM..UDP_CHECKSUM + 2].copy_from_slice(&piece[UDP_CHECKSUM..UDP_CHECKSUM + 2]);
                 if !ipv6 {
-                    put(&mut expected, IP + 4, 0x1ff + index as u16);
-                    put(&mut expected, IP + 10, 0);
+                    let ip_id = IP + 4;
+                    let ip_checksum = IP + 10;
+                    put(&mut expected, ip_id, 0x1ff + index as u16);
+                    put(&mut expected, ip_checksum, 0);
                     let sum = !folded(&expected[IP..IP + 20]);
-                    put(&mut expected, IP + 10, sum);
+                    put(&mut expected, ip_checksum, sum);
                 }
 
                 prop_assert_eq!(piece, &expected);
@@ -452,7 +460,7 @@ mod tests {
             // Merging all segments restores the original.
             let (from, length, back) = coalescer.finish().unwrap();
             prop_assert_eq!(from, FROM);
-            prop_assert_eq!(&coalescer.buffer[9..9 + length], &whole[..]);
+            prop_assert_eq!(&coalescer.buffer[headroom..headroom + length], &whole[..]);
             prop_assert_eq!(back, if count > 1 { offload } else { Offload { segment: 0, ..offload } });
             prop_assert_eq!(coalescer.finish(), None);
         }
@@ -479,25 +487,28 @@ mod tests {
 
     #[test]
     fn only_consecutive_segments_of_one_flow_are_coalesced() {
-        let (whole, offload) = datagram(false, 3, &[1; 300], 0x10);
+        let (whole, offload) = datagram(false, 3, &[1; 300], ACK);
         let pieces = segments_of(&whole, Offload { segment: 100, ..offload });
-        let after = |change: &dyn Fn(&mut Vec<u8>)| {
+        let merges_after = |change: &dyn Fn(&mut Vec<u8>)| {
             let mut coalescer = Coalescer::new(0, true);
             let mut next = pieces[1].clone();
             change(&mut next);
             coalescer.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && coalescer.take(FROM, PARTIAL_CHECKSUM, &next)
         };
 
-        assert!(after(&|_| {}));
-        assert!(!after(&|next| next[0] ^= 1), "the outer UDP port differs");
-        assert!(!after(&|next| next[51] ^= 1), "the TCP port differs");
-        assert!(!after(&|next| *next = pieces[2].clone()), "a segment is missing");
-        assert!(!after(&|next| next.push(1)), "the segment is longer than the first");
+        assert!(merges_after(&|_| {}));
+        assert!(!merges_after(&|next| next[0] ^= 1), "the outer UDP port differs");
+        assert!(!merges_after(&|next| next[51] ^= 1), "the TCP port differs");
+        assert!(!merges_after(&|next| *next = pieces[2].clone()), "a segment is missing");
+        assert!(!merges_after(&|next| next.push(1)), "the segment is longer than the first");
 
+        // Nothing is merged with a packet of another protocol, or when coalescing is disabled.
         let mut coalescer = Coalescer::new(0, true);
         assert!(coalescer.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && !coalescer.take(FROM, UDP, &pieces[1]));
-        let mut single = Coalescer::new(0, false);
-        assert!(single.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && !single.take(FROM, PARTIAL_CHECKSUM, &pieces[1]));
+        let mut disabled = Coalescer::new(0, false);
+        assert!(
+            disabled.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && !disabled.take(FROM, PARTIAL_CHECKSUM, &pieces[1])
+        );
     }
 
     #[test]

@@ -192,14 +192,17 @@ impl Worker {
         let Some((from, length, offload)) = self.coalescer.finish() else { return Ok(()) };
 
         // The buffer has room before the datagram for the virtio-net header and the IP header.
-        let start = VNET_HEADER_SIZE + HEADROOM;
+        let datagram_start = VNET_HEADER_SIZE + HEADROOM;
         let buffer = &mut self.coalescer.buffer;
-        let Some(packet) = datagram::write(from, self.local, buffer, start..start + length) else { return Ok(()) };
+        let Some(packet) = datagram::write(from, self.local, buffer, datagram_start..datagram_start + length) else {
+            return Ok(());
+        };
+        let ip_header_size = datagram_start - packet.start;
         let with_header = packet.start - VNET_HEADER_SIZE..packet.end;
 
         // Kernels differ in the virtio-net header that they expect for a coalesced packet, so try each correction.
         while let Some(correction) = self.offsets.first() {
-            let vnet_header = offload.vnet_header(start - packet.start, *correction, &buffer[start..packet.end]);
+            let vnet_header = offload.vnet_header(ip_header_size, *correction, &buffer[datagram_start..packet.end]);
             buffer[with_header.start..packet.start].copy_from_slice(&vnet_header);
 
             let accepted = program::put(&mut self.tun, &buffer[with_header.clone()])?;

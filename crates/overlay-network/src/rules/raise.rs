@@ -237,27 +237,30 @@ fn backends(members: &[Element]) -> Option<Vec<IpAddr>> {
 /// Parses the expressions that build the key for a set lookup, which check the address family and load packet fields.
 /// Returns the fields and the number of expressions consumed.
 fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
-    let mut count = 0;
+    let mut consumed = 0;
     let mut families = Vec::new();
-    while let Some(family) = rest.get(count..).and_then(family) {
+    while let Some(family) = rest.get(consumed..).and_then(family) {
         families.push(family);
-        count += 2;
+        // A family check is a load and a comparison.
+        consumed += 2;
     }
 
     let mut fields = Vec::new();
     let mut register = FIRST;
-    while let Some(one) = rest.get(count)
-        && let Some(field) = FIELDS.into_iter().find(|field| load(*field, register) == *one)
+    while let Some(expression) = rest.get(consumed)
+        && let Some(field) = FIELDS.into_iter().find(|field| load(*field, register) == *expression)
     {
         fields.push(field);
         register += width(field.kind());
-        count += 1;
+        consumed += 1;
     }
 
     // A check for IPv4 or IPv6 is only part of the key if the key contains an address of that IP version. Otherwise the
     // check is a separate condition.
-    let has = |family: &Family| fields.iter().any(|field| matches!(field, Field::Address(of, _) if of == family));
-    (!fields.is_empty() && families.iter().all(has)).then_some((fields, count))
+    let has_address_of =
+        |family: &Family| fields.iter().any(|field| matches!(field, Field::Address(of, _) if of == family));
+    let is_key = !fields.is_empty() && families.iter().all(has_address_of);
+    if is_key { Some((fields, consumed)) } else { None }
 }
 
 /// Returns the field that an expression loads into the first register.

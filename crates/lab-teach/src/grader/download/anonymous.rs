@@ -29,8 +29,9 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
     // Link the uploads for which participant and student match one to one.
     let (book, links) = &mut class.gradebooks[worksheet];
     for (upload, label, student) in signed {
-        let students = claims.values().filter(|numbers| numbers.contains(&label.number)).count();
-        if !upload.is_assigned && (claims[&student].len() > 1 || students > 1) {
+        let students_named = claims.values().filter(|numbers| numbers.contains(&label.number)).count();
+        let is_ambiguous = claims[&student].len() > 1 || students_named > 1;
+        if is_ambiguous && !upload.is_assigned {
             upload.is_contested = true;
             continue;
         }

@@ -37,6 +37,7 @@ impl Listing {
     pub fn add(&mut self, at: Location, mut children: Children, class: &Class) -> Result<(), CliError> {
         self.take_metadata(&at, &mut children, class)?;
 
+        // An entry has neighbors if there is work outside this folder, or a second piece of work in it.
         let has_neighbors =
             at.has_neighbors || children.iter().filter(|(name, node)| may_be_work(name, node)).nth(1).is_some();
         let mut uploads = Children::new();
@@ -46,20 +47,20 @@ impl Listing {
                 (true, true) => Place::Folder,
                 (true, false) => Place::Archive,
             };
-            let Some(inner) = self.open_class(&name, &node, &at, place, class)? else {
+            let Some(inner_children) = self.open_class(&name, &node, &at, place, class)? else {
                 uploads.insert(name, node);
                 continue;
             };
 
             // This entry holds uploads itself.
             let is_like_upload = !node.is_folder() || Owner::of(&name, class) != Owner::Unknown;
-            let inside = Location {
+            let inner_location = Location {
                 prefix: format!("{}{name}/", at.prefix),
                 archives: at.archives + usize::from(!node.is_folder()),
                 has_neighbors,
                 is_doubtful: at.is_doubtful || (has_neighbors && is_like_upload),
             };
-            self.add(inside, inner, class)?;
+            self.add(inner_location, inner_children, class)?;
         }
         self.folders.push((at, uploads));
         Ok(())

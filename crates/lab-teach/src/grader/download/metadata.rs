@@ -183,12 +183,12 @@ pub fn times(
 /// Parses [`GRADESCOPE_INDEX`], by the submissions' folder names. This reads lines instead of YAML, because the file has the
 /// output of every earlier autograder run, and isn't always one valid document. Returns `None` if it has too many entries.
 fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
-    let mut room = limits::DOWNLOAD_ENTRIES;
+    let mut entries_left = limits::DOWNLOAD_ENTRIES;
     let mut all = Vec::<(String, Metadata)>::new();
     let mut section = "";
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(':').filter(|name| name.starts_with("submission_")) {
-            room = room.checked_sub(1)?;
+            entries_left = entries_left.checked_sub(1)?;
             all.push((name.to_owned(), Metadata::default()));
         }
         let Some((_, metadata)) = all.last_mut() else { continue };
@@ -202,9 +202,11 @@ fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
         }
 
         match (indent, section) {
+            // Convert `DATE TIME ZONE` to RFC 3339, which has a `T` and no spaces.
             ("  ", "created_at") => metadata.submitted = moment(&value.replacen(' ', "T", 1).replace(' ', "")),
             ("  - " | "    ", "submitters") => {
-                room = room.checked_sub(1)?;
+                entries_left = entries_left.checked_sub(1)?;
+                // A dash starts the next submitter.
                 if indent == "  - " {
                     metadata.students.push(Vec::new());
                 }

@@ -148,17 +148,17 @@ impl Download {
     }
 
     fn of_one(name: String, root: Node, metadata: &Metadata, mut index: Index, class: &mut Class) -> Self {
-        let known = metadata.students.first().and_then(|keys| keys.first()).cloned();
+        let first_student_key = metadata.students.first().and_then(|keys| keys.first()).cloned();
         let named = students_of(class, &metadata.students).unwrap_or_else(|| class.directory.identify(&name));
         let mut ids: Vec<&str> = positions(&named).iter().map(|at| class.roster.students[*at].id.as_str()).collect();
-        ids.extend(known.as_deref());
+        ids.extend(first_student_key.as_deref());
         if let Some(due) = metadata.due {
             ids.iter().for_each(|id| class.assignment.extend(id, due));
         }
 
         let submitted = index.time(&[&name], &ids);
         let file = if root.is_folder() { String::new() } else { name.clone() };
-        let name = known.unwrap_or(name);
+        let name = first_student_key.unwrap_or(name);
         let pending = Pending {
             path: name.clone(),
             name,
@@ -253,24 +253,26 @@ fn time_in_worksheet(students: &Match, class: &Class) -> Option<Timestamp> {
 fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: &mut Index, class: &Class) -> Pending {
     let name = attempt.name.as_str();
     let path = format!("{}{name}", at.prefix);
-    let top = name.split('/').next().unwrap_or(name);
-    let top_path = format!("{}{top}", at.prefix);
+    let top_entry = name.split('/').next().unwrap_or(name);
+    let top_path = format!("{}{top_entry}", at.prefix);
 
     // The teacher's [owners] take precedence over the metadata, and that over the name.
-    let owners = [&path, name, &top_path, top].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));
+    let owners =
+        [&path, name, &top_path, top_entry].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));
     let is_doubtful = at.is_doubtful && owners.is_none();
     let students = match owners {
         Some(owners) => owners.into_iter().map(|id| vec![id]).collect(),
-        None => index.students(&[name, top]),
+        None => index.students(&[name, top_entry]),
     };
-    let named = students_of(class, &students).unwrap_or_else(|| identify(top, titles, class));
+    let named = students_of(class, &students).unwrap_or_else(|| identify(top_entry, titles, class));
     let unknown = students.iter().filter(|keys| class.directory.find_any(keys).is_none());
 
-    let ids: Vec<&str> = positions(&named).iter().map(|at| class.roster.students[*at].id.as_str()).collect();
-    let in_name = || read_time(&Label::parse(top)?.time, class.assignment.due.as_ref());
+    let ids: Vec<&str> =
+        positions(&named).iter().map(|position| class.roster.students[*position].id.as_str()).collect();
+    let time_in_name = || read_time(&Label::parse(top_entry)?.time, class.assignment.due.as_ref());
     Pending {
-        submitted: index.time(&[name, top], &ids),
-        received: index.received(&[name, top]).or_else(in_name).or_else(|| time_in_worksheet(&named, class)),
+        submitted: index.time(&[name, top_entry], &ids),
+        received: index.received(&[name, top_entry]).or_else(time_in_name).or_else(|| time_in_worksheet(&named, class)),
         unknown: unknown.map(|keys| keys.join(" ")).collect(),
         is_assigned: !students.is_empty(),
         is_doubtful,

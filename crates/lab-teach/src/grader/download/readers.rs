@@ -59,7 +59,8 @@ fn read_labelled(prefix: &str, system: System, upload: &[Labelled<'_>], ignored:
 
     // The upload is named after the entry that holds the answers.
     let main = parts.iter().find(|part| carries_answers(&part.name, &part.node)).or(parts.first());
-    let name = main.and_then(|part| part.path.split('/').next()).unwrap_or(upload[0].0).to_owned();
+    let (first_entry, ..) = upload[0];
+    let name = main.and_then(|part| part.path.split('/').next()).unwrap_or(first_entry).to_owned();
     let found = attempts(&name, parts.clone());
 
     let is_attempt = |entry: &String| found.iter().any(|attempt| attempt.name == *entry);

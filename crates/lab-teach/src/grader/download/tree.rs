@@ -242,10 +242,10 @@ fn list_zip(file: File, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenEr
     }
 
     // Only the listing is metered. Reading an entry has its own limit.
-    let left = Rc::new(Cell::new(MAX_LISTING_BYTES));
-    let archive = ZipArchive::new(Metered { inner: BufReader::new(file), left: left.clone() });
-    let archive = archive.map_err(|_| if left.get() == 0 { too_many() } else { OpenError::Unreadable })?;
-    left.set(u64::MAX);
+    let bytes_left = Rc::new(Cell::new(MAX_LISTING_BYTES));
+    let archive = ZipArchive::new(Metered { inner: BufReader::new(file), left: bytes_left.clone() });
+    let archive = archive.map_err(|_| if bytes_left.get() == 0 { too_many() } else { OpenError::Unreadable })?;
+    bytes_left.set(u64::MAX);
     let count = archive.len();
     if count > limits::DOWNLOAD_ENTRIES {
         return Err(too_many());
@@ -259,6 +259,7 @@ fn list_zip(file: File, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenEr
         usage.add(entry.size())?;
 
         let path = decode_name(entry.name_raw());
+        // This is `mode & S_IFMT == S_IFLNK`.
         let is_link = entry.unix_mode().is_some_and(|mode| mode & 0o170_000 == 0o120_000);
         if !path.ends_with(['/', '\\']) {
             entries.push((path, if is_link { Node::Link } else { Node::Zipped(archive.clone(), index) }));
@@ -268,17 +269,20 @@ fn list_zip(file: File, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenEr
 }
 
 fn list_tar(input: impl Read, usage: &mut Usage) -> Result<Vec<(String, Node)>, OpenError> {
+    const MAX_HEADER_BYTES: u64 = 1 << 20;
+
     let spool = Rc::new(tempfile::tempfile()?);
     let mut offset = 0;
     let mut entries = Vec::new();
 
-    // The `tar` crate reads a long name into memory, whatever its size.
-    let left = Rc::new(Cell::new(1 << 20));
+    // The `tar` crate reads a long name into memory, whatever its size. So allow it only the current entry's
+    // content and the next entry's headers.
+    let left = Rc::new(Cell::new(MAX_HEADER_BYTES));
     let mut archive = tar::Archive::new(Metered { inner: input, left: left.clone() });
     for entry in archive.entries()? {
         let mut entry = entry?;
         usage.add(entry.size())?;
-        left.set(entry.size() + (1 << 20));
+        left.set(entry.size() + MAX_HEADER_BYTES);
 
         let path = decode_name(&entry.path_bytes());
         let kind = entry.header().entry_type();
@@ -347,8 +351,8 @@ fn read_into(path: String, node: &Node, depth: usize, left: &mut usize, all: &mu
     }
 
     // The end of the allowance is reserved for Markdown files, which may be the sheet.
-    let is_text = path.ends_with(".md") && *left > limits::FILES_BYTES;
-    let entry = if is_text || *left > 2 * limits::FILES_BYTES { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
+    let reserve = if path.ends_with(".md") { limits::FILES_BYTES } else { 2 * limits::FILES_BYTES };
+    let entry = if *left > reserve { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
     if let Entry::File(bytes) = &entry {
         *left = left.saturating_sub(bytes.len());
     }

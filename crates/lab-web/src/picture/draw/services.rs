@@ -15,6 +15,7 @@ const MAX_PORTS: usize = 8;
 /// Returns the services, followed by the standalone containers. The newest service comes first, because the learner is
 /// most likely working on it, and the picture may have to scroll.
 pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
+    // The key is `(is_standalone, name)`, because a container may have the same name as a service.
     let mut rows = BTreeMap::new();
     if let Some(swarm) = &seen.swarm {
         rows.extend(swarm.services.iter().map(|found| ((false, &*found.spec.name), service(seen, swarm, found))));
@@ -37,6 +38,7 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
 
     for row in rows.values_mut() {
         row.actual.get_or_insert(row.tasks.len());
+        // Sort by slot, with the unassigned tasks last.
         row.tasks.sort_by(|a, b| (a.node.is_none(), a.slot, &a.id).cmp(&(b.node.is_none(), b.slot, &b.id)));
         row.ports.truncate(if layers.contains(&Layer::Ports) { MAX_PORTS } else { 0 });
     }
@@ -115,9 +117,10 @@ fn current_tasks<'t>(tasks: impl Iterator<Item = &'t docker::Task>) -> Vec<&'t d
 
 /// Draws a task, unless the managers have given up on it or on its node.
 fn task(seen: &Observation, swarm: &Swarm, task: &docker::Task, template: &docker::TaskSpec) -> Option<Task> {
-    let member = swarm.members.iter().find(|member| member.id == task.node && member.status.state != "down");
-    let node = member.map(|member| member.description.hostname.clone());
-    if node.is_none() && !task.node.is_empty() {
+    let live_member = swarm.members.iter().find(|member| member.id == task.node && member.status.state != "down");
+    let node = live_member.map(|member| member.description.hostname.clone());
+    let is_assigned = !task.node.is_empty();
+    if is_assigned && node.is_none() {
         return None;
     }
 
