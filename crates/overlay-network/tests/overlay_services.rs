@@ -61,18 +61,18 @@ fn survey(client: &std::path::Path, at: SocketAddr, times: usize) -> BTreeMap<St
 fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
     in_namespaces("a_virtual_address_leads_to_tasks_of_all_nodes_in_turn", async || {
         let lab = Lab::new().await;
-        let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
+        let ([mut node1, mut node2], [place1, place2], [task1, task2]) = two_nodes(&lab).await;
         let client_place = place(7, 1);
-        let client = one.run(NETWORK, &client_place).await;
-        exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
+        let client = node1.run(NETWORK, &client_place).await;
+        exchange_peers([&mut node1, &mut node2], &peers([&place1, &client_place]), &peers([&place2])).await;
 
-        let web = service(&[here.v4(), there.v4()], vec![]);
-        for node in [&mut one, &mut two] {
+        let web = service(&[place1.v4(), place2.v4()], vec![]);
+        for node in [&mut node1, &mut node2] {
             node.driver.set_services(NETWORK, std::slice::from_ref(&web)).await.unwrap();
             assert_eq!(node.missing(NETWORK).await, 0);
         }
 
-        let _servers = [Server::start(&a.namespace(), 80, "one"), Server::start(&b.namespace(), 80, "two")];
+        let _servers = [Server::start(&task1.namespace(), 80, "one"), Server::start(&task2.namespace(), 80, "two")];
         let at = (VIRTUAL, 80).into();
         assert_eq!(survey(&client.namespace(), at, 10), BTreeMap::from([("one".into(), 5), ("two".into(), 5)]));
         assert_eq!(
@@ -80,29 +80,29 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
             balancer(1),
             "the source should be the load balancer of the client's node"
         );
-        assert_eq!(ask(&b.namespace(), at).unwrap().1, balancer(2));
+        assert_eq!(ask(&task2.namespace(), at).unwrap().1, balancer(2));
         ping(&client.namespace(), VIRTUAL).unwrap();
 
         // When a container connects to its own service, the load balancer may route the connection back to the same
         // container.
-        assert_eq!(survey(&a.namespace(), at, 4).len(), 2);
+        assert_eq!(survey(&task1.namespace(), at, 4).len(), 2);
 
         // Without backends, connections are refused immediately instead of timing out.
-        one.driver.set_services(NETWORK, &[service(&[], vec![])]).await.unwrap();
+        node1.driver.set_services(NETWORK, &[service(&[], vec![])]).await.unwrap();
         let refused = ask(&client.namespace(), at).unwrap_err();
         assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
 
         // A new daemon keeps the old state until the services are set again.
-        one.restart().await;
-        one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.restart().await;
+        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         ping(&client.namespace(), VIRTUAL).unwrap();
-        one.driver.set_services(NETWORK, &[web]).await.unwrap();
+        node1.driver.set_services(NETWORK, &[web]).await.unwrap();
         assert_eq!(survey(&client.namespace(), at, 4).len(), 2);
 
         // Removing the service also removes its virtual IP.
-        one.driver.set_services(NETWORK, &[]).await.unwrap();
+        node1.driver.set_services(NETWORK, &[]).await.unwrap();
         assert!(is_silent(&client.namespace(), VIRTUAL));
-        tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
+        tcp_echo(&task2.namespace(), &task1.namespace(), place2.v4()).unwrap();
     });
 }
 
@@ -118,36 +118,37 @@ fn round_trip(asking: &mut TcpStream, answering: &mut TcpStream) -> std::io::Res
 fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
     in_namespaces("connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone", async || {
         let lab = Lab::new().await;
-        let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
+        let ([mut node1, mut node2], [place1, place2], [task1, task2]) = two_nodes(&lab).await;
         let client_place = place(7, 1);
-        let client = one.run(NETWORK, &client_place).await;
-        let of_two = exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
+        let client = node1.run(NETWORK, &client_place).await;
+        let peers_on_node2 =
+            exchange_peers([&mut node1, &mut node2], &peers([&place1, &client_place]), &peers([&place2])).await;
 
         // Test with a backend on another node, and then with a backend on the client's node.
-        for (container, place, other) in [(&b, &there, &here), (&a, &here, &there)] {
-            one.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
+        for (container, place, replacement) in [(&task2, &place2, &place1), (&task1, &place1, &place2)] {
+            node1.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
             let listener = within(&container.namespace(), || TcpListener::bind("0.0.0.0:80").unwrap());
-            let mut asking = within(&client.namespace(), || TcpStream::connect((VIRTUAL, 80)).unwrap());
-            asking.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-            let (mut answering, _) = listener.accept().unwrap();
-            round_trip(&mut asking, &mut answering).unwrap();
+            let mut client_end = within(&client.namespace(), || TcpStream::connect((VIRTUAL, 80)).unwrap());
+            client_end.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+            let (mut backend_end, _) = listener.accept().unwrap();
+            round_trip(&mut client_end, &mut backend_end).unwrap();
 
             // The backend leaves the load balancer, but keeps its connection.
-            one.driver.set_services(NETWORK, &[service(&[other.v4()], vec![])]).await.unwrap();
-            round_trip(&mut asking, &mut answering).unwrap();
+            node1.driver.set_services(NETWORK, &[service(&[replacement.v4()], vec![])]).await.unwrap();
+            round_trip(&mut client_end, &mut backend_end).unwrap();
 
             // Once the backend leaves the network too, the connection is reset.
-            if place.v4() == here.v4() {
-                one.driver.detach(NETWORK, &here.port(a.pid()).endpoint).await.unwrap();
+            if place.v4() == place1.v4() {
+                node1.driver.detach(NETWORK, &place1.port(task1.pid()).endpoint).await.unwrap();
             } else {
-                one.driver.set_peers(NETWORK, &BTreeSet::from([balancer_of(2)])).await.unwrap();
+                node1.driver.set_peers(NETWORK, &BTreeSet::from([balancer_of(2)])).await.unwrap();
             }
-            one.driver.set_services(NETWORK, &[service(&[other.v4()], vec![])]).await.unwrap();
-            let mut word = [0];
-            let ended = asking.write_all(b"x").and_then(|()| asking.read_exact(&mut word)).unwrap_err();
+            node1.driver.set_services(NETWORK, &[service(&[replacement.v4()], vec![])]).await.unwrap();
+            let mut byte = [0];
+            let ended = client_end.write_all(b"x").and_then(|()| client_end.read_exact(&mut byte)).unwrap_err();
             assert_eq!(ended.kind(), std::io::ErrorKind::ConnectionReset, "backend {}", place.v4());
 
-            one.driver.set_peers(NETWORK, &of_two).await.unwrap();
+            node1.driver.set_peers(NETWORK, &peers_on_node2).await.unwrap();
         }
     });
 }
@@ -156,20 +157,21 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
 fn updates_by_difference_leave_the_kernel_as_planned() {
     in_namespaces("updates_by_difference_leave_the_kernel_as_planned", async || {
         let lab = Lab::new().await;
-        let ([mut one, mut two], [here, there], [client, server]) = two_nodes(&lab).await;
-        let of_two = exchange_peers([&mut one, &mut two], &peers([&here]), &peers([&there])).await;
+        let ([mut node1, mut node2], [place1, place2], [client, server]) = two_nodes(&lab).await;
+        let peers_on_node2 = exchange_peers([&mut node1, &mut node2], &peers([&place1]), &peers([&place2])).await;
         let _server = Server::start(&server.namespace(), 80, "two");
         let other = place(9, 2);
+        // The server's address, but on a third node.
         let moved = place(4, 3);
 
         for (peers, services) in [
-            (peers([&there, &other]), vec![service(&[other.v4()], vec![])]),
+            (peers([&place2, &other]), vec![service(&[other.v4()], vec![])]),
             (peers([&moved]), vec![]),
             (BTreeSet::new(), vec![service(&[], vec![])]),
-            (of_two, vec![service(&[there.v4()], vec![])]),
+            (peers_on_node2, vec![service(&[place2.v4()], vec![])]),
         ] {
-            one.driver.update(NETWORK, &peers, &services).await.unwrap();
-            assert_eq!(one.missing(NETWORK).await, 0, "{peers:?} {services:?}");
+            node1.driver.update(NETWORK, &peers, &services).await.unwrap();
+            assert_eq!(node1.missing(NETWORK).await, 0, "{peers:?} {services:?}");
         }
 
         assert_eq!(ask(&client.namespace(), (VIRTUAL, 80).into()).unwrap().0, "two");
@@ -216,6 +218,7 @@ async fn publish_on(node: &mut Node, number: u8, backend: IpAddr) {
     ingress.ingress = true;
     node.driver.ensure(&ingress).await.unwrap();
     node.driver.connect_ingress(NETWORK, &link).await.unwrap();
+    // Connecting is idempotent.
     node.driver.connect_ingress(NETWORK, &link).await.unwrap();
     node.driver.set_services(NETWORK, &[service(&[backend], vec![port])]).await.unwrap();
 
@@ -243,9 +246,9 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
         }
 
         let task = nodes[1].run(NETWORK, &task_place).await;
-        let mut of_two = peers([&task_place]);
-        of_two.insert(balancer_of(2));
-        nodes[0].driver.set_peers(NETWORK, &of_two).await.unwrap();
+        let mut peers_on_node2 = peers([&task_place]);
+        peers_on_node2.insert(balancer_of(2));
+        nodes[0].driver.set_peers(NETWORK, &peers_on_node2).await.unwrap();
         nodes[1].driver.set_peers(NETWORK, &BTreeSet::from([balancer_of(1)])).await.unwrap();
         let _server = Server::start(&task.namespace(), 80, "task");
 

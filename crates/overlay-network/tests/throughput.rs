@@ -14,7 +14,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kernel::{in_namespaces_in_turn, within};
-use overlay_lab::{Lab, NETWORK, Node, OTHER, network, peers, place, two_nodes};
+use overlay_lab::{Lab, NETWORK, Node, OTHER, network, peers, two_nodes};
 use overlay_network::overlay::{OverlayNetwork, RemotePort};
 use overlay_network::plan::Mac;
 use overlay_network::rules::VirtualService;
@@ -126,15 +126,15 @@ fn compare(what: &str, ours: impl Fn() -> Flow, plain: impl Fn() -> Flow) -> f64
 fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
     in_namespaces_in_turn("an_overlay_is_about_as_fast_as_a_bare_vxlan", async || {
         let lab = Lab::new().await;
-        let (mut nodes, [_, there], [one, two]) = two_nodes(&lab).await;
-        let bare = bare_vxlan(&nodes, [1, 2], 1450);
+        let (mut nodes, [client_place, server_place], [client, server]) = two_nodes(&lab).await;
+        let bare_address = bare_vxlan(&nodes, [1, 2], 1450);
 
         let namespaces = [nodes[0].namespace.clone(), nodes[1].namespace.clone()];
         let time = Duration::from_millis(600);
-        let one = one.namespace();
-        let two = two.namespace();
-        let plain = || flow(&namespaces[1], &namespaces[0], bare, time);
-        let ratio = compare("overlay", || flow(&two, &one, there.v4(), time), plain);
+        let client = client.namespace();
+        let server = server.namespace();
+        let over_bare_vxlan = || flow(&namespaces[1], &namespaces[0], bare_address, time);
+        let ratio = compare("overlay", || flow(&server, &client, server_place.v4(), time), over_bare_vxlan);
         assert!(ratio > 0.5, "{ratio}");
 
         // Repeat with load balancing, which activates nftables and conntrack in the overlay's namespace.
@@ -142,21 +142,21 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
         let web = VirtualService {
             name: "web".into(),
             virtual_ips: vec![virtual_ip],
-            backends: vec![there.v4()],
+            backends: vec![server_place.v4()],
             ports: vec![],
         };
         // Tell each node about the other one's container and load balancer.
-        for (node, number) in nodes.iter_mut().zip([2, 1]) {
-            let balancer = Ipv4Addr::new(10, 0, 1, 200 + number).into();
-            let vtep = Ipv4Addr::new(10, 99, 0, number).into();
-            let mut peers = peers([&place(2 + number, number)]);
+        for (node, remote) in nodes.iter_mut().zip([&server_place, &client_place]) {
+            let balancer = Ipv4Addr::new(10, 0, 1, 200 + remote.node).into();
+            let vtep = Ipv4Addr::new(10, 99, 0, remote.node).into();
+            let mut peers = peers([remote]);
             peers.insert(RemotePort { addresses: vec![balancer], mac: Mac::of_ip(balancer), vtep });
             node.driver.set_services(NETWORK, std::slice::from_ref(&web)).await.unwrap();
             node.driver.set_peers(NETWORK, &peers).await.unwrap();
         }
 
-        compare("overlay with services", || flow(&two, &one, there.v4(), time), plain);
-        compare("through a virtual IP", || flow(&two, &one, virtual_ip, time), plain);
+        compare("overlay with services", || flow(&server, &client, server_place.v4(), time), over_bare_vxlan);
+        compare("through a virtual IP", || flow(&server, &client, virtual_ip, time), over_bare_vxlan);
     });
 }
 
@@ -165,24 +165,24 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
 fn what_encryption_costs() {
     in_namespaces_in_turn("what_encryption_costs", async || {
         let lab = Lab::new().await;
-        let (mut nodes, [here, there], [one, two]) = two_nodes(&lab).await;
+        let (mut nodes, [client_place, server_place], [client, server]) = two_nodes(&lab).await;
 
-        let mut encrypted_overlay = Vec::new();
-        for (node, place) in nodes.iter_mut().zip([&here, &there]) {
+        let mut containers = Vec::new();
+        for (node, place) in nodes.iter_mut().zip([&client_place, &server_place]) {
             node.driver.set_secrets(vec![SecretBytes(vec![7; 16])]);
             let encrypted = OverlayNetwork { encrypted: true, mtu: 1416, ..network(OTHER, 4098, place.node) };
             node.driver.ensure(&encrypted).await.unwrap();
-            encrypted_overlay.push(node.run(OTHER, place).await);
+            containers.push(node.run(OTHER, place).await);
         }
-        nodes[0].driver.set_peers(OTHER, &peers([&there])).await.unwrap();
-        nodes[1].driver.set_peers(OTHER, &peers([&here])).await.unwrap();
+        nodes[0].driver.set_peers(OTHER, &peers([&server_place])).await.unwrap();
+        nodes[1].driver.set_peers(OTHER, &peers([&client_place])).await.unwrap();
 
         let time = Duration::from_millis(600);
-        let one = one.namespace();
-        let two = two.namespace();
-        let plain = || flow(&two, &one, there.v4(), time);
+        let client = client.namespace();
+        let server = server.namespace();
+        let plain = || flow(&server, &client, server_place.v4(), time);
         let encrypted_overlay =
-            || flow(&encrypted_overlay[1].namespace(), &encrypted_overlay[0].namespace(), there.v4(), time);
+            || flow(&containers[1].namespace(), &containers[0].namespace(), server_place.v4(), time);
         compare("encrypted overlay", encrypted_overlay, plain);
 
         // Measure kernel IPsec on two new nodes. On the first two nodes, its ESP packets would also wake swarmlab's own

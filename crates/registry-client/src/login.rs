@@ -45,9 +45,10 @@ impl Login {
             return None;
         }
 
-        let plain: String = value.trim_end_matches('=').replace('-', "+").replace('_', "/");
+        // Accept both the URL-safe and the standard alphabet, with or without padding.
+        let standard: String = value.trim_end_matches('=').replace('-', "+").replace('_', "/");
         let decode = |text: &str| base64::engine::general_purpose::STANDARD_NO_PAD.decode(text).ok();
-        let header: Header = serde_json::from_slice(&decode(&plain)?).ok()?;
+        let header: Header = serde_json::from_slice(&decode(&standard)?).ok()?;
 
         if !header.identitytoken.is_empty() {
             return Some(Self { user: IDENTITY_TOKEN_USER.to_owned(), password: header.identitytoken });
@@ -56,6 +57,7 @@ impl Login {
             return Some(Self { user: header.username, password: header.password });
         }
 
+        // The `auth` field holds `USER:PASSWORD`, itself in base64.
         let pair = String::from_utf8(decode(header.auth.trim_end_matches('='))?).ok()?;
         let (user, password) = pair.split_once(':')?;
         Some(Self { user: user.to_owned(), password: password.to_owned() })

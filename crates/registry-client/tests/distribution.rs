@@ -63,6 +63,7 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
     let mut form = vec![0; header("content-length: ").map_or(0, |length| length.parse().unwrap())];
     reader.read_exact(&mut form).unwrap();
     if head[0].starts_with("GET") {
+        // The request line is `GET PATH?QUERY HTTP/1.1`.
         let query = head[0].split([' ', '?']).nth(2).unwrap_or_default();
         form.extend(query.bytes());
     }

@@ -425,8 +425,9 @@ proptest! {
 
         let mut last = TaskState::New;
         let mut sequence = 1;
-        for (event, turn) in steps {
-            let desired = match turn {
+        for (event, roll) in steps {
+            // Half of the steps also assign a desired state.
+            let desired = match roll {
                 0 => Some(DesiredState::Ready),
                 1 | 2 => Some(DesiredState::Running),
                 3 => Some(DesiredState::Shutdown),

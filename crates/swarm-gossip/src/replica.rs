@@ -253,10 +253,10 @@ impl Replica {
             if self.ahead.len() >= MAX_AHEAD && !self.ahead.contains_key(&after) {
                 return false;
             }
-            let known = self.ahead.entry(after).or_insert(after);
-            let new = through > *known;
-            *known = through.max(*known);
-            return new;
+            let known_end = self.ahead.entry(after).or_insert(after);
+            let extends_range = through > *known_end;
+            *known_end = through.max(*known_end);
+            return extends_range;
         }
 
         // The range may have closed the gap before ranges that arrived early.

@@ -63,9 +63,9 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
     harness.settle();
 
     for from in (1..nodes).step_by(BATCH_SIZE as usize) {
-        let some = from..(from + BATCH_SIZE).min(nodes);
-        let some = some.map(|number| StoreAction::Create(Object::Node(node(number).into())));
-        harness.manager.write(now, some.collect()).unwrap();
+        let batch = from..(from + BATCH_SIZE).min(nodes);
+        let creations = batch.map(|number| StoreAction::Create(Object::Node(node(number).into())));
+        harness.manager.write(now, creations.collect()).unwrap();
         harness.settle();
     }
 

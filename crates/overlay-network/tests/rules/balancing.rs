@@ -164,10 +164,12 @@ fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
             assert!(connection.echoes().unwrap());
 
             let gone = BTreeSet::from([address(v4, 1)]);
-            let forget = |protocol| {
+            let flush = |protocol| {
                 net.balancer.with(async |namespace| namespace.flush_conntrack(protocol, &gone).await.unwrap())
             };
-            assert_eq!((forget(Protocol::Udp), forget(Protocol::Tcp), forget(Protocol::Tcp)), (0, 1, 0));
+            assert_eq!(flush(Protocol::Udp), 0);
+            assert_eq!(flush(Protocol::Tcp), 1, "only the open connection counts");
+            assert_eq!(flush(Protocol::Tcp), 0, "its entry is already gone");
             assert_eq!(connection.echoes().unwrap_err().kind(), ErrorKind::ConnectionReset);
         }
     });

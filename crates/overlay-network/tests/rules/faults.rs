@@ -17,7 +17,7 @@ fn drop_of(peer: Option<IpAddr>, protocol: Option<Protocol>, port: Option<u16>, 
 
 /// Sends a datagram with `port` as both its source and destination port. Asserts that it arrives if `comes` is true,
 /// and that it doesn't arrive otherwise.
-fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
+fn datagram(from: &Net, to: IpAddr, destination: &Net, port: u16, comes: bool) {
     let any: IpAddr = if to.is_ipv4() { "0.0.0.0" } else { "::" }.parse().unwrap();
     let socket = |net: &Net, port: u16| {
         let socket = net.run(|| std::net::UdpSocket::bind((any, port)).unwrap());
@@ -25,8 +25,8 @@ fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
         socket
     };
     let sender = socket(from, port);
-    let receiver = socket(at, port);
-    let later = socket(at, SENTINEL_PORT);
+    let receiver = socket(destination, port);
+    let sentinel_receiver = socket(destination, SENTINEL_PORT);
 
     // Ignore the result, because the send fails if a rule on the sending side drops the packet.
     let _ = sender.send_to(b"x", (to, port));
@@ -34,7 +34,7 @@ fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
         // Send a second datagram to a port that has no faults. Once it arrives, the first datagram can no longer be in
         // flight.
         socket(from, SENTINEL_PORT).send_to(b"y", (to, SENTINEL_PORT)).unwrap();
-        later.recv_from(&mut [0; 8]).unwrap();
+        sentinel_receiver.recv_from(&mut [0; 8]).unwrap();
         receiver.set_nonblocking(true).unwrap();
     }
     assert_eq!(receiver.recv_from(&mut [0; 8]).is_ok(), comes, "to port {port} of {to}");
@@ -45,18 +45,19 @@ fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
     in_namespaces("faults::the_ports_of_the_swarm_can_be_cut_one_by_one", || {
         let node = Node::new();
         for v4 in FAMILIES {
-            let out = outside_address(v4);
-            let into = node_address(v4);
+            let outside_ip = outside_address(v4);
+            let node_ip = node_address(v4);
             for port in [4789, 7946] {
                 // Asserts whether a datagram gets out of the node, and whether one gets in.
-                let passes = |there, back| {
-                    datagram(&node.net, out, &node.outside, port, there);
-                    datagram(&node.outside, into, &node.net, port, back);
+                let passes = |outbound, inbound| {
+                    datagram(&node.net, outside_ip, &node.outside, port, outbound);
+                    datagram(&node.outside, node_ip, &node.net, port, inbound);
                 };
                 passes(true, true);
 
-                let cut =
-                    |direction| node.net.faults(&[drop_of(Some(out), Some(Protocol::Udp), Some(port), direction)]);
+                let cut = |direction| {
+                    node.net.faults(&[drop_of(Some(outside_ip), Some(Protocol::Udp), Some(port), direction)])
+                };
                 cut(Direction::Both);
                 passes(false, false);
                 cut(Direction::In);
@@ -64,7 +65,7 @@ fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
                 cut(Direction::Out);
                 passes(false, true);
 
-                node.net.faults(&[drop_of(Some(out), None, Some(port + 1), Direction::Both)]);
+                node.net.faults(&[drop_of(Some(outside_ip), None, Some(port + 1), Direction::Both)]);
                 passes(true, true);
                 node.net.faults(&[]);
                 passes(true, true);
@@ -145,7 +146,7 @@ fn the_loss_rate_matches_the_configured_percentage() {
                 sender.send(b"last").unwrap();
                 receiver.set_nonblocking(false).unwrap();
                 receiver.set_read_timeout(Some(TIMEOUT)).unwrap();
-                while receiver.recv(&mut [0; 8]).unwrap() == 1 {
+                while receiver.recv(&mut [0; 8]).unwrap() == b"x".len() {
                     arrived += 1;
                 }
 

@@ -127,19 +127,19 @@ impl Net {
             let at = SocketAddr::new(any.parse().unwrap(), port);
             let (tcp, udp) = self.run(|| (listen(at), bind(at)));
 
-            let line = name.to_owned();
+            let server_name = name.to_owned();
             std::thread::spawn(move || {
                 for stream in tcp.incoming().flatten() {
-                    let line = line.clone();
-                    std::thread::spawn(move || echo(stream, &line));
+                    let server_name = server_name.clone();
+                    std::thread::spawn(move || echo(stream, &server_name));
                 }
             });
 
-            let line = name.to_owned();
+            let server_name = name.to_owned();
             std::thread::spawn(move || {
                 let mut buffer = [0; 2048];
                 while let Ok((_, from)) = udp.recv_from(&mut buffer) {
-                    let _ = udp.send_to(format!("{line} {}", from.ip()).as_bytes(), from);
+                    let _ = udp.send_to(format!("{server_name} {}", from.ip()).as_bytes(), from);
                 }
             });
         }

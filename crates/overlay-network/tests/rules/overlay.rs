@@ -65,11 +65,12 @@ impl Overlay {
 
         // The bridge has the gateway, load balancer and virtual IP addresses.
         net.ip("link add br0 type bridge forward_delay 0\nlink set br0 up");
-        for (v4, prefix, whole) in [(true, 24, 32), (false, 64, 128)] {
-            let mut commands = format!("address add {}/{prefix} dev br0\n", of(v4, 1));
+        for (v4, prefix, host_prefix) in [(true, 24, 32), (false, 64, 128)] {
+            let gateway = of(v4, 1);
+            let mut commands = format!("address add {gateway}/{prefix} dev br0\n");
             commands += &format!("address add {}/{prefix} dev br0\n", balancer(v4));
             for service in 0..4 {
-                commands += &format!("address add {}/{whole} dev br0\n", virtual_ip(v4, service));
+                commands += &format!("address add {}/{host_prefix} dev br0\n", virtual_ip(v4, service));
             }
             net.ip(&commands);
         }

@@ -28,27 +28,27 @@ fn a_published_port_is_reachable_on_every_address() {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
             let at = |address| SocketAddr::new(address, 8080);
             // The expected answer: always the same container, with the client address that it saw.
-            let it = |seen| ("docker0-0".to_owned(), seen);
+            let seen_as = |seen| ("docker0-0".to_owned(), seen);
 
             assert_eq!(
                 answers(&node.outside, at(node_address(v4))),
-                it(outside_address(v4)),
+                seen_as(outside_address(v4)),
                 "the client's address should be preserved"
             );
 
             // From the node itself.
-            assert_eq!(answers(&node.net, at(node_address(v4))), it(node_address(v4)));
-            assert_eq!(answers(&node.net, at(gateway(v4))), it(gateway(v4)));
+            assert_eq!(answers(&node.net, at(node_address(v4))), seen_as(node_address(v4)));
+            assert_eq!(answers(&node.net, at(gateway(v4))), seen_as(gateway(v4)));
             if v4 {
-                assert_eq!(answers(&node.net, at(LOCALHOST)), it(gateway(v4)));
+                assert_eq!(answers(&node.net, at(LOCALHOST)), seen_as(gateway(v4)));
             } else {
                 println!("note: {:?}", node.net.connect(at("::1".parse().unwrap())).map(|t| t.seen));
             }
 
             for address in [node_address(v4), gateway(v4)] {
-                assert_eq!(answers(&node.docker0[1], at(address)), it(gateway(v4)), "from the same bridge");
-                assert_eq!(answers(&node.docker0[0], at(address)), it(gateway(v4)), "from itself");
-                assert_eq!(answers(&node.user[0], at(address)), it(gateway(v4)), "from another bridge");
+                assert_eq!(answers(&node.docker0[1], at(address)), seen_as(gateway(v4)), "from the same bridge");
+                assert_eq!(answers(&node.docker0[0], at(address)), seen_as(gateway(v4)), "from itself");
+                assert_eq!(answers(&node.user[0], at(address)), seen_as(gateway(v4)), "from another bridge");
             }
 
             assert!(

@@ -99,12 +99,13 @@ fn replacing_the_rules_of_many_services() {
     in_namespaces("speed::replacing_the_rules_of_many_services", || {
         let net = Net::new();
         for (services, backends) in [(1, 2), (10, 10), (100, 10), (200, 20), (1000, 2)] {
-            let (times, same) = net.with(async |namespace| {
+            let (times, (unchanged_clock, unchanged_cpu)) = net.with(async |namespace| {
                 // Add and remove one backend per service, so that each round changes the rules.
                 time_rules(&namespace, &many(services, backends, 1), true).await;
                 let mut times = Vec::new();
                 for round in 0..9 {
-                    times.push(time_rules(&namespace, &many(services, backends, round % 2), true).await);
+                    let extra_backends = round % 2;
+                    times.push(time_rules(&namespace, &many(services, backends, extra_backends), true).await);
                 }
                 (times, time_rules(&namespace, &many(services, backends, 0), false).await)
             });
@@ -114,8 +115,8 @@ fn replacing_the_rules_of_many_services() {
                 "note: {services} services, {backends} backends each: {:.1} ms, {:.1} ms of CPU time; unchanged: {:.1} and {:.1} ms",
                 median(clock),
                 median(cpu),
-                same.0,
-                same.1
+                unchanged_clock,
+                unchanged_cpu
             );
             net.overlay(&OverlayRules::default());
         }
@@ -273,8 +274,8 @@ fn through_the_ingress_network() {
         // As a baseline, route straight to the container without any rules.
         node.net.node(&NodeRules::default());
         let direct = |port| SocketAddr::from(([172, 18, 0, 3], port));
-        let bytes = median((0..9).map(|_| throughput(out, direct(90)).by_cpu).collect());
-        let quick = median((0..9).map(|_| connections(out, direct(91)).by_cpu).collect());
-        println!("note: without any rules, per CPU second: {bytes:.1} Gbit, {quick:.1} connections");
+        let gigabits = median((0..9).map(|_| throughput(out, direct(90)).by_cpu).collect());
+        let rate = median((0..9).map(|_| connections(out, direct(91)).by_cpu).collect());
+        println!("note: without any rules, per CPU second: {gigabits:.1} Gbit, {rate:.1} connections");
     });
 }

@@ -70,7 +70,7 @@ impl Gossip {
 
     /// Compares a member's digest (a summary of the record versions that the member has) with the local state. The two
     /// nodes then exchange the changes that either of them lacks.
-    pub(super) fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, answer: bool) {
+    pub(super) fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, wants_reply: bool) {
         let member = from.node();
         let mut behind_on = Vec::new();
         for remote in summaries {
@@ -98,15 +98,18 @@ impl Gossip {
         // SWIM sends each membership update to random members a limited number of times, so a member can miss an
         // update. Detect and repair that here.
         let local_digest = self.members_digest();
-        let differ = members.is_some_and(|remote| remote != local_digest);
-        if differ {
+        let members_differ = members.is_some_and(|remote| remote != local_digest);
+        if members_differ {
             self.membership.ask_for_members(self.now, from);
         }
 
         // Ask for the changes that we lack by replying with our own summaries.
-        if answer && (differ || !behind_on.is_empty()) {
+        if wants_reply && (members_differ || !behind_on.is_empty()) {
             let summaries = behind_on.into_iter().filter_map(|owner| self.summary(owner)).collect();
-            self.send(member, Body::Digest { summaries, members: differ.then_some(local_digest), answer: false });
+            self.send(
+                member,
+                Body::Digest { summaries, members: members_differ.then_some(local_digest), answer: false },
+            );
         }
     }
 
@@ -233,7 +236,8 @@ impl Gossip {
     fn encode_deltas(&self, mut head: Delta, listing: impl Fn(u64) -> Vec<Entry>) -> Vec<Vec<u8>> {
         let mut entries = listing(head.after);
         let mut sizes: Vec<usize> = entries.iter().map(encoded_len).collect();
-        if head.after < head.floor || sizes.iter().sum::<usize>() > limits::MAX_RECORDS_BYTES {
+        let needs_snapshot = head.after < head.floor || sizes.iter().sum::<usize>() > limits::MAX_RECORDS_BYTES;
+        if needs_snapshot {
             head.after = 0;
             head.whole = true;
             entries = listing(0);
@@ -247,8 +251,8 @@ impl Gossip {
         let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2);
 
         let total: usize = sizes.iter().sum();
-        let splits = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
-        let parts = if splits { split(head, entries, &sizes, room) } else { vec![Delta { entries, ..head }] };
+        let use_datagrams = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
+        let parts = if use_datagrams { split(head, entries, &sizes, room) } else { vec![Delta { entries, ..head }] };
         parts.into_iter().filter_map(|delta| self.encode(Body::Delta(delta))).collect()
     }
 

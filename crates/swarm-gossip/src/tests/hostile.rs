@@ -37,21 +37,21 @@ fn deltas_for_the_receiver_or_an_unknown_owner_are_ignored() {
     net.publish(1, "a", 0);
     net.until(secs(1), "known", Net::converged);
 
-    let now = generation(&net);
-    let from = identity(2, now);
+    let current = generation(&net);
+    let from = identity(2, current);
     let entries = vec![Entry { version: 9, update: Update::Gone(NETWORK, "a".into()) }];
 
     // A delta for the receiver's own records is ignored.
-    send(&mut net, 1, &Frame { from: from.clone(), body: Body::Delta(delta(1, now, entries.clone())) });
+    send(&mut net, 1, &Frame { from: from.clone(), body: Body::Delta(delta(1, current, entries.clone())) });
     assert_eq!(net.records_on(1).len(), 1);
 
     // A delta for an unknown generation is ignored.
-    for generation in [now - 1, now + 1] {
-        send(&mut net, 0, &Frame { from: from.clone(), body: Body::Delta(delta(1, generation, entries.clone())) });
+    for unknown in [current - 1, current + 1] {
+        send(&mut net, 0, &Frame { from: from.clone(), body: Body::Delta(delta(1, unknown, entries.clone())) });
     }
 
     // A delta for a node that isn't a member is ignored.
-    send(&mut net, 0, &Frame { from, body: Body::Delta(delta(8, now, vec![live_entry(1, "x")])) });
+    send(&mut net, 0, &Frame { from, body: Body::Delta(delta(8, current, vec![live_entry(1, "x")])) });
     assert_eq!(net.records_on(0), net.expected_records());
     assert!(net.converged());
 }
@@ -110,6 +110,7 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
 
     let many = (1..=limits::MAX_ENTRIES as u64 + 1).map(|version| live_entry(version, &version.to_string())).collect();
     refused(&mut net, Body::Delta(delta(1, now, many)), honest());
+    // Versions out of order, a duplicate key, a backward version range, and too many hops.
     refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(2, "a"), live_entry(1, "b")])), honest());
     refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(1, "a"), live_entry(2, "a")])), honest());
     refused(&mut net, Body::Delta(Delta { after: 2, through: 1, ..delta(1, now, vec![]) }), honest());
@@ -118,6 +119,7 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     let summary = Summary { owner: node(1), generation: now, complete: 0, floor: 0 };
     refused(&mut net, Body::Digest { summaries: vec![summary; 100], members: None, answer: true }, honest());
 
+    // Senders with an impossible generation, address or name.
     refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, 0));
     refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, u64::MAX));
     for bad in ["0.0.0.0:7946", "224.0.0.1:7946", "255.255.255.255:7946", "10.0.0.1:0"] {
@@ -201,42 +203,45 @@ fn a_local_record_that_peers_would_reject_is_not_published() {
 
 /// Returns valid payloads for the tests to corrupt.
 fn honest_payloads() -> Vec<Vec<u8>> {
-    let now = 1_000_000_000_000_000;
-    let mut whole = delta(1, now, vec![live_entry(1, "a"), live_entry(4, "b")]);
+    let generation = 1_000_000_000_000_000;
+    let mut whole = delta(1, generation, vec![live_entry(1, "a"), live_entry(4, "b")]);
     whole.whole = true;
     let tombstone = Entry { version: 3, update: Update::Gone(NETWORK, "c".into()) };
     let bodies = [
         Body::Hello {
             you: Some(MemberStatus {
                 node: node(0),
-                epoch: identity(0, now).epoch,
+                epoch: identity(0, generation).epoch,
                 incarnation: 1,
                 state: MemberState::Suspect,
             }),
             answer: true,
         },
-        Body::Delta(delta(1, now, vec![live_entry(1, "a"), tombstone])),
+        Body::Delta(delta(1, generation, vec![live_entry(1, "a"), tombstone])),
         Body::Delta(whole),
         Body::Digest {
-            summaries: vec![Summary { owner: node(0), generation: now, complete: 4, floor: 2 }],
+            summaries: vec![Summary { owner: node(0), generation, complete: 4, floor: 2 }],
             members: Some(1),
             answer: true,
         },
     ];
-    let mut payloads: Vec<Vec<u8>> =
-        bodies.into_iter().map(|body| wire::frame_payload(&Frame { from: identity(1, now), body }).unwrap()).collect();
+    let mut payloads: Vec<Vec<u8>> = bodies
+        .into_iter()
+        .map(|body| wire::frame_payload(&Frame { from: identity(1, generation), body }).unwrap())
+        .collect();
 
     let header = foca::Header {
-        src: identity(1, now),
+        src: identity(1, generation),
         src_incarnation: 3,
-        dst: identity(0, now),
-        message: foca::Message::PingReq { target: identity(2, now), probe_number: 1 },
+        dst: identity(0, generation),
+        message: foca::Message::PingReq { target: identity(2, generation), probe_number: 1 },
     };
     let mut packet = Vec::new();
     foca::Codec::encode_header(&mut crate::packet::SwimCodec, &header, &mut packet).unwrap();
+    // The number of members that follow, as a big-endian `u16`.
     packet.extend([0, 2]);
     for (n, state) in [(2, foca::State::Suspect), (0, foca::State::Down)] {
-        let member = foca::Member::new(identity(n, now), 1, state);
+        let member = foca::Member::new(identity(n, generation), 1, state);
         foca::Codec::encode_member(&mut crate::packet::SwimCodec, &member, &mut packet).unwrap();
     }
     payloads.push(wire::swim_payload(&packet));
@@ -268,7 +273,7 @@ proptest! {
         payload_index in 0..5usize,
         damage in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..6),
         cut in any::<proptest::sample::Index>(),
-        whether_cut: bool,
+        truncate: bool,
     ) {
         let mut net = Net::joined(3, 1);
         net.publish(2, "kept", 0);
@@ -278,7 +283,7 @@ proptest! {
             let at = at.index(bytes.len());
             bytes[at] = byte;
         }
-        if whether_cut {
+        if truncate {
             bytes.truncate(cut.index(bytes.len()));
         }
 
@@ -289,7 +294,8 @@ proptest! {
         net.until(secs(40), "the honest nodes converge again", |net| {
             let truth = net.expected_records();
             net.live().iter().all(|n| {
-                net.records_on(*n).into_iter().all(|held| truth.contains_key(&held.0) || held.0.0 == node(1))
+                let mut held = net.records_on(*n).into_keys();
+                held.all(|(owner, id)| truth.contains_key(&(owner, id)) || owner == node(1))
             })
         });
     }

@@ -236,7 +236,8 @@ impl Net {
     fn step(&mut self, end: Timestamp) {
         self.now = self.next().map_or(end, |at| at.max(self.now)).min(end);
         while let Some(entry) = self.in_flight.first_entry() {
-            if entry.key().0 > self.now {
+            let (arrives_at, _) = *entry.key();
+            if arrives_at > self.now {
                 break;
             }
             let Packet { from, to, stream, bytes } = entry.remove();

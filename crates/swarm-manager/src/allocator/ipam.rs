@@ -163,6 +163,7 @@ mod tests {
         for seed in 0..100 {
             pool.reposition_cursor(seed);
             let next = Cidr::number(pool.free(|_| false).unwrap()) - Cidr::number(address("10.0.1.0"));
+            // The cursor lands in the middle half of the gap between .1 and .250.
             assert!((60..=190).contains(&next), "{next}");
         }
 

@@ -507,6 +507,7 @@ impl Allocator {
                 self.new_tasks.insert(new.id);
             }
         } else {
+            // The task no longer needs allocating, so `poll_actions` doesn't have to check it again.
             if self.in_flight.front() == Some(&ObjectId::Task(new.id)) {
                 self.in_flight.pop_front();
             }

@@ -388,6 +388,7 @@ fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
 
         // A new leader must also keep the virtual IP reserved.
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
+        // Of the six usable addresses, the gateway, the old virtual IP and the task hold three.
         let others: Vec<_> = (10..16).filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
         assert_eq!(others.len(), 3, "{others:?}: the network is full");
         assert!(!others.contains(&vip), "{others:?}");

@@ -267,7 +267,7 @@ fn a_malformed_message_changes_nothing() {
 fn leadership_is_confirmed_once_no_other_majority_is_possible() {
     // Each case gives the size of the Raft group and the number of responses needed to confirm leadership. A response
     // from the member that asked for the confirmation doesn't count.
-    for (members, others) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
+    for (members, needed) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
         let mut cluster = Cluster::single_member();
         (2..=members).for_each(|id| cluster.add(id));
         assert!(cluster.members[&1].is_leader());
@@ -276,11 +276,12 @@ fn leadership_is_confirmed_once_no_other_majority_is_possible() {
         cluster.members.get_mut(&1).unwrap().ask_confirmation(77).unwrap();
         cluster.settle();
 
-        for (index, (id, other)) in offline.into_iter().enumerate() {
+        for (answered, (id, other)) in offline.into_iter().enumerate() {
             let leader = cluster.members.get_mut(&1).unwrap();
+            // No leadership check with this serial number was started.
             assert!(!leader.take_confirmation(76, members));
             // `take_confirmation` succeeds only once per leadership check.
-            assert_eq!(leader.take_confirmation(77, members), index == others, "{index} of {members} answered");
+            assert_eq!(leader.take_confirmation(77, members), answered == needed, "{answered} of {members} answered");
             cluster.members.insert(id, other);
             // The leadership check is resent with each heartbeat.
             cluster.ticks(1);

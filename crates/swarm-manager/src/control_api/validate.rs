@@ -64,12 +64,15 @@ pub(super) fn is_image_reference(text: &str) -> bool {
     };
 
     // A colon after the last slash starts the tag. A colon before that slash starts the registry's port.
-    let path_start = rest.rfind('/').map_or(0, |slash| slash + 1);
-    let (name, tag) = match rest[path_start..].find(':') {
-        Some(colon) => (&rest[..path_start + colon], Some(&rest[path_start + colon + 1..])),
+    let last_component = rest.rfind('/').map_or(0, |slash| slash + 1);
+    let (name, tag) = match rest[last_component..].find(':') {
+        Some(offset) => {
+            let colon = last_component + offset;
+            (&rest[..colon], Some(&rest[colon + 1..]))
+        }
         None => (rest, None),
     };
-    if !tag.is_none_or(is_tag) || name.is_empty() || name.len() > 255 {
+    if tag.is_some_and(|tag| !is_tag(tag)) || name.is_empty() || name.len() > 255 {
         return false;
     }
     // A name of exactly 64 hex digits would be mistaken for an image ID.

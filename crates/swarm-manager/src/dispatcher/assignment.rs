@@ -48,7 +48,8 @@ impl Sent {
 
         // Send new dependencies before the tasks that need them, and remove unneeded ones afterward.
         for (id, (version, assignment)) in &wanted {
-            if self.dependencies.insert(*id, *version) != Some(*version) {
+            let sent_version = self.dependencies.insert(*id, *version);
+            if sent_version != Some(*version) {
                 changes.push(AssignmentChange::Update(assignment.clone()));
             }
         }
@@ -59,18 +60,21 @@ impl Sent {
                     self.tasks.insert(*id);
                     changes.push(update(task, store));
                 }
-                None if self.tasks.remove(id) => changes.push(AssignmentChange::Remove(ObjectId::Task(*id))),
-                None => {}
+                None => {
+                    let was_sent = self.tasks.remove(id);
+                    if was_sent {
+                        changes.push(AssignmentChange::Remove(ObjectId::Task(*id)));
+                    }
+                }
             }
         }
 
-        self.dependencies.retain(|id, _| {
-            let keep = wanted.contains_key(id);
-            if !keep {
-                changes.push(AssignmentChange::Remove(*id));
-            }
-            keep
-        });
+        let unneeded: Vec<ObjectId> =
+            self.dependencies.keys().filter(|id| !wanted.contains_key(*id)).copied().collect();
+        for id in unneeded {
+            self.dependencies.remove(&id);
+            changes.push(AssignmentChange::Remove(id));
+        }
 
         if changes.is_empty() {
             return None;

@@ -35,8 +35,9 @@ impl Manager {
 
             // A manager that repeats its request to join is already a member, so that needs only a leadership check.
             let id = self.next_proposal();
-            let known = if change.request.is_some() { known_raft_id(&self.consensus, &change) } else { None };
-            let submitted = match known {
+            let existing_raft_id =
+                if change.request.is_some() { known_raft_id(&self.consensus, &change) } else { None };
+            let submitted = match existing_raft_id {
                 Some(_) => self.consensus.ask_confirmation(id.serial),
                 None => self.consensus.propose_member(id.serial, change.raft_id, change.member.as_ref()),
             };
@@ -47,14 +48,14 @@ impl Manager {
             }
             submitted?;
 
-            self.member_changes.confirming = known.map(|raft_id| (id, raft_id));
+            self.member_changes.confirming = existing_raft_id.map(|raft_id| (id, raft_id));
             self.in_flight.insert(Proposer::Members, id);
             if let Some(request) = change.request {
                 self.in_flight.answers(id, request, Pending::Applied);
             }
 
             // Only a leadership check can complete immediately and make room for the next change.
-            if known.is_none() {
+            if existing_raft_id.is_none() {
                 return Ok(true);
             }
         }

@@ -85,10 +85,14 @@ fn a_worker_has_time_to_reconnect_after_the_leader_was_cut_off() {
         swarm.is_partitioned = true;
         swarm.wait(length);
         swarm.is_partitioned = false;
-        let elected = (0..120).any(|_| {
+        let mut elected = false;
+        for _ in 0..120 {
             swarm.wait(1);
-            swarm.managers.iter().any(Manager::is_leader)
-        });
+            elected = swarm.managers.iter().any(Manager::is_leader);
+            if elected {
+                break;
+            }
+        }
         assert!(elected);
 
         swarm.wait(10);

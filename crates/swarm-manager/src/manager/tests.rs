@@ -209,6 +209,7 @@ fn a_write_is_validated_after_earlier_writes_are_applied() {
             _ => None,
         })
         .collect();
+    // The read is answered first. The removal fails, because the service uses the config by then.
     assert_eq!(answers, [(read, true), (used, true), (removed, false)]);
     assert!(manager.store().configs().get(id).is_some());
 }
@@ -234,5 +235,6 @@ fn a_log_that_outgrows_the_store_is_compacted_before_the_snapshot_interval() {
         }
     }
 
+    // About 2.5 MB were logged: enough for several snapshots, but far fewer than one per write.
     assert!((2..=5).contains(&snapshots), "{snapshots} snapshots");
 }

@@ -92,7 +92,8 @@ fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task)
     // Don't create a replacement if an update has already put a newer task in the slot.
     let newest = slot.active().last().is_none_or(|last| last.id == task.id);
     let replace = newest && should_restart(service, slot, task);
-    if pass.has_room(1 + usize::from(replace)) {
+    let actions_needed = 1 + usize::from(replace);
+    if pass.has_room(actions_needed) {
         pass.desire(task, DesiredState::Shutdown);
         if replace {
             let new = pass.new_task(service, slot.key, DesiredState::Ready);

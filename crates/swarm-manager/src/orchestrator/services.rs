@@ -242,6 +242,7 @@ impl Component for ServiceOrchestrator {
 
             // Record the work that the pass left for later.
             if !unfilled.is_empty() {
+                // `fill` takes slots from the end.
                 unfilled.reverse();
                 let tasks = store.count_service_tasks(id) + created + unfilled.len();
                 self.filling.insert(id, Filling { slots: unfilled, tasks });

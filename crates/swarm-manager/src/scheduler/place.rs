@@ -137,6 +137,7 @@ pub(super) fn place_group(nodes: &mut NodeSet, group: &Group, now: Timestamp, ca
         placed.explanation = explain(nodes, requirements);
     }
 
+    // The nodes have changed, but `prepared` already reflects these placements, so it stays valid.
     nodes.changes += 1;
     prepared.changes = nodes.changes;
     *cache = Some(prepared);

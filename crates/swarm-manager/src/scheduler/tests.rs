@@ -346,8 +346,10 @@ proptest! {
             let some_task = TaskId::from_bits(1 + pick);
             match op {
                 0 | 1 => {
-                    swarm.create(new_tasks(next, 1 + pick % 5, pick % 3, &spec));
-                    next += 1 + pick % 5;
+                    let count = 1 + pick % 5;
+                    let service = pick % 3;
+                    swarm.create(new_tasks(next, count, service, &spec));
+                    next += count;
                 }
                 2 if swarm.store.tasks().get(some_task).is_some() => {
                     let id = some_task;

@@ -65,17 +65,17 @@ impl<'a> OwnFields<'a> {
 
 impl Serialize for Proposal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut kinds: Vec<&StoreAction> = Vec::new();
-        let mut each = Vec::with_capacity(self.actions.len());
+        let mut templates: Vec<&StoreAction> = Vec::new();
+        let mut actions = Vec::with_capacity(self.actions.len());
         for action in &self.actions {
             // Only actions on tasks have fields of their own and can share a template.
             let fields = own_fields(action);
-            let template = if fields.is_some() { find_template(&kinds, action) } else { None };
+            let template = if fields.is_some() { find_template(&templates, action) } else { None };
             if let Some(index) = template {
-                each.push(EncodedAction(index, fields));
+                actions.push(EncodedAction(index, fields));
             } else {
-                each.push(EncodedAction(kinds.len(), fields));
-                kinds.push(action);
+                actions.push(EncodedAction(templates.len(), fields));
+                templates.push(action);
             }
         }
 
@@ -83,8 +83,8 @@ impl Serialize for Proposal {
         encoded.serialize_field("id", &self.id)?;
         encoded.serialize_field("now", &self.now)?;
         encoded.serialize_field("atomic", &self.atomic)?;
-        encoded.serialize_field("kinds", &kinds)?;
-        encoded.serialize_field("each", &each)?;
+        encoded.serialize_field("kinds", &templates)?;
+        encoded.serialize_field("each", &actions)?;
         encoded.end()
     }
 }

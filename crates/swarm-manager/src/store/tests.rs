@@ -95,6 +95,7 @@ fn an_atomic_proposal_with_one_refusal_changes_nothing() {
         ],
     );
 
+    // Only the last action is refused: names ignore case, so `WEB` conflicts with the new `web`.
     assert!(applied.events.is_empty());
     assert!(matches!(applied.refused.as_slice(), [(5, Refused::NameTaken { .. })]), "{:?}", applied.refused);
     assert_eq!(store.snapshot().objects, before.objects);

@@ -56,12 +56,18 @@ impl Lanes {
         };
 
         let lane = self.lanes.entry(task).or_insert_with(|| {
-            let (commands, next) = mpsc::unbounded_channel();
+            let (commands, command_receiver) = mpsc::unbounded_channel();
             let (events, event_receiver) = mpsc::unbounded_channel();
             let pacer = self.pacer.clone();
-            let lane =
-                Box::pin(run(task, self.runner.clone(), pacer.clone(), next, event_receiver, self.report.clone()));
-            tokio::spawn(async move { pacer.in_turns(lane).await });
+            let work = Box::pin(run(
+                task,
+                self.runner.clone(),
+                pacer.clone(),
+                command_receiver,
+                event_receiver,
+                self.report.clone(),
+            ));
+            tokio::spawn(async move { pacer.in_turns(work).await });
             Lane { commands, events }
         });
 

@@ -134,6 +134,7 @@ async fn run<M>(
             ManagerFrame::LogOpen { stream, request } => {
                 // Forget finished streams, so that they don't count toward the limit.
                 while tasks.try_join_next().is_some() {}
+                // One of the tasks is `send`, which isn't a log stream.
                 if tasks.len() <= MAX_LOG_STREAMS {
                     tasks.spawn(send_log(stream, request, logs.clone()));
                 }

@@ -143,7 +143,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, RootError> {
 
     // PKCS #8 starts with a version and an algorithm identifier, which can be copied from the certificate.
     let algorithm = elements(public).and_then(|parts| parts.first().copied()).ok_or(RootError::UnsupportedAlgorithm)?;
-    let wrapped = |key: &[u8]| element(SEQUENCE, &[&[2, 1, 0], algorithm, &element(OCTET_STRING, &[key])]);
+    let version_zero: &[u8] = &[2, 1, 0];
+    let wrapped = |key: &[u8]| element(SEQUENCE, &[version_zero, algorithm, &element(OCTET_STRING, &[key])]);
     let pkcs8 = match &key {
         PrivateKeyDer::Pkcs8(key) => key.secret_pkcs8_der().to_vec(),
         PrivateKeyDer::Sec1(key) => wrapped(key.secret_sec1_der()),
@@ -208,6 +209,7 @@ impl Root {
         // Sign a throwaway certificate to get the encoded signature algorithm for this key.
         let sample = CertificateParams::default().self_signed(&key).map_err(|error| failed(&error))?;
         let sample = elements(sample.der()).ok_or_else(broken)?;
+        // A certificate consists of a body, a signature algorithm and a signature.
         let algorithm = *sample.get(1).ok_or_else(broken)?;
 
         let parts = elements(&other).ok_or_else(broken)?;
@@ -219,6 +221,7 @@ impl Root {
         let body = element(SEQUENCE, &body);
 
         let signature = key.sign(&body).map_err(|error| failed(&error))?;
+        // A DER bit string starts with its number of unused bits.
         let signature = element(BIT_STRING, &[&[0], &signature]);
         Ok(pem("CERTIFICATE", &element(SEQUENCE, &[&body, algorithm, &signature])))
     }
@@ -268,8 +271,11 @@ mod tests {
             assert!(refused.contains(fragment), "{refused} instead of {fragment}");
         }
 
-        let late = Root::create(Timestamp::from_nanos(now().as_nanos() - 19 * YEAR - YEAR / 2)).unwrap();
-        assert_eq!(read(&late.certificate, &late.key).unwrap_err(), "CA certificate expires too soon");
+        let nearly_expired = Root::create(Timestamp::from_nanos(now().as_nanos() - 19 * YEAR - YEAR / 2)).unwrap();
+        assert_eq!(
+            read(&nearly_expired.certificate, &nearly_expired.key).unwrap_err(),
+            "CA certificate expires too soon"
+        );
         assert_eq!(read(&root.certificate, &root.key).unwrap(), root);
     }
 

@@ -85,7 +85,7 @@ fn nodes_authenticate_each_other_during_a_rotation() {
 
     // These credentials are the stages that a node goes through during a root CA rotation.
     let before = credentials(&old, 1, NodeRole::Manager, now());
-    let issued = credentials(&new, 2, NodeRole::Manager, now());
+    let newcomer = credentials(&new, 2, NodeRole::Manager, now());
     let (certificate, key) = certificate(&new, 2, NodeRole::Manager, now());
     let chain = certificate + &rotation.cross_signed;
     let between = Credentials::new(&old.certificate, &chain, &key).unwrap();
@@ -95,13 +95,13 @@ fn nodes_authenticate_each_other_during_a_rotation() {
         assert!(handshake(client.client.clone(), server, MANAGER_NAME).unwrap().is_some());
     }
     assert!(
-        handshake(issued.client.clone(), &after, MANAGER_NAME).unwrap().is_some(),
+        handshake(newcomer.client.clone(), &after, MANAGER_NAME).unwrap().is_some(),
         "a node that joined after the rotation is accepted"
     );
     assert!(handshake(before.client.clone(), &after, MANAGER_NAME).is_err(), "the old root is no longer trusted");
 
     assert_eq!(between.tls_info.cert_issuer_public_key, rotation.public_key);
-    assert_eq!(after.tls_info.cert_issuer_public_key, issued.tls_info.cert_issuer_public_key);
+    assert_eq!(after.tls_info.cert_issuer_public_key, newcomer.tls_info.cert_issuer_public_key);
     assert_ne!(before.tls_info.cert_issuer_public_key, rotation.public_key);
 }
 

@@ -42,7 +42,8 @@ impl Credentials {
         let mut chain = chain.map_err(|error| failed(&error))?;
         let end_entity = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
         let facts = CertificateFacts::read(end_entity)?;
-        let (subject, public_key) = subject_and_key(chain.get(1).unwrap_or(&root_der))?;
+        let issuer_der = chain.get(1).unwrap_or(&root_der);
+        let (subject, public_key) = subject_and_key(issuer_der)?;
         let private_key = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
 
         let mut trusted = roots(root)?;

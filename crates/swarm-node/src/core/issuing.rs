@@ -224,7 +224,8 @@ fn grant(
         return Err(internal("the swarm has no key for its root CA, and no external CA is configured for it"));
     };
 
-    let availability = request.token.is_some().then_some(request.availability);
+    let is_new_node = request.token.is_some();
+    let availability = is_new_node.then_some(request.availability);
     let peer = Peer { node, role, cluster: cluster.id };
     Ok((Granted { peer, availability, public_key_digest, signer }, csr, authorities))
 }

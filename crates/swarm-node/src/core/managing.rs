@@ -287,7 +287,8 @@ impl RunningManager {
             self.links.insert(to, link);
         }
 
-        if self.links.get(&to).is_none_or(|link| !link.send(bytes)) {
+        let queued = self.links.get(&to).is_some_and(|link| link.send(bytes));
+        if !queued {
             self.manager.unreachable(to);
         }
     }

@@ -176,7 +176,7 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
             message += "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ";
             return NodeError::new(NodeErrorKind::Unavailable, message);
         }
-        // The remaining managers would lose quorum.
+        // The remaining managers would lose quorum: `reachable - 1` wouldn't outnumber `unreachable + 1`.
         Some((reachable, unreachable)) if reachable <= unreachable + 2 => {
             let left = reachable.saturating_sub(1);
             let all = reachable + unreachable;

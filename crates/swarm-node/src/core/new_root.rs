@@ -92,13 +92,15 @@ impl RootChange {
         // A current root without a key needs an external CA, unless this request supplies that key.
         let current = &self.current;
         let is_current = given.is_some_and(|given| is_same_root(&given.certificate, &current.certificate));
+        let supplies_current_key = is_current && has_key;
         let mut current_authorities = Vec::new();
-        if current.key.0.is_empty() && !(is_current && has_key) {
+        if current.key.0.is_empty() && !supplies_current_key {
             current_authorities = self.reachable_authorities(&current.certificate, "current").await?;
         }
 
         let Some(new) = self.desired_root(given, now).await? else { return Ok(None) };
         if is_current {
+            // The certificate stays the same, so there is nothing to cross-sign.
             return new.replacing(current.digest.clone(), String::new()).map(Some).map_err(internal);
         }
         if current_root(current).public_key().map_err(internal)? == new.public_key().map_err(internal)? {

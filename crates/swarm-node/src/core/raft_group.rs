@@ -49,7 +49,7 @@ impl ActiveNode {
         // Check the node's role in the store, so that a node that is being demoted can't rejoin the Raft group.
         // Its certificate isn't enough, because the node keeps its manager certificate for a while after it
         // leaves the group.
-        let is_manager = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
+        let is_manager = |node: &Node| node.role == NodeRole::Manager && node.spec.desired_role == NodeRole::Manager;
         if !known.is_some_and(|node| is_manager(node)) {
             let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::FailedPrecondition, message)));
@@ -155,7 +155,8 @@ impl ActiveNode {
             Err(error) => {
                 warn!("failed to join the Raft group: {error}");
                 self.group_join.at = Some(now.plus(GROUP_RETRY));
-                self.group_join.rejoin_old_group = self.group_join.new_cluster_addr.take().is_some();
+                let was_joining_new_cluster = self.group_join.new_cluster_addr.take().is_some();
+                self.group_join.rejoin_old_group = was_joining_new_cluster;
                 return;
             }
         };

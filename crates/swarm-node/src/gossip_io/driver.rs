@@ -145,6 +145,7 @@ impl Driver {
                     break;
                 }
             }
+            // Don't receive a datagram that this batch wouldn't handle.
             if count == BATCH {
                 break;
             }

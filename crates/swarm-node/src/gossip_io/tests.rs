@@ -250,11 +250,11 @@ async fn garbage_on_the_ports_is_ignored() {
 
     let mut held = Vec::new();
     // Open more connections than the limit allows, with oversized, invalid, truncated and empty payloads.
-    for (prefix, body) in [(u32::MAX, 10), (100, 100), (100, 10), (0, 0)] {
+    for (declared_length, actual_length) in [(u32::MAX, 10), (100, 100), (100, 10), (0, 0)] {
         for _ in 0..20 {
             let mut stream = tokio::net::TcpStream::connect(addr).await.unwrap();
-            let _ = stream.write_u32(prefix).await;
-            let _ = stream.write_all(&vec![0; body]).await;
+            let _ = stream.write_u32(declared_length).await;
+            let _ = stream.write_all(&vec![0; actual_length]).await;
             held.push(stream);
         }
     }

@@ -300,8 +300,8 @@ impl NetworkReconciler {
             }
         }
 
-        let gone = before.iter().flat_map(|before| before.attachments.keys());
-        for id in gone.filter(|id| !facts.attachments.contains_key(id)) {
+        let old_networks = before.iter().flat_map(|before| before.attachments.keys());
+        for id in old_networks.filter(|id| !facts.attachments.contains_key(id)) {
             withdraw(&self.gossip, &mut self.records, facts.node, *id, &balancer_id(facts.node));
         }
     }
@@ -401,13 +401,14 @@ impl NetworkReconciler {
     }
 
     async fn join(&mut self, mut joining: JoiningContainer) -> Result<(), JoinError> {
-        let mut joined = Ok(());
+        let mut result = Ok(());
+        // Collect the networks that the container is attached to, starting with those from earlier joins.
         let before = self.local.get(&joining.container).into_iter().flat_map(|known| &known.attachments);
         let mut attached: BTreeSet<NetworkId> = before.map(|(attachment, _)| attachment.network).collect();
 
         for (attachment, interface) in &joining.attachments {
-            joined = self.attach(&joining, attachment, interface).await;
-            if joined.is_err() {
+            result = self.attach(&joining, attachment, interface).await;
+            if result.is_err() {
                 self.verified.remove(&attachment.network);
                 break;
             }
@@ -417,10 +418,10 @@ impl NetworkReconciler {
         // Record the attachments that succeeded even if others failed, because `leave` only undoes what is recorded
         // here.
         joining.attachments.retain(|(attachment, _)| attached.contains(&attachment.network));
-        if joined.is_ok() || !joining.attachments.is_empty() {
+        if result.is_ok() || !joining.attachments.is_empty() {
             self.local.insert(joining.container.clone(), joining);
         }
-        joined
+        result
     }
 
     /// Attaches a container to one network and announces the endpoint to the other nodes.

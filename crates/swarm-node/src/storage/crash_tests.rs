@@ -24,9 +24,11 @@ fn child_writes_until_killed() {
     let writer = RaftWriter::start(log, 1, sender).unwrap();
     loop {
         // Queue a varying number of writes, and wait for the last of them.
-        for _ in 0..1 + next % 5 {
-            writer.write(entries(next, next + next % 3));
-            next += 1 + next % 3;
+        let writes = 1 + next % 5;
+        for _ in 0..writes {
+            let last = next + next % 3;
+            writer.write(entries(next, last));
+            next = last + 1;
         }
         while let Some((_, Written::Through(number))) = results.blocking_recv() {
             writeln!(std::io::stderr(), "acknowledged {number}").unwrap();

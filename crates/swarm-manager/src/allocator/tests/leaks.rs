@@ -357,7 +357,7 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
     while done < 10_000 {
         round += 1;
         let service_bits = sim.fresh();
-        let first = sim.next + 1;
+        let first_task = sim.next + 1;
         let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
         let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
         if round.is_multiple_of(5) {
@@ -381,9 +381,10 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
         }
         sim.swarm.settle();
 
+        // The mesh adds the ingress network. There is one virtual IP per network, and a second on `six` for IPv6.
         let on_mesh = !round.is_multiple_of(5);
-        assert_eq!(sim.swarm.task(first).networks.len(), if on_mesh { 4 } else { 3 });
-        let endpoint = sim.swarm.task(first).endpoint.as_ref().unwrap();
+        assert_eq!(sim.swarm.task(first_task).networks.len(), if on_mesh { 4 } else { 3 });
+        let endpoint = sim.swarm.task(first_task).endpoint.as_ref().unwrap();
         assert_eq!(endpoint.virtual_ips.len(), if on_mesh { 5 } else { 0 });
         if round % 10 == 1 {
             sim.check();
@@ -406,7 +407,8 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
         let in_use = |bits| sim.swarm.allocator.networks.in_use(NetworkId::from_bits(bits));
         assert_eq!([in_use(1), in_use(2), in_use(3), in_use(4)], [2, 1, 1, 2], "gateways, and a node on the mesh");
         assert_eq!(sim.swarm.allocator.ports.in_use(), 0, "in round {round}");
-        done += 100;
+        // Count the service too.
+        done += tasks.len() + 1;
     }
 
     sim.end();

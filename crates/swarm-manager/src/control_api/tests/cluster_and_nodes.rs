@@ -197,14 +197,16 @@ fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
         leader.refused(&remove("w1", false)),
         format!("rpc error: code = FailedPrecondition desc = node {worker} is not down and can't be removed")
     );
+    let certificate_expiry = 2_000_000;
     leader.ask(&remove("w1", true)).unwrap();
-    assert_eq!(leader.store.cluster().unwrap().revoked_nodes, [(worker, Timestamp::from_secs(2_000_000))]);
+    assert_eq!(leader.store.cluster().unwrap().revoked_nodes, [(worker, Timestamp::from_secs(certificate_expiry))]);
     assert_eq!(leader.refused(&remove("w1", true)), "node w1 not found");
 
     let status = NodeStatus { state: NodeState::Down, ..NodeStatus::default() };
     let second = id(&leader, "w2");
     leader.apply(vec![StoreAction::SetNodeStatus { id: second, status }]);
-    leader.now = Timestamp::from_secs(2_000_000 + 8 * 24 * 3600);
+    let eight_days = 8 * 24 * 3600;
+    leader.now = Timestamp::from_secs(certificate_expiry + eight_days);
     leader.ask(&remove("w2", false)).unwrap();
     let revoked: Vec<NodeId> = leader.store.cluster().unwrap().revoked_nodes.iter().map(|(id, _)| *id).collect();
     assert_eq!(revoked, [second], "the first node's certificate expired long ago");

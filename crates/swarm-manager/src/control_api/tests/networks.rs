@@ -62,6 +62,7 @@ fn invalid_subnets_and_addresses_are_refused() {
          10.1.0.0/16: CIDR block is bigger than its parent subnet 10.1.0.7/24"
     );
 
+    // The gateway can't be the network address, the broadcast address or a reserved address.
     for (gateway, reserved) in [("10.1.0.0", None), ("10.1.0.255", None), ("10.1.0.9", Some("10.1.0.9"))] {
         let mut taken = config("10.1.0.0/24", "", gateway);
         taken.reserved = reserved.into_iter().map(|text| ("a".to_owned(), text.to_owned())).collect();
@@ -262,7 +263,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
 
     let web = leader.create(&publishing("web", 82, PublishMode::Ingress));
     let dns = leader.create(&publishing("dns", 53, PublishMode::Host));
-    let on = leader.create(&on_network("on", "used"));
+    let network_user = leader.create(&on_network("on", "used"));
 
     let service = |spec: ServiceSpec| ControlRequest::CreateService(Box::new(spec));
     let mut no_target_port = publishing("late", 81, PublishMode::Ingress);
@@ -273,7 +274,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
     let bad_arg = "rpc error: code = InvalidArgument desc = ";
     let failed = "rpc error: code = FailedPrecondition desc = ";
 
-    let lines: Vec<(ControlRequest, String)> = vec![
+    let cases: Vec<(ControlRequest, String)> = vec![
         // Subnets, gateways, pools.
         (bad(config("x", "", "")), "invalid network config:\ninvalid subnet x: invalid CIDR block notation".into()),
         (
@@ -307,7 +308,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
             format!("{bad_arg}error during lookup of plugin weave"),
         ),
         // Networks in use.
-        (remove("used"), format!("{failed}network {used} is in use by service {on}")),
+        (remove("used"), format!("{failed}network {used} is in use by service {network_user}")),
         (remove("open"), format!("{failed}network {open} is in use by task {attached}")),
         (
             remove("ingress"),
@@ -341,7 +342,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         (attach("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),
     ];
 
-    for (request, message) in lines {
+    for (request, message) in cases {
         assert_eq!(leader.refused(&request), message);
     }
     assert_eq!(leader.store.networks().by_name("ingress").unwrap().id, ingress);

@@ -115,16 +115,15 @@ fn secrets_and_configs_in_use_cannot_be_removed() {
     leader.ask(&secret("s", b"v")).unwrap();
     leader.ask(&config("c", b"v")).unwrap();
 
-    for name in ["web", "api"] {
-        let spec = reader(&leader, name);
-        leader.create(&spec);
-        if name == "web" {
-            assert_eq!(
-                leader.refused(&ControlRequest::RemoveSecret("s".into())),
-                "rpc error: code = InvalidArgument desc = secret 's' is in use by the following service: web"
-            );
-        }
-    }
+    let web = reader(&leader, "web");
+    leader.create(&web);
+    assert_eq!(
+        leader.refused(&ControlRequest::RemoveSecret("s".into())),
+        "rpc error: code = InvalidArgument desc = secret 's' is in use by the following service: web"
+    );
+
+    let api = reader(&leader, "api");
+    leader.create(&api);
     let message = leader.refused(&ControlRequest::RemoveConfig("c".into()));
     assert!(message.contains("config 'c' is in use by the following services: "), "{message}");
 

@@ -30,6 +30,7 @@ fn a_replacement_is_created_immediately_but_starts_after_the_delay() {
 
 #[test]
 fn setting_the_clock_back_does_not_block_restarts_or_updates() {
+    const HOUR_NANOS: i64 = 3_600_000_000_000;
     let mut world = World::with_nodes(1);
     world.create("web", "web", 1, |_| {});
     world.settle();
@@ -38,14 +39,14 @@ fn setting_the_clock_back_does_not_block_restarts_or_updates() {
         world.end("web", "1", TaskState::Failed);
         world.settle();
         assert!(world.active("web").contains(&"1 n1 web ready/ready".to_owned()));
-        world.set_clock(-3_600_000_000_000);
+        world.set_clock(-HOUR_NANOS);
         world.pass(secs(10));
         assert_eq!(world.active("web"), ["1 n1 web running/running"]);
         assert_eq!(world.show("web").last(), Some(&"1 n1 web running/running".into()), "the newest task sorts last");
     }
 
     world.set_image("web", "web2");
-    world.set_clock(-3_600_000_000_000);
+    world.set_clock(-HOUR_NANOS);
     world.pass(secs(60));
     assert_eq!(world.active("web"), ["1 n1 web2 running/running"]);
     let state = world.service("web").update_status.as_ref().map(|status| status.state);

@@ -226,8 +226,9 @@ async fn a_pending_join_blocks_other_joins_and_is_cancelled_by_leaving() {
     let mut options = join_options(&node, &token);
     options.remote_addrs = vec![silent.local_addr().unwrap().to_string()];
     let handle = node.handle.clone();
-    let first = options.clone();
-    let first = tokio::spawn(async move { handle.swarm_join(first).await });
+    let first_options = options.clone();
+    let pending_join = tokio::spawn(async move { handle.swarm_join(first_options).await });
+    // Wait for the node to connect, and keep both sockets open.
     let _open = tokio::task::spawn_blocking(move || (silent.accept().unwrap(), silent)).await.unwrap();
 
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Pending);
@@ -243,7 +244,7 @@ async fn a_pending_join_blocks_other_joins_and_is_cancelled_by_leaving() {
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Pending);
 
     node.handle.swarm_leave(false).await.unwrap();
-    assert!(first.await.unwrap().is_err());
+    assert!(pending_join.await.unwrap().is_err());
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Inactive);
     assert_eq!(content(node.dir.path()), before);
 }

@@ -62,9 +62,10 @@ async fn rotation_gives_all_nodes_certificates_from_the_new_root() {
 
     // The root certificate's digest is public, so anyone could combine an old join token's secret with the new digest.
     // Such a token must be rejected too.
-    let (digest, _) = tokens.worker.0.rsplit_once('-').unwrap();
+    let (new_prefix, _) = tokens.worker.0.rsplit_once('-').unwrap();
     for old in [&before.join_tokens.worker, &before.join_tokens.manager] {
-        let patched = SecretString(format!("{digest}-{}", old.0.rsplit_once('-').unwrap().1));
+        let (_, old_secret) = old.0.rsplit_once('-').unwrap();
+        let patched = SecretString(format!("{new_prefix}-{old_secret}"));
         assert_eq!(late.join(&managers[0], &patched).await.unwrap_err(), messages::invalid_token());
     }
     late.join(&managers[0], &tokens.worker).await.unwrap();

@@ -201,6 +201,7 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
     assert!(worker.handle.control(forged).await.is_err());
     assert!(nodes[2].handle.detach_network(task).await.unwrap_err().message.contains("doesn't belong to this node"));
 
+    // Detaching is idempotent.
     worker.handle.detach_network(task).await.unwrap();
     worker.handle.detach_network(task).await.unwrap();
     let waiting = async {
