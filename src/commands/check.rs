@@ -108,6 +108,7 @@ fn print_outcome(active: &ActiveLab, step: &Step, outcome: &Outcome, down_nodes:
         Outcome::Failed => {
             say!("\nNot yet. Run `swarmlab hint {number}` for help.");
             let progress = active.progress();
+            // Step numbers start at 1, so this searches the steps after this one.
             let next = active.lab.steps.iter().skip(step.number).find(|next| !progress.is_optional(next));
             if let Some(next) = next.filter(|_| step.kind == StepKind::Demo) {
                 say!("If you've already moved on, run `swarmlab check {}` to check the next step.", next.number);

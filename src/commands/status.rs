@@ -61,10 +61,12 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&Cluster
         None => print_score(active),
     }
 
-    let name = if homework.is_some() { String::new() } else { format!(" {}", active.lab.id) };
+    let chapter_argument = if homework.is_some() { String::new() } else { format!(" {}", active.lab.id) };
     match state {
         Some(state) => print_cluster(active, state),
-        None => say!("  The cluster isn't running. Run `swarmlab start{name}` to resume where you left off."),
+        None => {
+            say!("  The cluster isn't running. Run `swarmlab start{chapter_argument}` to resume where you left off.")
+        }
     }
     if let Some(student) = active.progress_file.student(now()) {
         let hand = if student.hand() > 0 { "; your hand is up" } else { "" };
@@ -91,8 +93,8 @@ fn print_score(active: &ActiveLab) {
 }
 
 fn print_cluster(active: &ActiveLab, state: &ClusterState) {
-    let on = if active.engine == "embedded" { String::new() } else { format!(", on {}", active.engine) };
-    say!("  {}{on}", active.lab.cluster.nodes().join(", "));
+    let engine_note = if active.engine == "embedded" { String::new() } else { format!(", on {}", active.engine) };
+    say!("  {}{engine_note}", active.lab.cluster.nodes().join(", "));
     for forward in &state.forwards.ports {
         say!("  {forward}");
     }

@@ -61,14 +61,15 @@ fn multi_stage_build_produces_a_runnable_image() {
         let again = c.feed("manager1 build -q -t shop:again -", &context(SHOP, &files));
         assert_eq!(again.out.trim(), id, "every step is cached");
         let layers = "manager1 inspect -f '{{json .RootFS.Layers}}'";
-        let anew = c.feed("manager1 build --no-cache -t shop:anew -", &context(&SHOP.replace("RUN cat", "#"), &files));
-        assert!(anew.code == Some(0) && !anew.out.contains("Using cache"), "{anew:?}");
-        let copied = |image| c.ok(&format!("{layers} {image}")).split(',').take(3).collect::<Vec<_>>().join(",");
-        assert_eq!(copied("shop:anew"), copied("shop:2.0"), "identical files produce identical layers");
+        let uncached =
+            c.feed("manager1 build --no-cache -t shop:anew -", &context(&SHOP.replace("RUN cat", "#"), &files));
+        assert!(uncached.code == Some(0) && !uncached.out.contains("Using cache"), "{uncached:?}");
+        let first_layers = |image| c.ok(&format!("{layers} {image}")).split(',').take(3).collect::<Vec<_>>().join(",");
+        assert_eq!(first_layers("shop:anew"), first_layers("shop:2.0"), "identical files produce identical layers");
 
         c.ok("manager1 run -d --name one shop:2.0");
-        let looks = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";
-        let printed = c.ok(&format!("manager1 exec one sh -c '{looks}'"));
+        let script = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";
+        let printed = c.ok(&format!("manager1 exec one sh -c '{script}'"));
         assert_eq!(printed, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
         let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
         // If the sandbox's user namespace maps only one user ID, root owns every file.

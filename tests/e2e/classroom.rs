@@ -78,21 +78,22 @@ fn grade(user: &User, home: &Path, more: &[&str]) -> Value {
 fn assert_expected_grades(grades: &Value, ids: &[&str]) {
     let mut wrong = Vec::new();
     for student in forty::students().iter().filter(|student| ids.contains(&student.id.as_str())) {
-        let own = grades["grades"].as_array().unwrap().iter().find(|one| one["student"]["id"] == *student.id).unwrap();
-        let exercises = own["exercises"].as_array().unwrap();
-        let holds = exercises.iter().map(status_letters).collect::<Vec<_>>().join(" ");
+        let actual =
+            grades["grades"].as_array().unwrap().iter().find(|one| one["student"]["id"] == *student.id).unwrap();
+        let exercises = actual["exercises"].as_array().unwrap();
+        let statuses = exercises.iter().map(status_letters).collect::<Vec<_>>().join(" ");
 
         let graded = student.standing.as_deref() == Some("graded");
-        let fits: Vec<&str> = own["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
-        let printed = own["notes"].to_string();
-        let right = own["standing"].as_str() == student.standing.as_deref()
-            && own["points"].as_f64() == student.points
-            && (!graded || Some(&holds) == student.holds.as_ref())
+        let fits: Vec<&str> = actual["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
+        let notes = actual["notes"].to_string();
+        let right = actual["standing"].as_str() == student.standing.as_deref()
+            && actual["points"].as_f64() == student.points
+            && (!graded || Some(&statuses) == student.holds.as_ref())
             && fits == student.fits.iter().map(String::as_str).collect::<Vec<_>>()
-            && student.says.as_ref().is_none_or(|says| printed.contains(says.as_str()));
+            && student.says.as_ref().is_none_or(|says| notes.contains(says.as_str()));
 
         if !right {
-            wrong.push(format!("{student:#?}\ngot {holds:?}, {} points: {own:#}", own["points"]));
+            wrong.push(format!("{student:#?}\ngot {statuses:?}, {} points: {actual:#}", actual["points"]));
         }
     }
     assert!(wrong.is_empty(), "{} of {} grades differ:\n{}", wrong.len(), ids.len(), wrong.join("\n\n"));
@@ -137,13 +138,13 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     let user = users().pop().unwrap();
     let home = class(&user, &[]);
     let out = home.join("handout");
-    let words = home.to_str().unwrap();
-    user.ok(&["class", "handout", words, "--student", "s01", "--out", out.to_str().unwrap()]);
-    let own = out.join("s01");
+    let class_dir = home.to_str().unwrap();
+    user.ok(&["class", "handout", class_dir, "--student", "s01", "--out", out.to_str().unwrap()]);
+    let handout = out.join("s01");
 
     let student = |args: &[&str]| {
         let mut command = user.command(args);
-        command.current_dir(&own).env("HOME", &home).env("NO_COLOR", "1");
+        command.current_dir(&handout).env("HOME", &home).env("NO_COLOR", "1");
         command.env_remove("XDG_STATE_HOME").env_remove("XDG_RUNTIME_DIR");
         command
     };
@@ -185,11 +186,11 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     says(&["start"], 0, "nothing in it was changed");
     says(&["stop"], 0, "Shut down the cluster");
 
-    let sheet = fs::read_to_string(own.join("sheet.md")).unwrap();
+    let sheet = fs::read_to_string(handout.join("sheet.md")).unwrap();
     assert!(sheet.contains(&format!("manager1$ NAME={shop}\n")) && !sheet.contains("logs"), "{sheet}");
 
-    let packed = own.join("forty-s01.zip");
-    let args = ["grade", packed.to_str().unwrap(), "--trusted", "--assignment", words, "--format", "gradescope"];
+    let packed = handout.join("forty-s01.zip");
+    let args = ["grade", packed.to_str().unwrap(), "--trusted", "--assignment", class_dir, "--format", "gradescope"];
     let result: Value = serde_json::from_str(&user.ok(&args)).unwrap();
     assert_eq!((&result["score"], &result["tests"][3]["status"]), (&4.into(), &"passed".into()), "{result:#}");
 }
@@ -207,12 +208,12 @@ fn generated_ci_jobs_grade_repositories() {
     let user = users().remove(0);
     let home = class(&user, &["s24"]);
     let sheet = home.join("submissions/s24.md");
-    let words = home.to_str().unwrap();
+    let class_dir = home.to_str().unwrap();
     let at = |name: &str| home.join(name).to_str().unwrap().to_owned();
 
     // Imitate the GitHub and GitLab runners, where each student has a repository.
-    user.ok(&["class", "ci", words, "--for", "github", "--out", &at("github")]);
-    user.ok(&["class", "ci", words, "--for", "gitlab", "--out", &at("gitlab")]);
+    user.ok(&["class", "ci", class_dir, "--for", "github", "--out", &at("github")]);
+    user.ok(&["class", "ci", class_dir, "--for", "gitlab", "--out", &at("gitlab")]);
     for (file, script) in
         [("github/.github/workflows/grade.yml", "sh grade.sh"), ("gitlab/.gitlab-ci.yml", "- sh grade.sh")]
     {
@@ -230,7 +231,7 @@ fn generated_ci_jobs_grade_repositories() {
     let state = user.state();
     let mut script = Command::new("sh");
     script.arg("github/grade.sh").current_dir(&home).env("SWARMLAB_STATE_DIR", &state);
-    let printed = run(script.env("REPOSITORIES", format!("file://{words}/week-{{}}")));
+    let printed = run(script.env("REPOSITORIES", format!("file://{class_dir}/week-{{}}")));
     assert!(printed.contains("no submission from s01") && printed.contains("1 of 40 submitted, 1 graded"), "{printed}");
     assert!(home.join("github/grades/class.html").is_file());
 }

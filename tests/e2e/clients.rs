@@ -173,45 +173,45 @@ exec one find IN";
 fn copies_and_builds_of_both_clients_are_the_same() {
     needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 0);
-    let mut seen = Vec::new();
+    let mut transcripts = Vec::new();
 
     for is_ours in [true, false] {
         let run = |line: &str| if is_ours { c.docker(&format!("manager1 {line}")) } else { docker_client(&c, line) };
 
         // The directory is made world-writable, because the two clients run as different users.
         let dir = tempfile::tempdir().unwrap();
-        let at = dir.path().to_str().unwrap();
+        let dir_path = dir.path().to_str().unwrap();
         let script = "cd $0 && chmod 777 . && mkdir -p from/d/deep from/junk && echo a > from/a && echo b > from/d/deep/b && \
             ln -s a from/link && echo junk > from/.dockerignore && chmod -R a+rX,a+w . && \
             printf 'FROM scratch\\nCOPY . /all/\\nCOPY d/ link /some/\\n' > from/Dockerfile && \
             find from -exec touch -h -d @1700000000 {} +";
-        assert!(Command::new("sh").args(["-c", script, at]).status().unwrap().success());
+        assert!(Command::new("sh").args(["-c", script, dir_path]).status().unwrap().success());
 
         c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
         let mut printed = String::new();
         for line in COPIES.lines() {
-            let done = run(&line.replace("AT", at).replace("IN", "/srv/in"));
+            let done = run(&line.replace("AT", dir_path).replace("IN", "/srv/in"));
             // Docker's client sometimes logs an extra line when a copy is rejected, so filter out log lines.
-            let shown = show(done).replace(at, "AT");
+            let shown = show(done).replace(dir_path, "AT");
             let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
             printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
         }
 
-        let found = Command::new("find").args([at, "-printf", "%P %y %l\n"]).output().unwrap();
+        let found = Command::new("find").args([dir_path, "-printf", "%P %y %l\n"]).output().unwrap();
         let mut found: Vec<String> = String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect();
         found.sort();
 
-        let built = run(&format!("build --no-cache -q -t built:1 {at}/from"));
+        let built = run(&format!("build --no-cache -q -t built:1 {dir_path}/from"));
         assert_eq!(built.code, Some(0), "{built:?}");
         let layers = c.ok("manager1 inspect -f '{{json .RootFS.Layers}}' built:1");
-        seen.push(format!("{printed}\n{}\n{layers}", found.join("\n")));
+        transcripts.push(format!("{printed}\n{}\n{layers}", found.join("\n")));
         c.ok("manager1 rm -f one");
     }
 
-    let ours = seen[0].lines();
-    let theirs = seen[1].lines();
+    let ours = transcripts[0].lines();
+    let theirs = transcripts[1].lines();
     let different: Vec<_> = ours.zip(theirs).filter(|(ours, theirs)| ours != theirs).collect();
-    assert!(seen[0] == seen[1], "{different:#?}\n{}\n-- docker:\n{}", seen[0], seen[1]);
+    assert!(transcripts[0] == transcripts[1], "{different:#?}\n{}\n-- docker:\n{}", transcripts[0], transcripts[1]);
 }
 
 /// Masks ages that are shown in seconds, because on a busy machine the second client always runs at least a second

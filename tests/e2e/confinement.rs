@@ -45,9 +45,9 @@ fn node_root_cannot_reach_the_daemon() {
         }
 
         let solution = "docker network create --driver overlay";
-        let book = format!("grep -c '{solution}' /swarmlab/bin/swarmlab /proc/1/exe");
+        let count_solutions = format!("grep -c '{solution}' /swarmlab/bin/swarmlab /proc/1/exe");
         assert_eq!(
-            root(&c.user, "manager1", &book).matches(":0").count(),
+            root(&c.user, "manager1", &count_solutions).matches(":0").count(),
             2,
             "the binary on a node contains no solutions"
         );
@@ -61,9 +61,9 @@ fn node_root_cannot_reach_the_daemon() {
         }
         assert_eq!(root(&c.user, "manager1", "find /run -name images.sock"), "", "only the daemon may pull");
 
-        let take = "rm -f /run/swarmlab/docker.sock; mount -o remount,bind,rw /run/swarmlab; \
+        let tamper = "rm -f /run/swarmlab/docker.sock; mount -o remount,bind,rw /run/swarmlab; \
                     touch /run/swarmlab/mine /run/docker/netns/mine; ls /run/swarmlab /run/docker/netns";
-        let left = root(&c.user, "manager1", take);
+        let left = root(&c.user, "manager1", tamper);
         assert!(left.lines().any(|line| line == "docker.sock") && !left.lines().any(|line| line == "mine"), "{left}");
 
         let before = c.daemon("manager1");
@@ -182,8 +182,8 @@ fn node_root_cannot_replace_runtime_files_with_links_pipes_or_sockets() {
         let files = ["docker.sock", "daemon.log", "daemon.json", "init.sock", "home", "data"];
         let socket = "perl -MSocket -e 'socket(S, AF_UNIX, SOCK_STREAM, 0); bind(S, sockaddr_un(shift)) or die'";
         for make in [socket.to_owned(), "mkfifo".into(), format!("ln -s {}", canary.display())] {
-            let other = |name: &str| format!("rm -rf /run/swarmlab/{name}; {make} /run/swarmlab/{name}");
-            root(&c.user, "worker1", &files.map(other).join("; "));
+            let replace = |name: &str| format!("rm -rf /run/swarmlab/{name}; {make} /run/swarmlab/{name}");
+            root(&c.user, "worker1", &files.map(replace).join("; "));
             assert_eq!(root(&c.user, "worker1", "ls -A /run/swarmlab"), "docker.sock\n", "{make}");
         }
         assert_eq!(c.ok("worker1 info --format {{.Name}}"), "worker1", "clients on the host use a separate socket");
@@ -297,6 +297,7 @@ fn strict_lab_is_limited_or_refuses_to_start() {
 
         // This container writes log output endlessly, so its log files have to be rotated.
         run("docker run -d swarmlab/tools:1.0 yes flood");
+        // This fork bomb runs into the process limit.
         run("f() { f | f & }; f; sleep 3");
 
         assert_eq!(other.ok("manager1 node ls --format {{.Status}}"), "Ready");

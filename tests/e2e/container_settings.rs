@@ -77,6 +77,7 @@ fn log_drivers_keep_or_send_the_output() {
     let mut message = [0; 200];
     let length = collector.recv(&mut message).unwrap();
     let message = String::from_utf8_lossy(&message[..length]);
+    // The priority is 8 times the facility (local0 is 16), plus the severity (info is 6).
     assert!(message.starts_with("<134>") && message.contains(" shop[") && message.ends_with("]: hello\n"), "{message}");
     c.until("manager1 service logs --raw syslog", |out| out == "hello");
 
@@ -298,6 +299,7 @@ fn the_options_of_builds_and_updates_take_effect_or_are_refused() {
     // Without swap accounting, neither file exists.
     let read = "cat /sys/fs/cgroup/memory.swap.max /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes 2>/dev/null; true";
     let limit = c.ok(&format!("manager1 exec one sh -c '{read}'"));
+    // cgroup v2 limits the swap alone (32 MiB), and v1 limits memory plus swap (160 MiB).
     assert!(["", "33554432", "167772160"].contains(&limit.as_str()), "{limit}");
     assert_eq!(update("-m 150m").code, Some(0));
 }

@@ -175,6 +175,7 @@ fn moodles_download_becomes_a_grading_worksheet() {
     assert!(printed.contains("syllabus.pdf: ignored") && printed.contains("scaled to its maximum of 10"), "{printed}");
     assert!(teacher.read("grades/moodle.csv").starts_with(header));
     let grades = teacher.column("grades/moodle.csv", 2, 4).replace("@example.edu", "");
+    // Jürgen loses 20% for being late, Cy has an extension, Eve is Haneul's partner, and Gus's PDF is unreadable.
     assert_eq!(grades, "ada=10 ada2=0 jg=8 cy=10 haneul=10 eve=10 fay=0 gus=");
     let upload = teacher.read("grades/moodle.csv");
     assert!(
@@ -383,6 +384,7 @@ fn bad_rosters_settings_and_archives_are_errors_that_name_the_cause() {
     // The central directory claims that each of three files has almost 4 GiB.
     let mut huge = zip(&["a.md", "b.md", "c.md"].map(|name| (name, right())));
     for at in (0..huge.len() - 4).filter(|at| huge[*at..].starts_with(b"PK\x01\x02")).collect::<Vec<_>>() {
+        // This is the most significant byte of the entry's uncompressed size.
         huge[at + 27] = 0xf0;
     }
     for (archive, cause) in [(nested, "nested in 3 other archives"), (huge, "more than 8 GiB")] {
@@ -402,6 +404,8 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
 
     teacher.write("right.md", right());
     teacher.write("wrong.md", wrong());
+    // Usage: commit REPOSITORY SOURCE DESTINATION DAY. The deadline is on day 05. Ada solves it in time, and breaks
+    // her sheet weeks later. Bob is wrong at first, and right one day late.
     let made = teacher.sh(
         "commit() { git init -q $1; cp $2 $1/$3; git -C $1 add .; GIT_COMMITTER_DATE=2026-10-$4T01:00:00Z git -C $1 -c user.name=a -c user.email=a@b commit -qm x; }
          commit hw-adaq right.md sheet.md 05; commit hw-adaq wrong.md README.md 20; commit hw-adaq wrong.md sheet.md 21
@@ -414,11 +418,12 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
     assert!(teacher.read("github/.github/workflows/grade.yml").contains("shard: [1, 2]"));
 
     // As in a fresh checkout, the program has to be downloaded, and must be the pinned build.
-    let prepare =
-        "cp -L github/swarmlab release; rm github/swarmlab; PATH=/usr/bin:/bin; export REPOSITORIES=file://$PWD/hw-{}";
+    let prepare = "cp -L github/swarmlab release; rm github/swarmlab; PATH=/usr/bin:/bin";
+    let export = "export REPOSITORIES=file://$PWD/hw-{} SWARMLAB_URL=file://$PWD/release";
     let stages = "for stage in fetch 'shard 1' 'shard 2' merge; do sh github/grade.sh $stage; done";
-    let done = teacher.sh(&format!("{prepare} SWARMLAB_URL=file://$PWD/release; {stages}"));
+    let done = teacher.sh(&format!("{prepare}; {export}; {stages}"));
     assert!(done.code == Some(0) && done.err.contains("no submission from Cy Reed: fatal:"), "{done:?}");
+    // Being late costs Bob 20%, and Cy has no repository.
     assert_eq!(teacher.column("github/grades/grades.csv", 0, 3), "Ada Quill=5 Bob Ng=4 Cy Reed=0");
 
     let other = teacher.sh("PATH=/usr/bin:/bin SWARMLAB_URL=file://$PWD/right.md sh github/grade.sh merge");
@@ -448,6 +453,7 @@ fn nothing_in_an_untidy_download_is_lost_or_overwritten() {
     needs!(Namespaces);
     let teacher = Teacher::new("[roster]\ngroup = \"Team\"\n");
 
+    // Fay, the last student, already has 900 points and hands in nothing, so the upload must leave her out.
     let names = ["Ada Quill", "Bob Ng", "Cyd Reed", "Dee Moss", "Eli Hale", "Fay Lund"];
     let row = |(number, name): (usize, &&str)| {
         format!("{name},{number},{},CS1,-,{}\n", name[..3].to_lowercase(), if number == 5 { "900" } else { "" })
@@ -505,6 +511,7 @@ fn a_blank_sheet_never_hides_other_work() {
         teacher.write("assignment.toml", format!("{setting}\n{ASSIGNMENT}"));
         let printed = teacher.run("grade in --trusted", 0);
         assert!(printed.contains("answers in `answers.pdf` can't be read"), "{printed}");
+        // Work that can't be read gets no mark. Only Eli, who has no work at all, gets 0.
         assert_eq!(teacher.column("grades/grades.csv", 0, 3), "ada=5 bob= cy= dee=5 eli=0 123456=", "{setting}");
     }
 

@@ -71,10 +71,10 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
     let mut by_begin: Vec<&Written> = history.iter().collect();
     by_begin.sort_by_key(|write| write.began);
 
-    let mut before = by_end.into_iter().peekable();
+    let mut finished = by_end.into_iter().peekable();
     let mut newest = (0, "");
     for write in by_begin {
-        while let Some(earlier) = before.next_if(|earlier| earlier.ended < write.began) {
+        while let Some(earlier) = finished.next_if(|earlier| earlier.ended < write.began) {
             newest = newest.max((log[&earlier.name], &earlier.name));
         }
 
@@ -113,14 +113,15 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
     let sockets = MANAGERS.map(|manager| c.socket(manager));
     let acknowledged = MANAGERS.map(|_| AtomicUsize::new(0));
 
-    let writes_by = |managers: &[usize]| {
+    let await_writes_by = |managers: &[usize]| {
         let before: Vec<usize> = managers.iter().map(|at| acknowledged[*at].load(Relaxed)).collect();
+        // Wait for two more writes each, because the first may already have been in flight.
         let done = || managers.iter().zip(&before).all(|(at, before)| acknowledged[*at].load(Relaxed) > before + 1);
         poll(&format!("writes by {managers:?}"), done, |done| *done);
     };
 
     let history = std::thread::scope(|scope| {
-        let (ends, clients): (Vec<_>, Vec<_>) = (0..3)
+        let (stop_senders, clients): (Vec<_>, Vec<_>) = (0..3)
             .map(|at| {
                 let (end, ended) = channel::<()>();
                 let socket = &sockets[at];
@@ -129,7 +130,7 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
             })
             .unzip();
 
-        writes_by(&[0, 1, 2]);
+        await_writes_by(&[0, 1, 2]);
         for round in 0..rounds {
             let victim = random.usize(..3);
             let others = [(victim + 1) % 3, (victim + 2) % 3];
@@ -139,13 +140,13 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
             match fault {
                 Fault::Power => {
                     c.power(MANAGERS[victim], "kill");
-                    writes_by(&others);
+                    await_writes_by(&others);
                     c.power(MANAGERS[victim], "start");
                 }
                 Fault::Daemon => c.restart_daemon(MANAGERS[victim]),
                 Fault::Partition => {
                     c.fault(&format!("partition {}", MANAGERS[victim]));
-                    writes_by(&others);
+                    await_writes_by(&others);
                     c.fault("heal");
                 }
                 Fault::PowerOfTwo => {
@@ -154,10 +155,10 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
                     two.iter().for_each(|manager| c.power(manager, "start"));
                 }
             }
-            writes_by(&[0, 1, 2]);
+            await_writes_by(&[0, 1, 2]);
         }
 
-        drop(ends);
+        drop(stop_senders);
         clients.into_iter().flat_map(|client| client.join().unwrap()).collect::<Vec<Written>>()
     });
 

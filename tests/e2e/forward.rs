@@ -16,14 +16,22 @@ use crate::support::{User, eventually, processes, users};
 
 /// A fake Docker API for one node.
 #[derive(Clone, Default)]
-struct FakeApi(Arc<Mutex<(Value, Value, Vec<UnixStream>)>>);
+struct FakeApi(Arc<Mutex<FakeState>>);
+
+#[derive(Default)]
+struct FakeState {
+    services: Value,
+    containers: Value,
+    subscribers: Vec<UnixStream>,
+}
 
 impl FakeApi {
     /// Replaces the services and containers, and sends an event to all subscribers.
     fn set(&self, services: Value, containers: Value) {
         let mut api = self.0.lock().unwrap();
-        (api.0, api.1) = (services, containers);
-        for listener in &mut api.2 {
+        api.services = services;
+        api.containers = containers;
+        for listener in &mut api.subscribers {
             let _ = listener.write_all(b"3\r\n{}\n\r\n");
         }
     }
@@ -39,11 +47,11 @@ impl FakeApi {
         let body = match path.split('?').next().unwrap_or_default() {
             "/events" => {
                 let _ = client.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
-                api.2.push(client);
+                api.subscribers.push(client);
                 return;
             }
-            "/services" => api.0.clone(),
-            "/containers/json" => api.1.clone(),
+            "/services" => api.services.clone(),
+            "/containers/json" => api.containers.clone(),
             "/nodes" => json!([node("10.77.0.11"), node("10.77.0.12")]),
             _ => json!({"ID": "swarm"}),
         };
@@ -174,18 +182,21 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
         });
 
         let all = ports(&user);
-        let at = |entry: &Value| u16::try_from(entry["port"].as_u64().unwrap()).unwrap();
-        assert_ne!(at(&all[0]), port);
-        assert!(get((Ipv4Addr::LOCALHOST, at(&all[0]))).unwrap().contains("hostname: node1"));
+        let local_port = |entry: &Value| u16::try_from(entry["port"].as_u64().unwrap()).unwrap();
+        assert_ne!(local_port(&all[0]), port);
+        assert!(get((Ipv4Addr::LOCALHOST, local_port(&all[0]))).unwrap().contains("hostname: node1"));
 
         assert_eq!((&all[1]["node"], &all[1]["published"]), (&json!("node2"), &json!(80)));
         if user.uid().is_some() {
-            assert_ne!(at(&all[1]), 80, "an ordinary user may not listen there");
+            assert_ne!(local_port(&all[1]), 80, "an ordinary user may not listen there");
         }
-        assert!(get((Ipv4Addr::LOCALHOST, at(&all[1]))).unwrap().contains("hostname: node2"));
+        assert!(get((Ipv4Addr::LOCALHOST, local_port(&all[1]))).unwrap().contains("hostname: node2"));
 
         let output = user.ok(&["cluster", "ports", "c"]);
-        assert!(output.contains(&format!("own  http://localhost:{}  (port 80 of node2)", at(&all[1]))), "{output}");
+        assert!(
+            output.contains(&format!("own  http://localhost:{}  (port 80 of node2)", local_port(&all[1]))),
+            "{output}"
+        );
         user.ok(&["cluster", "down", "c"]);
     }
 }

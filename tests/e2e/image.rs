@@ -98,6 +98,7 @@ fn images_are_listed_named_loaded_and_removed_and_bad_archives_change_nothing() 
         let good = archive(&layer, &sha256(&layer));
         let truncated = &good[..good.len() / 2];
         let mut damaged = layer.clone();
+        // The file's content starts after its 512-byte header.
         damaged[514] ^= 0xff;
         let damaged = archive(&damaged, &sha256(&layer));
         for bad in [&b"no archive at all"[..], truncated, &damaged[..]] {

@@ -514,6 +514,7 @@ fn interrupted_and_concurrent_starts_are_safe() {
     learner.says("stop --discard", 0);
     let mut start = learner.command(&["start", "7"]).stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let lines = BufReader::new(start.stderr.take().unwrap()).lines().map_while(Result::ok);
+    // Interrupt the start while it replays the earlier steps.
     assert!(lines.take_while(|line| !line.contains("Two of a kind")).count() > 0);
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(start.id().cast_signed()), nix::sys::signal::Signal::SIGINT)
         .unwrap();
@@ -523,10 +524,10 @@ fn interrupted_and_concurrent_starts_are_safe() {
     assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
     learner.says("stop --discard", 0);
 
-    let other = |name: &str| learner.home.join(name.replace('7', "8"));
+    let in_chapter_8 = |name: &str| learner.home.join(name.replace('7', "8"));
     for name in ["book/src/chapter-7.md", "labs/chapter-7/lab.toml"] {
-        fs::create_dir_all(other(name).parent().unwrap()).unwrap();
-        fs::copy(learner.home.join(name), other(name)).unwrap();
+        fs::create_dir_all(in_chapter_8(name).parent().unwrap()).unwrap();
+        fs::copy(learner.home.join(name), in_chapter_8(name)).unwrap();
     }
     let both = ["7", "8"].map(|chapter| learner.command(&["start", chapter, "--fresh"]).stderr(Stdio::piped()).spawn());
     let both = both.map(|start| CommandResult::of(start.unwrap().wait_with_output().unwrap()));

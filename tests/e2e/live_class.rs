@@ -202,11 +202,11 @@ fn joining_requires_the_right_certificate_and_secret() {
     let class = Class::open(&learner, &home, &["--listen", "127.0.0.1:0"]);
     let impostor = Class::open(&learner, &other, &["--listen", "127.0.0.1:0"]);
     let (address, code) = class.join.split_once('/').unwrap();
-    let (_, elsewhere) = impostor.join.split_once('/').unwrap();
+    let (_, impostor_code) = impostor.join.split_once('/').unwrap();
 
     // Try the right certificate with another class's secret, and the right secret with another class's certificate.
     let refused = |class: String| learner.says(&format!("start --class {class} --name Ada"), 2);
-    let printed = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
+    let printed = refused(format!("{address}/{}{}", &code[..14], &impostor_code[14..]));
     assert!(printed.contains("the last part of the class code is wrong"), "{printed}");
     let printed = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
     assert!(printed.contains("doesn't match this class code, so nothing was sent to it"), "{printed}");
@@ -247,7 +247,7 @@ fn one_machine_serves_two_hundred_concurrent_students() {
             all.spawn(async move {
                 let began = Instant::now();
                 let solved = Mark { is: StepStatus::Solved, ..Mark::default() };
-                let word = ClientMessage::Here(State {
+                let message = ClientMessage::Here(State {
                     student: format!("student-{number}"),
                     name: format!("Ada {number}"),
                     chapter: "chapter-7".into(),
@@ -255,8 +255,8 @@ fn one_machine_serves_two_hundred_concurrent_students() {
                     steps: [("file".to_owned(), solved)].into(),
                     hand: u32::from(number % 10 == 0),
                 });
-                let word = serde_json::to_vec(&word).unwrap();
-                client.exchange(hyper::Method::POST, "/student", word).await.unwrap();
+                let message = serde_json::to_vec(&message).unwrap();
+                client.exchange(hyper::Method::POST, "/student", message).await.unwrap();
                 began.elapsed()
             });
         }
@@ -264,21 +264,21 @@ fn one_machine_serves_two_hundred_concurrent_students() {
     });
     let all = began.elapsed();
 
-    let page = Instant::now();
+    let pages_began = Instant::now();
     let seen = class.sees();
     assert_eq!((&seen["here"], &seen["steps"][0]["solved"]), (&STUDENTS.into(), &STUDENTS.into()));
-    let whole = class.get("");
-    assert!(whole.contains("<b>20</b> with a hand up") && whole.contains("Ada 199"));
+    let html = class.get("");
+    assert!(html.contains("<b>20</b> with a hand up") && html.contains("Ada 199"));
 
     let status = std::fs::read_to_string(format!("/proc/{}/status", class.process.id())).unwrap();
-    let most = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")).unwrap();
-    let most = most.parse::<usize>().unwrap() / 1024;
+    let peak_memory = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")).unwrap();
+    let peak_memory = peak_memory.parse::<usize>().unwrap() / 1024;
     println!(
-        "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {most} MB",
-        page.elapsed()
+        "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {peak_memory} MB",
+        pages_began.elapsed()
     );
 
     // Every student must get a response within the client's 5 s timeout. This leaves a wide margin in practice, because
     // a debug build on a busy test machine is about ten times slower than a real class server.
-    assert!(slowest < Duration::from_secs(5) && most < 200, "the last after {slowest:?}, {most} MB");
+    assert!(slowest < Duration::from_secs(5) && peak_memory < 200, "the last after {slowest:?}, {peak_memory} MB");
 }

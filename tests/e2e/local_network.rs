@@ -158,20 +158,20 @@ fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
         d("inspect -f '{{range $name, $one := .NetworkSettings.Networks}}{{$name}}={{$one.IPAddress}} {{end}}' both");
     assert!(seen.starts_with("att=10.88.0.") && seen.contains(" own=172."), "{seen}");
     assert!(d("network inspect -f '{{range .Containers}}{{.Name}} {{end}}' att").contains("both"));
-    let far = |text: &str| c.docker(&format!("worker1 {}", text.replace("TOOLS", "swarmlab/tools:1.0")));
-    assert_eq!(far("run -d --name far --network att TOOLS sleep infinity").code, Some(0));
+    let on_worker = |text: &str| c.docker(&format!("worker1 {}", text.replace("TOOLS", "swarmlab/tools:1.0")));
+    assert_eq!(on_worker("run -d --name far --network att TOOLS sleep infinity").code, Some(0));
     for name in ["both", "late"] {
         let page = c.until(&format!("worker1 exec far curl -s -m 3 http://{name}/"), |out| !out.is_empty());
         assert!(page.contains("hostname"), "{page}");
     }
-    let routes = far("exec far cat /proc/net/route").out;
+    let routes = on_worker("exec far cat /proc/net/route").out;
     let default_route = format!("\t00000000\t{:08X}\t", u32::from_ne_bytes([172, 18, 0, 1]));
     assert!(routes.contains(&default_route), "the default route uses docker_gwbridge: {routes}");
     c.refused(&line("network rm att"), 1, "");
     d("network disconnect att both");
     assert!(!d("exec both ls /sys/class/net").contains("eth1"));
     reach(&c, "run --rm --network own TOOLS FETCH http://both/"); // The local network is still connected.
-    assert_eq!(far("rm -f far").code, Some(0));
+    assert_eq!(on_worker("rm -f far").code, Some(0));
     c.until(&line("network rm att"), |out| out == "att");
 
     d("service create -d --name web --mode global --publish mode=host,published=8090,target=80 WEB");

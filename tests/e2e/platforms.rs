@@ -62,6 +62,9 @@ fn labs_run_with_unusual_mounts_and_doctor_says_whether_limits_apply() {
 #[test]
 fn connections_take_turns_on_a_kernel_without_fib_and_numgen() {
     needs!(Namespaces);
+    // `listing`: netview shows the round-robin rule and says that the kernel has no numgen.
+    // `turns`: at each of three addresses, six requests reach each of the three replicas twice.
+    // `no-fib`: a set of local addresses replaces the fib expression.
     let chapter = r"# A lab
 
 ```console {step=create}
@@ -91,13 +94,14 @@ ip daddr @local-addresses jump published
     let lab = format!("{HEAD}[[step]]\nid = \"create\"\n{steps}");
 
     for learner in Learner::all(chapter, &lab) {
-        let without = |args: &[&str]| {
+        let without_fib_and_numgen = |args: &[&str]| {
             let mut command = learner.command(args);
             command.env("SWARMLAB_NFT_WITHOUT", "fib,numgen");
             command
         };
-        assert!(run(without(&["run", "7", "--format", "plain"]), 0).contains("4 of 4 steps passed"));
-        let findings = doctor(without(&[]), ["nft-fib", "nft-numgen", "xt-statistic", "published-port"]);
+        assert!(run(without_fib_and_numgen(&["run", "7", "--format", "plain"]), 0).contains("4 of 4 steps passed"));
+        // The missing features are only notes, because their replacements work.
+        let findings = doctor(without_fib_and_numgen(&[]), ["nft-fib", "nft-numgen", "xt-statistic", "published-port"]);
         assert_eq!(findings, ["note", "note", "ok", "ok"]);
     }
 }
@@ -180,6 +184,7 @@ fn a_slow_machine_gets_longer_and_is_never_the_learners_fault() {
         run(command, code)
     };
 
+    // The slowdown stretches the 1 s timeouts. Exit code 1 blames the step, and 2 blames the machine.
     step("1", "command", 1);
     step("10", "command", 0);
     step("10", "check", 0);

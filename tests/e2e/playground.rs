@@ -78,6 +78,8 @@ fn a_shared_directory_is_writable_on_every_node_and_survives_the_cluster() {
 #[test]
 fn only_a_cluster_that_asks_for_it_has_a_route_out() {
     needs!(Root, Tun, Program("slirp4netns"), Program("ip"));
+    // `$1` is swarmlab. After `shift`, `"$@"` runs swarmlab as the user. Each cluster prints one line: the HTTP
+    // status of both URLs from a node, a bridge and an overlay, and 1 if containers use the router's DNS server.
     let script = r#"set -e
         ip link set lo up
         ip address add 192.0.2.7/32 dev lo

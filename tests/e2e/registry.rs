@@ -143,6 +143,7 @@ fn nodes_use_registry_credentials_without_exposing_them() {
     c.until("manager1 service inspect --format '{{.UpdateStatus.State}}' all", |out| out == "completed");
     c.until(all, |out| out == "3/3");
     // The credentials aren't on any disk in plain text: Raft logs are encrypted, and agents store tasks without them.
+    // This is how the encoded credentials start: `{"username":"ann"` in Base64.
     let login = "eyJ1c2VybmFtZSI6ImFubiI";
     let found = std::process::Command::new("grep").args(["-rlaF", login]).arg(c.user.state()).output().unwrap();
     // `grep` may exit with 2, because an ordinary user can't read all of the containers' files.

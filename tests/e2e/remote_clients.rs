@@ -88,36 +88,36 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
     // A fake `ssh` runs the remote command locally.
     let ssh = home.join("ssh");
     let binary = c.user.command(&[]).get_program().to_str().unwrap().to_owned();
-    let there = c.socket("manager1");
+    let socket = c.socket("manager1");
     let script = format!(
         "#!/bin/sh\nall=$*\nwhile [ \"$1\" != -- ]; do shift; done\n\
          [ \"$2\" = far ] || {{ echo \"who is $all\" >&2; exit 255; }}\nshift 3\n\
          DOCKER_HOST=unix://{} exec {binary} docker \"$@\"\n",
-        there.display()
+        socket.display()
     );
     std::fs::write(&ssh, script).unwrap();
     std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
     let path = format!("{}:{}", home.display(), std::env::var("PATH").unwrap());
 
-    let certified = format!("tcp://localhost:{port}");
+    let tls_host = format!("tcp://localhost:{port}");
     let by_certificate =
-        [("DOCKER_HOST", certified.as_str()), ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", home.to_str().unwrap())];
-    for way in [&by_certificate[..], &[("DOCKER_HOST", "ssh://me@far")]] {
+        [("DOCKER_HOST", tls_host.as_str()), ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", home.to_str().unwrap())];
+    for environment in [&by_certificate[..], &[("DOCKER_HOST", "ssh://me@far")]] {
         let run = |args: &[&str]| {
             let mut command = c.user.command(args);
-            command.env("PATH", &path).env("HOME", &home).envs(way.iter().copied());
+            command.env("PATH", &path).env("HOME", &home).envs(environment.iter().copied());
             command
         };
         let services = CommandResult::of(run(&["docker", "service", "ls", "--format", "{{.Name}}"]).output().unwrap());
-        assert_eq!((services.code, services.out.trim()), (Some(0), "kept"), "{way:?}: {services:?}");
+        assert_eq!((services.code, services.out.trim()), (Some(0), "kept"), "{environment:?}: {services:?}");
         // `docker run` hijacks the connection for streaming.
         let printed =
             CommandResult::of(run(&["docker", "run", "--rm", "swarmlab/tools:1.0", "echo", "hi"]).output().unwrap());
-        assert_eq!((printed.code, printed.out.trim()), (Some(0), "hi"), "{way:?}: {printed:?}");
+        assert_eq!((printed.code, printed.out.trim()), (Some(0), "hi"), "{environment:?}: {printed:?}");
 
         let step = ["run", "chapter-3", "--engine", "remote", "--step", "inspect", "--format", "plain"];
         let chapter = CommandResult::of(run(&step).output().unwrap());
-        assert_eq!(chapter.code, Some(0), "{way:?}: {chapter:?}");
+        assert_eq!(chapter.code, Some(0), "{environment:?}: {chapter:?}");
 
         let console = Book::of(run(&["console", "--port", "0"]));
         crate::console::Page::open(&console).awaits("service:", &serde_json::json!({ "name": "kept" }));
@@ -131,9 +131,9 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
     };
     refused(&[("DOCKER_HOST", "ssh://near")], "stderr=who is -o ConnectTimeout=30 -T -- near docker system dial-stdio");
     refused(&[by_certificate[0], ("DOCKER_TLS_VERIFY", "1")], ".docker/ca.pem: no such file or directory");
-    let strange = c.user.folder("strange");
-    drop(certificates(&strange));
-    let strange = ("DOCKER_CERT_PATH", strange.to_str().unwrap());
-    refused(&[by_certificate[0], by_certificate[1], strange], "certificate signed by unknown authority");
-    refused(&[by_certificate[0], ("DOCKER_TLS", "1"), strange], "check your TLS client certification settings");
+    let other_ca = c.user.folder("strange");
+    drop(certificates(&other_ca));
+    let other_ca = ("DOCKER_CERT_PATH", other_ca.to_str().unwrap());
+    refused(&[by_certificate[0], by_certificate[1], other_ca], "certificate signed by unknown authority");
+    refused(&[by_certificate[0], ("DOCKER_TLS", "1"), other_ca], "check your TLS client certification settings");
 }

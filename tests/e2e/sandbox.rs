@@ -231,14 +231,14 @@ fn killing_a_node_init_stops_only_that_node() {
     for user in users() {
         up(&user);
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
-        let inner = processes(&markers[0])[0].0;
+        let sleeper_pid = processes(&markers[0])[0].0;
         let (_, _, nodes) = tree(&user);
 
         // Find node1's init process, which is the background process's grandparent. The background process is an
         // orphan, so it was adopted by PID 1 of the namespace that holds the node's shells and containers. The node's
         // init is the parent of that PID 1.
-        let host = parent(inner).unwrap();
-        let node1 = *nodes.iter().find(|node| Some(**node) == parent(host)).unwrap();
+        let adopter = parent(sleeper_pid).unwrap();
+        let node1 = *nodes.iter().find(|node| Some(**node) == parent(adopter)).unwrap();
 
         kill_hard(node1);
         eventually("the node's processes end", || {

@@ -45,6 +45,7 @@ fn secrets_reach_their_tasks_and_are_never_on_disk_in_plain_text() {
             ["manager1 secret inspect pw", "manager1 secret inspect --pretty pw", "manager1 service inspect app"]
         {
             let out = c.ok(shown);
+            // The second string is the start of the value in Base64.
             assert!(!out.contains(VALUE) && !out.contains("Y29ycmVjdC1ob3JzZ"), "{shown}: {out}");
         }
         assert!(!c.ok(&format!("worker1 inspect {app}")).contains(VALUE));

@@ -67,7 +67,7 @@ fn tasks_follow_constraints_and_restart_policies() {
     c.ok("manager1 service create -d --name crash --restart-delay 0s --restart-max-attempts 2 swarmlab/web:crash");
     c.until("manager1 service ps crash --format {{.CurrentState}}", |out| out.matches("Failed").count() == 3);
 
-    c.ok("manager1 service create -d --name absent swarmlab/nosuch:1 --restart-delay 1s");
+    c.ok("manager1 service create -d --name absent --restart-delay 1s swarmlab/nosuch:1");
     c.until(&states("absent"), |out| out.contains("Rejected") && out.contains("swarmlab/nosuch:1"));
 
     c.ok("manager1 service create -d --name everywhere --mode global swarmlab/tools:1.0 sleep 1000");

@@ -34,6 +34,7 @@ fn container_tty_forwards_size_signals_and_exit_code() {
         assert_eq!(inner.finish(), Some(3), "as {}", c.user.name());
         let mut inner = docker(&["exec", "-it", "one", "sh"]);
         inner.until("# ");
+        // Ctrl-P Ctrl-Q detaches.
         inner.types("\x10\x11");
         inner.until("read escape sequence");
         assert_eq!(inner.finish(), Some(1), "as {}", c.user.name());

@@ -148,11 +148,11 @@ fn ip(line: &str) -> String {
 #[test]
 fn two_machines_form_one_swarm_and_are_left_as_they_were() {
     let Some(laptops) = Laptops::new() else { return };
-    let one = laptops.start(1);
-    let two = laptops.start(2);
-    let typed = one.words.lines().find_map(|line| line.trim().strip_prefix("docker swarm init")).unwrap();
-    assert_eq!(typed, " --advertise-addr 192.168.77.1", "{}", one.words);
-    laptops.ok(1, &format!("swarm init{typed}"));
+    let manager = laptops.start(1);
+    let worker = laptops.start(2);
+    let init_flags = manager.words.lines().find_map(|line| line.trim().strip_prefix("docker swarm init")).unwrap();
+    assert_eq!(init_flags, " --advertise-addr 192.168.77.1", "{}", manager.words);
+    laptops.ok(1, &format!("swarm init{init_flags}"));
     let token = laptops.ok(1, "swarm join-token -q worker");
     laptops.ok(2, &format!("swarm join --token {token} 192.168.77.1:2377"));
 
@@ -172,24 +172,24 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
         assert!(String::from_utf8_lossy(&refused.stderr).contains(why), "{refused:?}");
     }
 
-    assert_eq!(two.end(Signal::SIGINT), Some(0));
+    assert_eq!(worker.end(Signal::SIGINT), Some(0));
     assert_eq!(laptops.processes(2), "");
     assert_eq!(laptops.interfaces(2), ["lo", "eth0"]);
-    let again = laptops.start(2);
-    assert!(again.words.contains("still a member of its previous swarm"), "{}", again.words);
+    let restarted_worker = laptops.start(2);
+    assert!(restarted_worker.words.contains("still a member of its previous swarm"), "{}", restarted_worker.words);
     laptops.until(1, "node ls --format {{.Status}}", |out| out == "Ready\nReady");
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
 
     // None of a node's processes outlives `swarmlab node`, even if that command is killed with SIGKILL.
-    one.end(Signal::SIGKILL);
+    manager.end(Signal::SIGKILL);
     eventually("the first machine's processes end", || match laptops.processes(1) {
         none if none.is_empty() => Ok(()),
         left => Err(left),
     });
     // The next `swarmlab node` cleans up what the killed process left behind.
-    let one = laptops.start(1);
+    let manager = laptops.start(1);
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
-    assert_eq!(one.end(Signal::SIGTERM), Some(0));
+    assert_eq!(manager.end(Signal::SIGTERM), Some(0));
     assert_eq!(laptops.interfaces(1), ["lo", "eth0"]);
 }
 

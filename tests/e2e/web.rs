@@ -96,6 +96,7 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     // A shell's variables survive only if the same processes continue.
     shell(&mut browser, "tea=oolong; read before _ </proc/uptime; echo set:$?", "set:0");
     browser.reload();
+    // After the reload, the uptime must still advance: before < a < b. `${a/.}` drops the decimal point.
     let clock = "read a _ </proc/uptime; until read b _ </proc/uptime; [ $a != $b ] || ((++n > 3000)); do :; done";
     shell(
         &mut browser,

@@ -35,7 +35,7 @@ fn tokens(source: &str) -> Vec<&str> {
 /// Flattens the tree of a `use` declaration.
 fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
     let mut path = Segments::new();
-    let mut groups = Vec::new();
+    let mut prefix_lengths = Vec::new();
     let mut alias = None;
     let mut tokens = tree.iter().copied().chain([","]);
 
@@ -43,15 +43,15 @@ fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
         match token {
             ":" | "self" => {}
             "as" => alias = tokens.next(),
-            "{" => groups.push(path.len()),
+            "{" => prefix_lengths.push(path.len()),
             "," | "}" => {
                 if let Some(last) = path.last() {
                     into.push((alias.take().unwrap_or(last).to_owned(), path.clone()));
                 }
                 if token == "}" {
-                    groups.pop();
+                    prefix_lengths.pop();
                 }
-                path.truncate(groups.last().copied().unwrap_or(0));
+                path.truncate(prefix_lengths.last().copied().unwrap_or(0));
             }
             name => path.push(name.to_owned()),
         }
@@ -65,20 +65,21 @@ impl Mentions {
         let mut rest = tokens.as_slice();
 
         while !rest.is_empty() {
-            let used = match rest {
+            let consumed = match rest {
                 ["use", _, ":", ":", ..] => {
                     let end = rest.iter().position(|token| *token == ";").unwrap_or(rest.len());
                     flatten(&rest[1..end], &mut mentions.imports);
                     end
                 }
                 ["crate" | "super", ":", ":", ..] => {
+                    // Each further segment is three tokens: two colons and a name.
                     let more = rest[1..].chunks(3).take_while(|chunk| matches!(chunk, [":", ":", _])).count();
                     mentions.inline.push((0..=more).map(|at| rest[3 * at].to_owned()).collect());
                     1 + 3 * more
                 }
                 _ => 1,
             };
-            rest = &rest[used..];
+            rest = &rest[consumed..];
         }
         mentions
     }
@@ -107,6 +108,7 @@ impl Crate {
                 _ if at == 0 => return None,
                 _ => {
                     let import = self.0.get(&module)?.imports.iter().find(|(imported, _)| imported == name);
+                    // Don't follow the import that is being resolved, which would recurse forever.
                     return match import.filter(|(_, source)| (&module[..], &source[..]) != (from, path)) {
                         Some((_, source)) => self.resolve(&module, source),
                         None => Some(module),
@@ -144,13 +146,18 @@ impl Crate {
             while let Some(mut path) = queue.pop_front() {
                 let next = edges.get(path[path.len() - 1]).into_iter().flatten();
                 if next.clone().any(|module| module == start) {
+                    // Start at the smallest name, so that each cycle is reported only once.
                     let first = (0..path.len()).min_by_key(|at| path[*at]).unwrap_or(0);
                     path.rotate_left(first);
                     cycles.insert(format!("{} -> {}", path.join(" -> "), path[0]));
                     break;
                 }
 
-                queue.extend(next.filter(|module| seen.insert(*module)).map(|module| [&path[..], &[module]].concat()));
+                for module in next {
+                    if seen.insert(module) {
+                        queue.push_back([&path[..], &[module.as_str()]].concat());
+                    }
+                }
             }
         }
         cycles.into_iter().collect()

@@ -276,12 +276,12 @@ impl GossipSim {
     /// Processes all packets and timeouts up to `end`.
     pub fn run_until(&mut self, end: Timestamp, network: &Network) -> Result<(), GossipError> {
         loop {
-            let packet = self.in_flight.first_key_value().map(|((at, _), _)| *at);
+            let packet_at = self.in_flight.first_key_value().map(|((at, _), _)| *at);
             let timeouts = self.members.iter().enumerate().filter_map(|(host, member)| Some((member.timeout?, host)));
             let timeout = timeouts.min();
 
             // A packet goes before a timeout that is due at the same time.
-            if let Some(at) = packet
+            if let Some(at) = packet_at
                 && at <= end
                 && timeout.is_none_or(|(timeout_at, _)| at <= timeout_at)
             {

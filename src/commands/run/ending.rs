@@ -21,6 +21,7 @@ pub(super) fn print(args: &Args, chapters: &[Report], course: &[String]) {
         say!("{passed} of {} passed in {duration}.\n", count(chapters.len(), "chapter"));
     }
 
+    // The chapters ran in course order, so this is the one after the last of them.
     let next = course.iter().skip_while(|id| **id != first.chapter).nth(chapters.len());
     let suggestions = match chapters.iter().find(|chapter| went_wrong(chapter.status)) {
         Some(failed) => after_failure(args, failed),

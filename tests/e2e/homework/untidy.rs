@@ -87,7 +87,9 @@ fn trials(seed: u64) -> Vec<Trial> {
             answers.retain(|answer| answer.commands.iter().all(|command| !command.line.contains(",uid=")));
 
             let answer = random(&from, seed).choice(answers).unwrap();
-            trials.extend(is_chosen(&from).then_some(Trial { from, nodes: lab.cluster.nodes(), seed, answer }));
+            if is_chosen(&from) {
+                trials.push(Trial { from, nodes: lab.cluster.nodes(), seed, answer });
+            }
         }
     }
     // Mix the heavy chapters with the light ones.
@@ -272,7 +274,7 @@ impl Desk<'_> {
     /// Replaces the names at the end of a command with IDs from a listing.
     fn replace_names(&mut self, node: &str, line: &str) -> Option<String> {
         let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let (listing, most) = match line.split(' ').collect::<Vec<_>>().as_slice() {
+        let (listing, max_names) = match line.split(' ').collect::<Vec<_>>().as_slice() {
             _ if !is_simple(line) => return None,
             ["docker", "rm" | "stop" | "kill" | "start", ..] => ("docker ps -a".to_owned(), words.len() - 2),
             ["docker", "stack" | "volume" | "swarm" | "image" | "container", ..] => return None,
@@ -283,7 +285,7 @@ impl Desk<'_> {
             _ => return None,
         };
 
-        for word in words.iter_mut().rev().take(most).filter(|word| !word.starts_with('-')) {
+        for word in words.iter_mut().rev().take(max_names).filter(|word| !word.starts_with('-')) {
             let name = word.split('=').next().unwrap().to_owned();
             if let Some(id) = self.id_of(node, &listing, &name) {
                 *word = word.replacen(&name, &id, 1);
@@ -307,6 +309,7 @@ impl Desk<'_> {
 
     /// Pastes a command into the node's terminal, presses Enter and returns what the command printed.
     fn enter(&mut self, node: &str, line: &str) -> String {
+        // Bash turns bracketed paste on (`?2004h`) at each prompt, and off (`?2004l`) when it runs a command.
         let prompt = format!("\x1b[?2004h{node}$ ");
         let mut terminal = match self.terminals.remove(node) {
             Some(terminal) => terminal,
@@ -325,7 +328,11 @@ impl Desk<'_> {
             terminal.read_until(&prompt, PATIENCE)
         });
 
-        self.terminals.extend(output.is_some().then(|| (node.to_owned(), terminal)));
+        if output.is_some() {
+            self.terminals.insert(node.to_owned(), terminal);
+        } else {
+            drop(terminal);
+        }
         let output = lab::recording::tidy(&output.unwrap_or_default());
         self.screen += &format!("{node}$ {line:.60}: {:.200}\n", output.lines().last().unwrap_or_default());
         output

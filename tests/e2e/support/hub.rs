@@ -141,9 +141,10 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
 
     state.requests.push(if [401, 307].contains(&status) { status.to_string() } else { format!("{method} {path}") });
     let length = body.len();
-    match state.fault.filter(|_| body.starts_with(&[0x1f, 0x8b])) {
-        Some(Fault::Corrupt) => body[length / 2] ^= 1,
-        Some(Fault::Cut) => body.truncate(length / 2),
+    let is_gzipped_layer = body.starts_with(&[0x1f, 0x8b]);
+    match state.fault {
+        Some(Fault::Corrupt) if is_gzipped_layer => body[length / 2] ^= 1,
+        Some(Fault::Cut) if is_gzipped_layer => body.truncate(length / 2),
         _ => {}
     }
     drop(state);

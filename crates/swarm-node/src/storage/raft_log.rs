@@ -143,8 +143,8 @@ impl RaftLog {
         self.snapshots.push_back(persisted.index);
         let old = usize::try_from(old.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
         while self.snapshots.len().saturating_sub(1) > old {
-            if let Some(old) = self.snapshots.pop_front() {
-                let path = snapshot::path_of(&self.dir, old);
+            if let Some(oldest) = self.snapshots.pop_front() {
+                let path = snapshot::path_of(&self.dir, oldest);
                 fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
             }
         }
@@ -182,11 +182,11 @@ impl RaftLog {
         loss: bool,
         repairs: &mut Vec<Repair>,
     ) -> Result<(), StorageError> {
-        let last = state.entries.last().map(|entry| entry.index);
-        let last = last.or(state.snapshot.as_ref().map(|snapshot| snapshot.index)).unwrap_or(0);
+        let last_index = state.entries.last().map(|entry| entry.index);
+        let last_index = last_index.or(state.snapshot.as_ref().map(|snapshot| snapshot.index)).unwrap_or(0);
         let commit = state.hard_state.commit;
-        let outcome = if commit > last {
-            format!("committed entries {} to {commit} are lost", last + 1)
+        let outcome = if commit > last_index {
+            format!("committed entries {} to {commit} are lost", last_index + 1)
         } else if loss {
             "all later entries are lost".to_owned()
         } else {
@@ -200,7 +200,8 @@ impl RaftLog {
             let path = segment::path_of(&self.dir, number);
             let corrupt_path = set_aside(&path)?;
             let corrupt_path = corrupt_path.display();
-            let what = format!("corrupt, moved to {corrupt_path}; the log resumes after entry {last}, and {outcome}");
+            let what =
+                format!("corrupt, moved to {corrupt_path}; the log resumes after entry {last_index}, and {outcome}");
             repairs.push(Repair { path, loss, what });
         }
         sync_dir_of(&segment::path_of(&self.dir, first))

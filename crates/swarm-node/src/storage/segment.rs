@@ -147,6 +147,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
     let mut content = Content { records: Vec::new(), valid_len: 0, damage: None };
 
     if bytes.get(..HEADER_LEN) != Some(&header(number)) {
+        // The format version follows the 8 magic bytes. If the checksum is valid, another version isn't damage.
         let newer = bytes.len() >= HEADER_LEN && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
         if newer && has_valid_checksum(&bytes[..HEADER_LEN]) {
             return Err(StorageError::newer(&path));

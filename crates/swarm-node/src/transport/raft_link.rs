@@ -82,10 +82,10 @@ async fn send(
 ) {
     let mut link: Option<Sending> = None;
     let mut backoff = FIRST_BACKOFF;
-    let mut retry = Instant::now();
+    let mut retry_at = Instant::now();
 
     while let Some(message) = messages.recv().await {
-        if link.is_none() && Instant::now() >= retry {
+        if link.is_none() && Instant::now() >= retry_at {
             match connect(&loss, &credentials, &lost).await {
                 Ok(sending) => {
                     link = Some(sending);
@@ -93,7 +93,7 @@ async fn send(
                 }
                 Err(error) => {
                     debug!("Raft connection to {} failed: {error}", loss.addr);
-                    retry = Instant::now() + backoff;
+                    retry_at = Instant::now() + backoff;
                     backoff = (backoff * 2).min(MAX_BACKOFF);
                 }
             }

@@ -65,6 +65,7 @@ async fn a_reused_connection_is_authorized_per_request_until_the_credentials_cha
     let Server { root, credentials_sender, listener, mut incoming } = server().await;
     let addr = listener.addr.to_string();
     tokio::spawn(async move {
+        // Answer with the client's port, which identifies the connection.
         while let Some(Incoming { addr, mut connection, again, .. }) = incoming.recv().await {
             connection.send(&Answer::Ok(addr.port())).await.unwrap();
             again.send(connection).unwrap();

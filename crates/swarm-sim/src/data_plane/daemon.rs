@@ -221,18 +221,18 @@ impl Reconciler<'_> {
     fn execute(&mut self, id: NetworkId, steps: &[Step]) -> Result<(), Stop> {
         for step in steps {
             self.step()?;
-            let mut done = self.kernel.execute(id, step);
-            if let Err(StepError::VniTaken(by)) = done {
-                if self.daemon.desired.contains_key(&by) {
+            let mut result = self.kernel.execute(id, step);
+            if let Err(StepError::VniTaken(holder)) = result {
+                if self.daemon.desired.contains_key(&holder) {
                     return Err(Stop::Retry);
                 }
                 // The VXLAN ID (VNI) is held by a network that a previous daemon process left behind. This daemon was
                 // never told to remove that network, so remove it now.
-                self.remove(by)?;
-                done = self.kernel.execute(id, step);
+                self.remove(holder)?;
+                result = self.kernel.execute(id, step);
             }
 
-            match done {
+            match result {
                 Ok(()) => {}
                 Err(StepError::VniTaken(_)) => return Err(Stop::Retry),
                 Err(StepError::Invalid(why)) => return Err(Stop::Invalid(why)),

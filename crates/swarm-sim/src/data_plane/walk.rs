@@ -209,12 +209,12 @@ impl Planes {
         let Some(remote) = sender.namespace.remote_of(VXLAN, mac) else {
             return dropped("the VXLAN device has no remote for the MAC address");
         };
-        let Some(there) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
+        let Some(receiver) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
             return dropped("no host has the remote's address");
         };
 
         // The receiving kernel selects the network by its VXLAN ID (VNI) alone.
-        let mut overlays = self.hosts.get(there).into_iter().flat_map(|plane| &plane.kernel.overlays);
+        let mut overlays = self.hosts.get(receiver).into_iter().flat_map(|plane| &plane.kernel.overlays);
         let Some((network, overlay)) = overlays.find(|(_, overlay)| overlay.vni() == sender.vni()) else {
             return dropped("the remote host has no network with this VNI");
         };
@@ -228,12 +228,12 @@ impl Planes {
             if !has_address(namespace, BRIDGE, to) {
                 return dropped("the remote bridge does not have the address");
             }
-            return Arrival::At { host: there, network: *network, container: None };
+            return Arrival::At { host: receiver, network: *network, container: None };
         }
         match namespace.port_of(BRIDGE, mac) {
             // A bridge never forwards a frame out of the port that it arrived on.
             Some(VXLAN) | None => dropped("the remote bridge has no port for the MAC address"),
-            Some(port) => self.arrive(there, *network, overlay, port, mac),
+            Some(port) => self.arrive(receiver, *network, overlay, port, mac),
         }
     }
 

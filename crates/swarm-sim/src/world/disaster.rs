@@ -162,17 +162,18 @@ pub(crate) fn back_up(world: &mut World<'_>, host: usize) {
 /// Destroys all managers and restores the backup. Does nothing if the root CA has changed since the backup, because the
 /// workers would not trust the old CA.
 pub(crate) fn restore(world: &mut World<'_>) -> Result<(), SimError> {
-    let fits = |backup: &Backup| world.hosts.iter().all(|host| host.credentials == backup.credentials);
-    if world.membership.is_busy() || !world.backup.as_ref().is_some_and(fits) {
+    let has_current_credentials =
+        |backup: &Backup| world.hosts.iter().all(|host| host.credentials == backup.credentials);
+    if world.membership.is_busy() || !world.backup.as_ref().is_some_and(has_current_credentials) {
         return Ok(());
     }
     let Some(Backup { host, node, config, state, version, credentials }) = world.backup.take() else { return Ok(()) };
 
     world.trace(&format!("all managers are lost, and host {host} restores the backup"));
-    let is_lost = |one: &usize| *one != host && world.hosts[*one].role == NodeRole::Manager;
+    let is_lost = |other: &usize| *other != host && world.hosts[*other].role == NodeRole::Manager;
     let lost: Vec<usize> = (0..world.hosts.len()).filter(is_lost).collect();
-    for lost in lost {
-        membership::rejoin_as_new_node(world, lost, NodeRole::Manager);
+    for manager in lost {
+        membership::rejoin_as_new_node(world, manager, NodeRole::Manager);
     }
 
     membership::remove_from_swarm(world, host);

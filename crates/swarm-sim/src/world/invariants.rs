@@ -254,9 +254,9 @@ fn check_job_completions(store: &Store, service: &Service) -> Result<(), Invaria
 pub(crate) fn check_secrets_and_configs(command: &RuntimeCommand) -> Result<(), InvariantError> {
     let RuntimeCommand::Prepare { task, secrets, configs, .. } = command else { return Ok(()) };
     let container = &task.spec.container;
-    let named: Vec<_> =
+    let named_secrets: Vec<_> =
         container.secrets.iter().map(|reference| (reference.secret_id, &reference.secret_name)).collect();
-    let given: Vec<_> = secrets.iter().map(|secret| (secret.id, &secret.spec.annotations.name)).collect();
+    let given_secrets: Vec<_> = secrets.iter().map(|secret| (secret.id, &secret.spec.annotations.name)).collect();
     // The simulated client uses a secret's name as its value.
     let values_match = secrets.iter().all(|secret| secret.spec.data.0 == secret.spec.annotations.name.as_bytes());
 
@@ -264,9 +264,9 @@ pub(crate) fn check_secrets_and_configs(command: &RuntimeCommand) -> Result<(), 
         container.configs.iter().map(|reference| (reference.config_id, &reference.config_name)).collect();
     let given_configs: Vec<_> = configs.iter().map(|config| (config.id, &config.spec.annotations.name)).collect();
 
-    if named != given || named_configs != given_configs || !values_match {
-        let referenced = format!("{named:?} and {named_configs:?}");
-        let received = format!("{given:?} and {given_configs:?}");
+    if named_secrets != given_secrets || named_configs != given_configs || !values_match {
+        let referenced = format!("{named_secrets:?} and {named_configs:?}");
+        let received = format!("{given_secrets:?} and {given_configs:?}");
         return Err(InvariantError::WrongSecretsOrConfigs { task: task.id, referenced, received });
     }
     Ok(())

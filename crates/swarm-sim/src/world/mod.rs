@@ -252,9 +252,9 @@ impl<'a> World<'a> {
     /// Creates a world whose hosts have not formed a swarm yet.
     pub fn of(mut random: IdSource, managers: usize, workers: usize, trace: &'a mut dyn FnMut(&str)) -> Self {
         // Use a clone of the random source, so that seeding the subsystems doesn't affect the main random stream.
-        let apart = random.clone().next_u64();
-        let gossip_sim = GossipSim::new(apart, managers + workers, START);
-        let planes = Planes::new(apart, managers + workers);
+        let subsystem_seed = random.clone().next_u64();
+        let gossip_sim = GossipSim::new(subsystem_seed, managers + workers, START);
+        let planes = Planes::new(subsystem_seed, managers + workers);
         let hosts = (0..managers + workers).map(|number| Host::new(number, random.next_u64())).collect();
 
         Self {
@@ -276,7 +276,7 @@ impl<'a> World<'a> {
             disk_ready: BTreeMap::new(),
             members: BTreeMap::new(),
             membership: Membership::default(),
-            locks: Locks::new(apart),
+            locks: Locks::new(subsystem_seed),
             backup: None,
             recovery: Recovery::default(),
             group: 0,

@@ -58,10 +58,10 @@ fn a_dead_leader_is_marked_down_within_a_minute() {
         let last_two = &kinds[kinds.len().saturating_sub(2)..];
         assert_eq!(last_two, [NodeState::Unknown, NodeState::Down], "seed {seed}: {seen:?}");
 
-        let down = seen.last().unwrap().0;
-        assert!(down < Duration::from_secs(60), "seed {seed}: {seen:?}");
-        let unknown = down - seen[seen.len() - 2].0;
-        assert!(unknown <= Duration::from_secs(31), "seed {seed}: {seen:?}");
+        let down_after = seen.last().unwrap().0;
+        assert!(down_after < Duration::from_secs(60), "seed {seed}: {seen:?}");
+        let unknown_for = down_after - seen[seen.len() - 2].0;
+        assert!(unknown_for <= Duration::from_secs(31), "seed {seed}: {seen:?}");
 
         let other = states(&mut world, alive, Duration::from_secs(5));
         assert_eq!(other.last().unwrap().1, NodeState::Ready, "seed {seed}");
@@ -364,8 +364,11 @@ fn workers_partitioned_from_the_managers_keep_each_others_endpoints() {
     while world.now < end {
         run(&mut world, Duration::from_secs(1));
         for host in 1..4 {
-            let (on, backends) = seen(&world, host, network);
-            assert!((1..4).all(|other| other == host || on.contains(&other)), "host {host} sees {on:?}");
+            let (visible_hosts, backends) = seen(&world, host, network);
+            assert!(
+                (1..4).all(|other| other == host || visible_hosts.contains(&other)),
+                "host {host} sees {visible_hosts:?}"
+            );
             assert!(backends >= 3, "host {host} has {backends} backends");
         }
     }
@@ -420,7 +423,7 @@ fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<Updat
 /// least eight tasks must always be running with the `stop-first` order, and at least ten with `start-first`.
 #[test]
 fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
-    for (seed, order, least) in
+    for (seed, order, min_running) in
         (0..4).flat_map(|seed| [(seed, UpdateOrder::StopFirst, 8), (seed, UpdateOrder::StartFirst, 10)])
     {
         let mut silent = |_: &str| {};
@@ -434,7 +437,9 @@ fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
         let create = ControlRequest::CreateService(Box::new(spec.clone()));
         world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
         let due = world.now.plus(Duration::from_secs(30));
-        world.until("ten tasks", due, |world| progress(world, "web").is_some_and(|(runs, ..)| runs == 10)).unwrap();
+        world
+            .until("ten tasks", due, |world| progress(world, "web").is_some_and(|(running, ..)| running == 10))
+            .unwrap();
 
         std::sync::Arc::make_mut(&mut spec.task).force_update += 1;
         let store = world.hosts[leader].manager.as_ref().unwrap().store();
@@ -448,11 +453,11 @@ fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
         let mut leader_died = false;
         loop {
             world.step().unwrap();
-            if let Some((runs, coming, state)) = progress(&world, "web") {
+            if let Some((running, starting, state)) = progress(&world, "web") {
                 let at = world.now.since(began);
                 assert!(
-                    runs >= least && coming <= 2,
-                    "seed {seed}, {order:?}, {at:?}: {runs} running, {coming} starting"
+                    running >= min_running && starting <= 2,
+                    "seed {seed}, {order:?}, {at:?}: {running} running, {starting} starting"
                 );
                 if state == Some(UpdateState::Completed) {
                     break;

@@ -45,8 +45,8 @@ pub(crate) fn check(
     check_unique_addresses(gossip_sim, disputes)?;
 
     // A host that recently started or stopped may still be missing from views, or appear under its previous node ID.
-    let settled = RESYNC_TIME.max(gossip_sim.max_detection_time());
-    let steady = gossip_sim.members.iter().all(|member| now.since(member.since) >= settled);
+    let settle_time = RESYNC_TIME.max(gossip_sim.max_detection_time());
+    let steady = gossip_sim.members.iter().all(|member| now.since(member.since) >= settle_time);
     let hosts_up = gossip_sim.members.iter().filter(|member| member.gossip.is_some()).count();
 
     for (number, host) in hosts.iter().enumerate() {
@@ -61,14 +61,14 @@ pub(crate) fn check(
         let me =
             NetworkPeer { id: host.node, name: String::new(), addr: address(number), data_path: address(number).ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
-        let seen = HostView { number, near, grace, now, disputes, peers, records: gossip.records().collect() };
+        let view = HostView { number, near, grace, now, disputes, peers, records: gossip.records().collect() };
 
-        seen.check_peers()?;
-        if steady && seen.near.len() == hosts_up {
-            seen.check_no_other_peers()?;
+        view.check_peers()?;
+        if steady && view.near.len() == hosts_up {
+            view.check_no_other_peers()?;
         }
         for id in host.facts.networks.keys() {
-            seen.check_network(host, planes.hosts.get(number), *id)?;
+            view.check_network(host, planes.hosts.get(number), *id)?;
         }
     }
 
@@ -253,19 +253,19 @@ impl<'a> HostView<'a> {
     fn check_backends(&self, id: NetworkId, view: &NetworkView) -> Result<(), ViewError> {
         let wanted = self.expected_services(id);
         for service in &view.services {
-            let Some(wanted) = wanted.get(&service.id) else {
+            let Some(expected) = wanted.get(&service.id) else {
                 return Err(ViewError::StaleService { name: service.name.clone() });
             };
             let backends: BTreeSet<IpAddr> = service.backends.iter().copied().collect();
-            if !wanted.virtual_ips.contains(&service.virtual_ips) {
+            if !expected.virtual_ips.contains(&service.virtual_ips) {
                 return Err(ViewError::WrongVirtualIps {
                     name: service.name.clone(),
                     vips: service.virtual_ips.clone(),
                 });
             }
-            if !wanted.must.is_subset(&backends) || !backends.is_subset(&wanted.may) {
+            if !expected.must.is_subset(&backends) || !backends.is_subset(&expected.may) {
                 let name = &service.name;
-                let must = &wanted.must;
+                let must = &expected.must;
                 return Err(ViewError::WrongBackends { name: name.clone(), backends, serving: must.clone() });
             }
         }

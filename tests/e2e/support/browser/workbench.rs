@@ -33,9 +33,11 @@ impl Browser {
                 .map((step) => [step.id, step.querySelectorAll('.wb-run').length, /done|skipped/.test(step.dataset.state)])",
         );
 
+        // Each step is `[ID, number of Run buttons, is finished]`. An exercise has no Run button.
         for step in steps.as_array().unwrap().iter().take(most).filter(|step| step[2] == false) {
             let id = step[0].as_str().unwrap();
-            match step[1].as_u64().unwrap() {
+            let run_buttons = step[1].as_u64().unwrap();
+            match run_buttons {
                 0 => {
                     assert_eq!(
                         self.value(&format!("document.querySelector('#{id}').dataset.state")),
