@@ -6,8 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 /// The programs' names.
-pub const NAMES: [&str; 10] =
-    ["apt", "apt-get", "dnf", "yum", "docker-machine", "scp", "ssh", "service", "systemctl", "sudo"];
+pub const NAMES: [&str; 11] =
+    ["apk", "apt", "apt-get", "dnf", "yum", "docker-machine", "scp", "ssh", "service", "systemctl", "sudo"];
 
 /// Runs the stand-in for one of the [`NAMES`].
 pub fn main(name: &str, args: &[OsString]) -> ExitCode {
