@@ -3,7 +3,11 @@
 //!
 //! The benchmark boots five-node clusters and generates traffic from its own threads (see `traffic`). To compare two
 //! network paths, it measures them alternately. It prints a table and one line of JSON per figure, and writes the
-//! figures to `target/bench/network.json`. `docs/performance.md` explains each figure.
+//! figures to `target/bench/network.json`.
+//!
+//! A ratio is the median of eleven alternating pairs after a warm-up. CPU time includes the kernel's packet threads, and
+//! is the figure to use on a busy machine. Kernel memory is the whole machine's `Slab` plus `Percpu`, so it needs an idle
+//! one. The routing mesh is entered at a node without a task, so that it crosses between nodes once, like the direct path.
 //!
 //! To run only some parts of the benchmark, name them, as in `cargo bench --bench network -- connections`. The parts
 //! are `throughput`, `mesh`, `connections`, `answers`, `endpoints` and `memory`.

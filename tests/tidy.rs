@@ -1,5 +1,5 @@
-//! Checks that the code follows the rules in ARCHITECTURE.md for dependency directions, module doc comments and file
-//! sizes.
+//! Checks that the code follows ARCHITECTURE.md's dependency directions, and CONTRIBUTING.md's rules for module doc
+//! comments and file sizes.
 #![allow(clippy::unwrap_used)]
 
 #[path = "tidy/imports.rs"]

@@ -58,7 +58,8 @@ fn each_node_has_a_volume_of_its_own_for_the_same_service() {
 
     let task = c.ok("worker1 ps -q -f name=store");
     c.ok(&format!("worker1 exec {task} sh -c 'echo here > /srv/f'"));
-    assert_eq!(c.ok(&format!("worker1 exec {task} stat -c %a:%T -f -c %T /scratch")), "tmpfs");
+    assert_eq!(c.ok(&format!("worker1 exec {task} stat -f -c %T /scratch")), "tmpfs");
+    assert_eq!(c.ok(&format!("worker1 exec {task} stat -c %a /scratch")), "700");
     assert_eq!(c.ok("manager1 volume ls -q"), "", "a volume is created only where a task runs");
 
     c.ok("manager1 service update -q --constraint-rm node.hostname==worker1 --constraint-add node.hostname==manager1 store");

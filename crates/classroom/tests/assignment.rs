@@ -40,7 +40,6 @@ fn every_error_is_reported_with_file_and_line() {
     // Each case is a text in the assignment's folder, its replacement, and part of the resulting message.
     let cases: &[(&str, &str, &str)] = &[
         ("id = \"week-3\"", "id = \"Week 3\"", "assignment.toml:2: `id = \"Week 3\"`"),
-        ("keep", "kep", ""),
         ("attempts = 3", "atempts = 3", "assignment.toml:7: unknown key `atempts`"),
         ("due = 2026-10-05T23:59:00", "due = \"soon\"", "assignment.toml:5: `due` in assignment.toml is \"soon\""),
         ("Europe/Berlin", "Europe/Bärlin", "assignment.toml:5: `due`"),

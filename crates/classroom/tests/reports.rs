@@ -65,11 +65,7 @@ fn a_student_report_has_the_task_the_results_and_further_reading() {
     let trouble = student::markdown(&assignment, &class::edition("cy"), &of(&class, "cy"));
     assert!(trouble.contains("not your fault") && trouble.contains("Your answer will be graded again"), "{trouble}");
     let unreadable = student::markdown(&assignment, &class::edition("di"), &of(&class, "di"));
-    assert!(
-        unreadable.contains("`di.rar:1`: RAR archives aren't supported. Expected: a \\.zip")
-            || unreadable.contains("RAR archives"),
-        "{unreadable}"
-    );
+    assert!(unreadable.contains("`di.rar:1`: RAR archives aren't supported. Expected: a .zip"), "{unreadable}");
 }
 
 /// Asserts that a page has only expected, properly closed tags, and no unescaped student input in attributes.
