@@ -71,20 +71,21 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
     let mut by_begin: Vec<&Written> = history.iter().collect();
     by_begin.sort_by_key(|write| write.began);
 
+    // Go through the writes as they began, and track the highest log index among those that had finished by then.
     let mut finished = by_end.into_iter().peekable();
-    let mut newest = (0, "");
+    let mut last_in_log = (0, "");
     for write in by_begin {
         while let Some(earlier) = finished.next_if(|earlier| earlier.ended < write.began) {
-            newest = newest.max((log[&earlier.name], &earlier.name));
+            last_in_log = last_in_log.max((log[&earlier.name], &earlier.name));
         }
 
         let index = log[&write.name];
         assert!(
-            index > newest.0,
+            index > last_in_log.0,
             "{} (index {index}) started after {} (index {}) had finished",
             write.name,
-            newest.1,
-            newest.0
+            last_in_log.1,
+            last_in_log.0
         );
     }
 }

@@ -103,7 +103,7 @@ impl Assignment {
     /// # Errors
     /// Fails if a name doesn't refer to exactly one student. With an empty roster, every name counts as an id.
     pub fn enroll(&mut self, directory: &mut Directory) -> Result<(), Vec<Diagnostic>> {
-        let mut found = Vec::new();
+        let mut errors = Vec::new();
         let exceptions = &mut self.exceptions;
 
         // One entry of [owners] may list several students.
@@ -115,24 +115,24 @@ impl Assignment {
 
         let adjusted = exceptions.adjustments.iter_mut().map(|adjustment| &mut adjustment.student);
         for named in adjusted.chain(exceptions.owners.values_mut().flatten()) {
-            resolve(named, directory, &mut found);
+            resolve(named, directory, &mut errors);
         }
         for (name, (due, line)) in std::mem::take(&mut exceptions.extensions) {
             let mut named = (name, line);
-            resolve(&mut named, directory, &mut found);
+            resolve(&mut named, directory, &mut errors);
             exceptions.extensions.insert(named.0, (due, line));
         }
 
         for (number, group) in exceptions.groups.iter_mut().enumerate() {
             for named in group {
-                if let Some(member) = resolve(named, directory, &mut found) {
+                if let Some(member) = resolve(named, directory, &mut errors) {
                     // No course system's group can have this name.
                     directory.join(&format!("\0{number}"), member);
                 }
             }
         }
 
-        if found.is_empty() { Ok(()) } else { Err(found) }
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 
     /// Gives the students the extensions and overrides in Moodle's worksheet. `links` has the position in `roster` of each of
