@@ -2,7 +2,7 @@
 
 use crate::{Address, ConnectOptions, DEFAULT_HOST, Endpoint};
 
-/// The former name of [`ConnectError`].
+/// The former name of [`ConnectError`](crate::ConnectError).
 pub use crate::ConnectError as Trouble;
 
 /// Deprecated alias of [`ConnectOptions`].
