@@ -229,6 +229,11 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.inner.setup.cgroup_parent.as_deref().is_some_and(crate::shim::cgroup::can_limit_memory)
     }
 
+    /// Returns whether swap limits are enforced. A kernel may enforce memory limits without these.
+    pub fn enforces_swap_limits(&self) -> bool {
+        self.inner.setup.cgroup_parent.as_deref().is_some_and(crate::shim::cgroup::can_limit_swap)
+    }
+
     /// Returns whether containers can be restricted to certain CPUs. Other limits may be enforced without this one.
     pub fn enforces_cpusets(&self) -> bool {
         self.inner.setup.cgroup_parent.as_deref().is_some_and(crate::shim::cgroup::can_pin_cpus)

@@ -98,6 +98,11 @@ pub(crate) fn can_limit_memory(path: &str) -> bool {
     has_any(path, ["memory.limit_in_bytes", "memory.max"])
 }
 
+/// Returns whether the kernel accounts for a cgroup's swap.
+pub(crate) fn can_limit_swap(path: &str) -> bool {
+    has_any(path, ["memory.memsw.limit_in_bytes", "memory.swap.max"])
+}
+
 /// Returns whether a cgroup has the cpuset controller, which systemd doesn't delegate to users by default.
 pub(crate) fn can_pin_cpus(path: &str) -> bool {
     has_any(path, ["cpuset.cpus"])

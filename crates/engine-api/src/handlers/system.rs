@@ -108,7 +108,7 @@ fn runtime_info(call: &Call) -> Value {
             "Log": ["gelf", "json-file", "local", "syslog"],
         },
         "MemoryLimit": engine.runtime().enforces_memory_limits(),
-        "SwapLimit": false,
+        "SwapLimit": engine.runtime().enforces_swap_limits(),
         "CpuCfsPeriod": enforces_limits,
         "CpuCfsQuota": enforces_limits,
         "CPUShares": enforces_limits,
