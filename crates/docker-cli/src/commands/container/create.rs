@@ -130,9 +130,5 @@ fn loopback_server(body: &Value) -> Option<IpAddr> {
 
 /// Prefixes an error with `docker: ` and appends the hint to run `--help`.
 pub fn with_help(error: CliError, command: &str, code: u8) -> CliError {
-    let message = match error.message.split_once("\ndocker: ") {
-        Some(_) => error.message,
-        None => format!("docker: {}", error.message),
-    };
-    CliError::with_code(code, format!("{message}\n\nRun 'docker {command} --help' for more information"))
+    CliError::with_code(code, format!("docker: {error}\n\nRun 'docker {command} --help' for more information"))
 }
