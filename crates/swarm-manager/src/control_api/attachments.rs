@@ -34,10 +34,10 @@ pub(super) fn attach(
         return Err(invalid("invalid container ID: expected 1 to 64 hexadecimal digits"));
     }
 
-    let network = lookup::network(store, target).map_err(|error| {
-        // The error for an empty target already has the gRPC prefix, which isn't repeated.
-        rpc(error.kind, error.message.trim_start_matches("rpc error: "))
-    })?;
+    if target.is_empty() {
+        return Err(invalid("invalid argument"));
+    }
+    let network = lookup::network(store, target).map_err(|error| rpc(error.kind, error.message))?;
     if !network.spec.attachable {
         let name: String = target.chars().take(256).collect();
         return Err(rpc(ControlErrorKind::PermissionDenied, format!("network {name} not manually attachable")));

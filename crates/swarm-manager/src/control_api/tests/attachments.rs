@@ -63,6 +63,15 @@ fn an_attachment_is_a_task_without_a_service_on_its_own_node() {
 }
 
 #[test]
+fn an_empty_network_name_is_refused_with_one_grpc_prefix() {
+    let mut leader = Leader::of(1, 1);
+    let node = worker(&leader, 0);
+
+    let message = leader.refused(&attach(node, "", "c0ffee"));
+    assert_eq!(message, "rpc error: code = InvalidArgument desc = invalid argument");
+}
+
+#[test]
 fn invalid_attachments_are_refused() {
     let mut leader = Leader::of(1, 1);
     overlay(&mut leader, "closed", false);
