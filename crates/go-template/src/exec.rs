@@ -112,7 +112,7 @@ impl State<'_> {
                 self.variables.truncate(scope);
                 return Ok(flow);
             }
-            Node::Range { pipe, body, otherwise } => self.range(pipe, body, otherwise, dot)?,
+            Node::Range { pipe, body, otherwise } => return self.range(pipe, body, otherwise, dot),
 
             Node::Break => return Ok(Flow::Break),
             Node::Continue => return Ok(Flow::Continue),
@@ -132,13 +132,16 @@ impl State<'_> {
         Ok(())
     }
 
-    fn range(&mut self, pipe: &Pipe, body: &[Node], otherwise: &[Node], dot: &Maybe) -> Result<(), Error> {
+    fn range(&mut self, pipe: &Pipe, body: &[Node], otherwise: &[Node], dot: &Maybe) -> Result<Flow, Error> {
         let scope = self.variables.len();
         // The variables get each item below, instead of the pipeline's value.
         let undeclared = Pipe { variables: Vec::new(), ..pipe.clone() };
         let items = range_items(self.pipe(&undeclared, dot)?, &pipe.commands[0].position)?;
         if items.is_empty() {
-            self.walk(otherwise, dot)?;
+            let flow = self.walk(otherwise, dot)?;
+            self.variables.truncate(scope);
+            // In Go, `break` ends only this `else` branch, but `continue` applies to the enclosing `range`.
+            return Ok(if matches!(flow, Flow::Break) { Flow::Next } else { flow });
         }
 
         for (key, value) in items {
@@ -157,7 +160,7 @@ impl State<'_> {
                 break;
             }
         }
-        Ok(())
+        Ok(Flow::Next)
     }
 
     fn declare(&mut self, name: &str, value: Maybe, assigns: bool) {

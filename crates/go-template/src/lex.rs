@@ -184,17 +184,18 @@ fn raw_quoted(rest: &str) -> Result<(Kind, usize), SyntaxError> {
 }
 
 fn character(rest: &str) -> Result<(Kind, usize), SyntaxError> {
-    let Some((end, _)) = rest[1..].char_indices().find(|(i, c)| *c == '\'' && *i > 0) else {
-        return Err(SyntaxError::UnclosedCharacter);
-    };
+    let (element, tail) = next_element(&rest[1..]).ok_or(SyntaxError::UnclosedCharacter)?;
+    let (extra, after) = tail.split_once('\'').ok_or(SyntaxError::UnclosedCharacter)?;
+    let len = rest.len() - after.len();
+    if !extra.is_empty() {
+        return Err(SyntaxError::MalformedCharacter { text: rest[..len].to_owned() });
+    }
 
-    let mut inner = rest[1..=end].chars();
-    let value = match (inner.next(), inner.next(), inner.next()) {
-        (Some(c), None, None) => c,
-        (Some('\\'), Some(c), None) => escape(c),
-        _ => return Err(SyntaxError::MalformedCharacter { text: rest[..end + 2].to_owned() }),
+    let value = match element {
+        Element::Byte(byte) => char::from(byte),
+        Element::Char(c) => c,
     };
-    Ok((Kind::Char(value), end + 2))
+    Ok((Kind::Char(value), len))
 }
 
 fn word(text: &str) -> &str {
@@ -203,7 +204,13 @@ fn word(text: &str) -> &str {
 
 fn number(rest: &str) -> Result<(Kind, usize), SyntaxError> {
     let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
-    let after = unsigned.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_');
+    let mut after = unsigned.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_');
+    if rest[..rest.len() - after.len()].ends_with(['e', 'E'])
+        && let Some(exponent) = after.strip_prefix(['+', '-'])
+    {
+        after = exponent.trim_start_matches(|c: char| c.is_ascii_digit());
+    }
+
     let len = rest.len() - after.len();
     let literal = rest[..len].replace('_', "");
     let digits = literal.trim_start_matches(['+', '-']);
@@ -212,6 +219,7 @@ fn number(rest: &str) -> Result<(Kind, usize), SyntaxError> {
         Some("0x" | "0X") => i64::from_str_radix(&digits[2..], 16).ok(),
         Some("0b" | "0B") => i64::from_str_radix(&digits[2..], 2).ok(),
         Some("0o" | "0O") => i64::from_str_radix(&digits[2..], 8).ok(),
+        _ if digits.starts_with('0') && !digits.contains(['8', '9']) => i64::from_str_radix(digits, 8).ok(),
         _ => digits.parse().ok(),
     };
 
@@ -226,25 +234,60 @@ fn number(rest: &str) -> Result<(Kind, usize), SyntaxError> {
 }
 
 fn quoted(rest: &str) -> Result<(Kind, usize), SyntaxError> {
-    let mut value = String::new();
-    let mut chars = rest[1..].char_indices();
-    while let Some((i, c)) = chars.next() {
-        match c {
-            // The token is the `i` bytes of content and both quotes.
-            '"' => return Ok((Kind::Str(value), i + 2)),
-            '\n' => break,
-            '\\' => match chars.next() {
-                Some((_, 'u')) => {
-                    let hex: String = chars.by_ref().take(4).map(|(_, c)| c).collect();
-                    value.extend(u32::from_str_radix(&hex, 16).ok().and_then(char::from_u32));
-                }
-                Some((_, c)) => value.push(escape(c)),
-                None => break,
-            },
-            other => value.push(other),
+    let mut value = Vec::new();
+    let mut tail = &rest[1..];
+    while !tail.starts_with(['"', '\n']) {
+        let (element, after) = next_element(tail).ok_or(SyntaxError::UnclosedString)?;
+        match element {
+            Element::Byte(byte) => value.push(byte),
+            Element::Char(c) => value.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
         }
+        tail = after;
     }
-    Err(SyntaxError::UnclosedString)
+
+    let after = tail.strip_prefix('"').ok_or(SyntaxError::UnclosedString)?;
+    Ok((Kind::Str(String::from_utf8_lossy(&value).into_owned()), rest.len() - after.len()))
+}
+
+/// The value of one character or escape sequence between quotes.
+enum Element {
+    /// `\303` or `\xc3`, which may be part of a UTF-8 sequence.
+    Byte(u8),
+    Char(char),
+}
+
+/// Returns the element at the start of `text`, and the text after it.
+fn next_element(text: &str) -> Option<(Element, &str)> {
+    let mut chars = text.chars();
+    let first = chars.next()?;
+    if first != '\\' {
+        return Some((Element::Char(first), chars.as_str()));
+    }
+    if let Some(found) = numeric_escape(chars.as_str()) {
+        return Some(found);
+    }
+
+    let escaped = escape(chars.next()?);
+    Some((Element::Char(escaped), chars.as_str()))
+}
+
+/// Decodes an octal, `\x`, `\u` or `\U` escape. `text` starts after the backslash.
+fn numeric_escape(text: &str) -> Option<(Element, &str)> {
+    let (start, end, radix): (usize, usize, u32) = match text.chars().next()? {
+        '0'..='7' => (0, 3, 8),
+        'x' => (1, 3, 16),
+        'u' => (1, 5, 16),
+        'U' => (1, 9, 16),
+        _ => return None,
+    };
+    let code = u32::from_str_radix(text.get(start..end)?, radix).ok()?;
+
+    let element = if text.starts_with(['u', 'U']) {
+        Element::Char(char::from_u32(code)?)
+    } else {
+        Element::Byte(u8::try_from(code).ok()?)
+    };
+    Some((element, &text[end..]))
 }
 
 fn escape(c: char) -> char {

@@ -153,6 +153,46 @@ mod tests {
     }
 
     #[test]
+    fn the_else_of_a_range_follows_go() {
+        for (template, expected) in [
+            ("{{range .List}}{{.}}{{range $.Absent}}{{else}}{{break}}x{{end}}!{{end}}", "a!b!"),
+            ("{{range .List}}{{.}}{{range $.Absent}}{{else}}{{continue}}x{{end}}!{{end}}", "ab"),
+            ("{{$x := 1}}{{range .Absent}}{{else}}{{$x := 2}}{{end}}{{$x}}", "1"),
+        ] {
+            assert_eq!(run(template, data()).unwrap(), expected, "{template}");
+        }
+    }
+
+    #[test]
+    fn literals_follow_go() {
+        for (template, expected) in [
+            ("{{0644}} {{-010}} {{0}} {{010.5}} {{1e-3}} {{1e+2}} {{0x1e}}", "420 -8 0 10.5 0.001 100 30"),
+            (r#"{{"\033[1m\x41\u00e9\U0001F600\303\251\\\""}}"#, "\x1b[1mAé\u{1F600}é\\\""),
+            (r"{{'\''}} {{'\033'}} {{'\xff'}} {{'\u00e9'}} {{'\\'}}", "39 27 255 233 92"),
+        ] {
+            assert_eq!(run(template, data()).unwrap(), expected, "{template}");
+        }
+    }
+
+    #[test]
+    fn printf_formats_exponents_and_bases_like_go() {
+        for (template, expected) in [
+            (r#"{{printf "%e|%.2e|%E" 1234.5 0.00012 1.5}}"#, "1.234500e+03|1.20e-04|1.500000E+00"),
+            (r#"{{printf "%x|%X|%o|%b|%+x" -255 -255 -8 -5 255}}"#, "-ff|-FF|-10|-101|+ff"),
+            (r#"{{printf "%#x|%#X|%#o|%#o|%#b" 255 255 8 0 5}}"#, "0xff|0XFF|010|0|0b101"),
+            (r#"{{printf "%05x|%#06x|%.4x|%+05d|%06.3d" -255 255 255 3 5}}"#, "-00ff|0x0000ff|00ff|+0003|   005"),
+            (r#"{{printf "%#x|%.1x" "ab" "ab"}}"#, "0x6162|61"),
+        ] {
+            assert_eq!(run(template, data()).unwrap(), expected, "{template}");
+        }
+    }
+
+    #[test]
+    fn hex_keeps_bytes_that_are_not_utf8() {
+        assert_eq!(print::sprintf("%x", &[Some(print::bytes(&[0xff, 0]))]), "ff00");
+    }
+
+    #[test]
     fn functions_and_pipelines_work() {
         for (template, expected) in [
             ("{{.Name | upper | printf \"%s-%d\" }}", "WEB-%!d(MISSING)"),

@@ -62,13 +62,16 @@ pub fn print(value: &Value) -> String {
 /// Formats a float in its shortest form, with an exponent where Go uses one.
 fn float(f: f64) -> String {
     if f != 0.0 && (f.abs() < 1e-4 || f.abs() >= 1e21) {
-        let text = format!("{f:e}");
-        let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-        let exponent: i32 = exponent.parse().unwrap_or(0);
-        let sign = if exponent < 0 { '-' } else { '+' };
-        return format!("{mantissa}e{sign}{:02}", exponent.abs());
+        return go_exponent(&format!("{f:e}"));
     }
     format!("{f}")
+}
+
+/// Gives an exponent a sign and at least two digits, so that `1.5e3` becomes `1.5e+03`.
+fn go_exponent(text: &str) -> String {
+    let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
+    let exponent: i32 = exponent.parse().unwrap_or(0);
+    format!("{mantissa}e{exponent:+03}")
 }
 
 /// Serializes a value like Docker's `json` function: on one line and without HTML escapes. Entries that represent
@@ -114,7 +117,7 @@ pub fn go_type(value: &Value) -> &'static str {
     }
 }
 
-/// Go's `Sprintf` for `%v %s %d %q %t %x %X %o %b %c %f %e %g %%`, with flags, width and precision.
+/// Go's `Sprintf` for `%v %s %d %q %t %x %X %o %b %c %f %e %E %g %%`, with flags, width and precision.
 pub fn sprintf(format: &str, args: &[Maybe]) -> String {
     let mut out = String::new();
     let mut args = args.iter();
@@ -190,7 +193,9 @@ impl Spec {
         let bad = || format!("%!{verb}({}={})", go_type(value), print(value));
         if let Some(content) = as_bytes(value) {
             return match verb {
-                's' | 'q' | 'x' | 'X' => self.apply(verb, &String::from_utf8_lossy(&content).into()),
+                'x' => self.pad(self.hex(&content), false),
+                'X' => self.pad(self.hex(&content).to_uppercase(), false),
+                's' | 'q' => self.apply(verb, &String::from_utf8_lossy(&content).into()),
                 _ => print(value),
             };
         }
@@ -206,29 +211,54 @@ impl Spec {
             ('s', Value::Array(_) | Value::Object(_)) => print(value),
             ('q', Value::String(s)) => format!("{s:?}"),
             ('t', Value::Bool(b)) => b.to_string(),
-            ('x', Value::String(s)) => hex::encode(s),
-            ('X', Value::String(s)) => hex::encode_upper(s),
+            ('x', Value::String(s)) => self.hex(s.as_bytes()),
+            ('X', Value::String(s)) => self.hex(s.as_bytes()).to_uppercase(),
 
-            ('f' | 'F' | 'e' | 'g', Value::Number(n)) if n.is_f64() => {
+            ('f' | 'F' | 'e' | 'E' | 'g', Value::Number(n)) if n.is_f64() => {
                 let number = n.as_f64().unwrap_or(0.0);
                 self.sign(match (verb, self.precision) {
                     ('g', None) => float(number),
-                    ('e', p) => format!("{number:.*e}", p.unwrap_or(6)),
+                    ('e', p) => go_exponent(&format!("{number:.*e}", p.unwrap_or(6))),
+                    ('E', p) => go_exponent(&format!("{number:.*e}", p.unwrap_or(6))).to_uppercase(),
                     (_, p) => format!("{number:.*}", p.unwrap_or(6)),
                 })
             }
             (_, Value::Number(n)) => match (verb, n.as_i64()) {
-                ('d', Some(n)) => self.sign(n.to_string()),
-                ('x', Some(n)) => format!("{n:x}"),
-                ('X', Some(n)) => format!("{n:X}"),
-                ('o', Some(n)) => format!("{n:o}"),
-                ('b', Some(n)) => format!("{n:b}"),
+                ('d' | 'x' | 'X' | 'o' | 'b', Some(n)) => return self.pad(self.integer(verb, n), false),
                 ('c', Some(n)) => u32::try_from(n).ok().and_then(char::from_u32).map_or_else(bad, String::from),
                 _ => return bad(),
             },
             _ => return bad(),
         };
         self.pad(text, value.is_number())
+    }
+
+    /// Formats bytes in hexadecimal. The precision limits the number of bytes.
+    fn hex(&self, content: &[u8]) -> String {
+        let shown = self.precision.and_then(|count| content.get(..count)).unwrap_or(content);
+        let prefix = if self.alternate && !shown.is_empty() { "0x" } else { "" };
+        format!("{prefix}{}", hex::encode(shown))
+    }
+
+    /// Formats an integer with its leading zeros. In every base, Go prints a sign instead of the two's complement.
+    fn integer(&self, verb: char, number: i64) -> String {
+        let sign = self.sign(String::from(if number < 0 { "-" } else { "" }));
+        let zero_padded = if self.zero && !self.left { self.width.saturating_sub(sign.len()) } else { 0 };
+        let width = self.precision.unwrap_or(zero_padded);
+
+        let magnitude = number.unsigned_abs();
+        let (prefix, digits) = match verb {
+            'x' => ("0x", format!("{magnitude:0width$x}")),
+            'X' => ("0X", format!("{magnitude:0width$X}")),
+            'o' => ("0", format!("{magnitude:0width$o}")),
+            'b' => ("0b", format!("{magnitude:0width$b}")),
+            _ => ("", format!("{magnitude:0width$}")),
+        };
+
+        // An octal number needs only one leading zero.
+        let has_prefix = verb == 'o' && digits.starts_with('0');
+        let prefix = if self.alternate && !has_prefix { prefix } else { "" };
+        format!("{sign}{prefix}{digits}")
     }
 
     fn sign(&self, text: String) -> String {
@@ -239,8 +269,8 @@ impl Spec {
         let missing = self.width.saturating_sub(text.chars().count());
         match (self.left, self.zero && number) {
             (true, _) => text + &" ".repeat(missing),
-            (false, true) => match text.strip_prefix('-') {
-                Some(digits) => format!("-{}{digits}", "0".repeat(missing)),
+            (false, true) => match text.strip_prefix(['-', '+']) {
+                Some(digits) => format!("{}{}{digits}", &text[..1], "0".repeat(missing)),
                 None => "0".repeat(missing) + &text,
             },
             (false, false) => " ".repeat(missing) + &text,
