@@ -1,14 +1,13 @@
 //! Gathers a learner's work from their progress file, their labs' disks and their handouts.
 
 use std::collections::BTreeMap;
-use std::io::Read;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 use std::{fs, io};
 
-use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use walkdir::WalkDir;
 
+use super::cache::{FileCache, Stamp};
 use super::{Chapter, Existing, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, SET_ASIDE, Work, is_valid_path};
 use crate::progress_file::{ProgressFile, cluster_name};
 use lab_runner::content::Content;
@@ -39,14 +38,19 @@ enum Omission {
 
 #[derive(Default)]
 struct Collector {
-    /// The size and location of each file that was found, by its path in the work.
-    found: BTreeMap<String, (u64, PathBuf)>,
+    /// The stamp and location of each file that was found, by its path in the work.
+    found: BTreeMap<String, (Stamp, PathBuf)>,
     left_out: Vec<String>,
 }
 
 impl Work {
     /// Gathers this user's work. Labs may be running or stopped.
     pub fn collect() -> Result<Self, CliError> {
+        Self::collect_with(&mut FileCache::default())
+    }
+
+    /// Like [`Self::collect`], but reads only the files that have changed since the last call with this cache.
+    pub fn collect_with(cache: &mut FileCache) -> Result<Self, CliError> {
         let progress_file = ProgressFile::load()?;
         let disks = DiskStore::open().map_err(CliError::other)?;
         let mut collector = Collector::default();
@@ -77,7 +81,7 @@ impl Work {
             format_version: FORMAT.version,
             chapters,
             last_chapter: last.map(|last| last.chapter.clone()),
-            files: collector.read_files(),
+            files: collector.read_files(cache),
             left_out: collector.left_out,
         })
     }
@@ -97,7 +101,7 @@ impl Collector {
                     while existing == Existing::Keep && self.found.contains_key(&name) {
                         name += SET_ASIDE;
                     }
-                    self.found.insert(name, (metadata.len(), path));
+                    self.found.insert(name, (Stamp::of(&metadata), path));
                 }
                 Ok((_, path)) => self.omit(&name_of(&path), &Omission::Special),
                 Err(error) => self.omit(&name_of(error.path().unwrap_or(root)), &Omission::Io(error.into())),
@@ -106,19 +110,22 @@ impl Collector {
     }
 
     /// Reads homework first, and then the smallest files, so that bulky data can't displace what the learner wrote.
-    fn read_files(&mut self) -> BTreeMap<String, File> {
+    fn read_files(&mut self, cache: &mut FileCache) -> BTreeMap<String, File> {
         let mut found = Vec::from_iter(std::mem::take(&mut self.found));
-        found.sort_by_key(|(name, (size, _))| (!name.starts_with(HANDOUTS), *size));
+        found.sort_by_key(|(name, (stamp, _))| (!name.starts_with(HANDOUTS), stamp.size));
+        cache.begin(SystemTime::now());
 
         let mut files = BTreeMap::new();
         let mut room = MAX_TOTAL_MIB << 20;
-        for (name, (size, path)) in found {
-            let file = if size > MAX_FILE_MIB << 20 {
+        for (name, (stamp, path)) in found {
+            let file = if stamp.size > MAX_FILE_MIB << 20 {
                 Err(Omission::TooLarge)
-            } else if size > room || files.len() == MAX_FILES {
+            } else if stamp.size > room || files.len() == MAX_FILES {
                 Err(Omission::Full)
+            } else if !is_valid_path(&name) {
+                Err(Omission::Name)
             } else {
-                read(&name, &path)
+                cache.read(&path, stamp, MAX_FILE_MIB << 20).map_err(Omission::Io)
             };
 
             match file {
@@ -138,19 +145,6 @@ impl Collector {
             self.left_out.push(format!("{}: {omission}", name.escape_debug()));
         }
     }
-}
-
-fn read(name: &str, path: &Path) -> Result<File, Omission> {
-    if !is_valid_path(name) {
-        return Err(Omission::Name);
-    }
-
-    // A running node may have replaced the file with a link or a pipe.
-    let file = fs::File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)?;
-    let metadata = file.metadata()?;
-    let mut content = Vec::with_capacity(metadata.len().min(MAX_FILE_MIB << 20) as usize);
-    file.take(MAX_FILE_MIB << 20).read_to_end(&mut content)?;
-    Ok(File::new(metadata.mode(), content))
 }
 
 /// Returns the handouts that were dropped on a page or imported, and those from which a lab was opened last.
@@ -194,8 +188,8 @@ mod tests {
         collector.walk(home.path(), "homes/a/b", Existing::Keep);
         collector.walk(waiting.path(), "homes/a/b", Existing::Keep);
 
-        let files = collector.read_files();
-        assert_eq!(files["homes/a/b/note"].content, b"newer");
-        assert_eq!(files["homes/a/b/note.imported"].content, b"older");
+        let files = collector.read_files(&mut FileCache::default());
+        assert_eq!(files["homes/a/b/note"].content.as_slice(), b"newer");
+        assert_eq!(files["homes/a/b/note.imported"].content.as_slice(), b"older");
     }
 }

@@ -1,5 +1,7 @@
 //! One file of a learner's work. Text is stored as text, so that it can be rescued without swarmlab.
 
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +10,8 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "Stored", into = "Stored")]
 pub struct File {
     pub(super) mode: u32,
-    pub(super) content: Vec<u8>,
+    /// Shared, so that an unchanged file is neither copied nor compared byte by byte.
+    pub(super) content: Arc<Vec<u8>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -28,7 +31,7 @@ enum Encoded {
 impl File {
     /// Keeps only the permissions that are safe on the learner's machine. The owner can always read the file.
     pub(super) fn new(mode: u32, content: Vec<u8>) -> Self {
-        Self { mode: (mode & 0o755) | 0o400, content }
+        Self { mode: (mode & 0o755) | 0o400, content: Arc::new(content) }
     }
 }
 
@@ -38,7 +41,7 @@ impl From<File> for Stored {
         let is_plain = content.iter().all(|byte| *byte >= b' ' || byte.is_ascii_whitespace());
         let content = match std::str::from_utf8(&content) {
             Ok(text) if is_plain => Encoded::Text(text.to_owned()),
-            _ => Encoded::Base64(BASE64_STANDARD.encode(content)),
+            _ => Encoded::Base64(BASE64_STANDARD.encode(content.as_slice())),
         };
         Self { mode, content }
     }

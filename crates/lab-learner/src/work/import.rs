@@ -130,7 +130,7 @@ fn discard_cluster(chapter: &str) -> Result<(), CliError> {
 
 fn write(path: &Path, file: &File) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    fs::write(path, &file.content)?;
+    fs::write(path, file.content.as_slice())?;
     fs::set_permissions(path, fs::Permissions::from_mode(file.mode))
 }
 

@@ -3,6 +3,7 @@
 //!
 //! Clusters aren't part of it. `start` rebuilds a lab from the progress, and then [returns the files](return_files).
 
+mod cache;
 mod collect;
 mod file;
 mod import;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use versioned_file::{FileFormat, FormatError};
 
 use crate::progress_file::StepProgress;
+pub use cache::FileCache;
 pub use file::File;
 pub use import::{Imported, discard_files, return_files};
 use lab_runner::error::CliError;
@@ -180,7 +182,7 @@ mod tests {
         for _ in 0..300 {
             let highest = [b'\n', b'~', u8::MAX][random.usize(..3)];
             let content = (0..random.usize(..6)).map(|_| random.u8(..=highest)).collect();
-            let files = [("homes/a/b/c".to_owned(), File { mode: 0o600, content })].into();
+            let files = [("homes/a/b/c".to_owned(), File::new(0o600, content))].into();
             let work = Work { format_version: 1, files, ..Work::default() };
 
             let json = serde_json::to_vec(&work).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
@@ -15,12 +15,14 @@ use crate::online::labs as archive;
 use crate::state::{AppState, lock};
 use lab_cluster::IN_PAGE;
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::work::Work;
+use lab_learner::work::{FileCache, Work};
 use lab_runner::content::LOADED_BOOK;
 use lab_runner::error::CliError;
 
 /// The last reply of [`changes`]: its revision, and the work that the page then had.
 static SENT: Mutex<Option<(u64, Work)>> = Mutex::new(None);
+/// The files that [`changes`] has read.
+static FILES: LazyLock<Mutex<FileCache>> = LazyLock::new(Mutex::default);
 
 /// Returns all of the learner's work.
 pub fn export() -> Result<Work> {
@@ -32,7 +34,7 @@ pub fn export() -> Result<Work> {
 /// slow to send everything each time.
 pub fn changes(known: Option<u64>) -> Result<Value> {
     let mut sent = lock(&SENT);
-    let work = Work::collect()?;
+    let work = Work::collect_with(&mut lock(&FILES))?;
     let (latest, before) = sent.take().unwrap_or_default();
     let is_whole = known != Some(latest);
     let before = if is_whole { Work::default() } else { before };
