@@ -87,10 +87,14 @@ pub fn unpack(archive: &[u8], directory: &Path) -> io::Result<()> {
     fs::rename(staging.path().join("new"), directory)
 }
 
-/// Reads what defines the lab `id` in an unpacked archive, for comparing editions.
-pub fn definition(directory: &Path, id: &str) -> Option<(Vec<u8>, Tree)> {
-    let chapter = fs::read(directory.join(format!("book/src/{id}.md"))).ok()?;
-    Some((chapter, read_tree(&directory.join("labs").join(id)).ok()?))
+/// Reads what defines the lab `id` in an unpacked archive, for comparing editions: its steps' blocks in the chapter, and
+/// its files. A running lab doesn't depend on the prose between the steps.
+pub fn definition(directory: &Path, id: &str) -> Option<(Vec<String>, Tree)> {
+    let (source, lab) = Content::Folder(directory.to_owned()).lab(id).ok()?;
+    let blocks = lab.steps.into_iter().map(|step| source.chapter.get(step.block).map(str::to_owned));
+    let blocks: Option<Vec<String>> = blocks.collect();
+
+    blocks.zip(read_tree(&directory.join("labs").join(id)).ok())
 }
 
 #[cfg(test)]
@@ -131,5 +135,27 @@ mod tests {
 
         enlarge("labs/tea/fixtures/menu");
         assert_eq!(select(root.path()).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+    }
+
+    #[test]
+    fn steps_and_fixtures_define_a_lab_and_prose_does_not() {
+        let mut files = select(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))).unwrap();
+        files.retain(|path, _| path.contains("chapter-7"));
+        let book = tempfile::tempdir().unwrap();
+        unpack(&pack(&files).unwrap(), book.path()).unwrap();
+
+        let read = || definition(book.path(), "chapter-7").unwrap();
+        let chapter = book.path().join("book/src/chapter-7.md");
+        let text = fs::read_to_string(&chapter).unwrap();
+        let before = read();
+
+        fs::write(&chapter, text.replace("$ docker volume ls", "$ docker volume list")).unwrap();
+        assert_ne!(read(), before);
+
+        fs::write(&chapter, text.replacen('\n', "\n\nA new paragraph.\n", 1)).unwrap();
+        assert_eq!(read(), before);
+
+        fs::write(book.path().join("labs/chapter-7/fixtures/new.txt"), "fresh").unwrap();
+        assert_ne!(read(), before);
     }
 }
