@@ -29,6 +29,21 @@ fn a_total_replaces_the_late_penalty_and_an_exercises_points_do_not() {
 }
 
 #[test]
+fn two_extensions_for_one_student_must_agree() {
+    let enroll = |second: &str| {
+        let course = Course::new();
+        std::fs::remove_file(course.path("roster.csv")).unwrap();
+        course.write("students.csv", "id,name\nann,Ann Oak\n");
+        course.configure(&format!("[extensions]\n\"Ann Oak\" = 2026-12-24\nann = {second}\n"));
+        course.class().add_roster(&course.path("students.csv"))
+    };
+
+    enroll("2026-12-24").unwrap();
+    let error = enroll("2026-12-22").unwrap_err().to_string();
+    assert!(error.contains("`ann` has a different extension on line 15"), "{error}");
+}
+
+#[test]
 fn the_teachers_page_tells_namesakes_apart() {
     let course = Course::new();
     course.write("roster.csv", "id,name\nann,Ann Oak\nann2,Ann Oak\n");
