@@ -110,14 +110,14 @@ enum FetchError {
 
 impl From<io::Error> for FetchError {
     fn from(error: io::Error) -> Self {
-        if error.kind() == io::ErrorKind::NotFound { Self::NoGit } else { Self::Failed(error) }
+        Self::Failed(error)
     }
 }
 
 fn clone(git: &Git<'_>, url: &str) -> Result<(), FetchError> {
     let mut delays = RETRY_DELAYS.into_iter();
     while let Err(error) = git.run(&["clone", "--quiet", "--bare", "--", url, "."]) {
-        match (FetchError::from(error), delays.next()) {
+        match (error, delays.next()) {
             (FetchError::Failed(why), _) if is_absent(url, &why.to_string()) => return Err(FetchError::Absent(why)),
             (FetchError::Failed(_), Some(delay)) => std::thread::sleep(delay),
             (error, _) => return Err(error),
@@ -175,7 +175,7 @@ impl Commit {
 }
 
 /// Returns the commits to grade, oldest first.
-fn commits(git: &Git<'_>, class: &Class, student: &str) -> io::Result<Vec<Commit>> {
+fn commits(git: &Git<'_>, class: &Class, student: &str) -> Result<Vec<Commit>, FetchError> {
     let lateness = |commit: &Commit| class.assignment.lateness_of(student, Some(commit.time));
     // Git lists the newest commit first, so each `find` returns the latest match.
     let all = git.log(&[])?;
@@ -207,13 +207,13 @@ struct Git<'a> {
 
 impl Git<'_> {
     /// Returns the commits that changed `paths`, newest first. Without paths, returns all commits.
-    fn log(&self, paths: &[&str]) -> io::Result<Vec<Commit>> {
+    fn log(&self, paths: &[&str]) -> Result<Vec<Commit>, FetchError> {
         let text = self.run(&[&["log", "--first-parent", "--format=%H %cI", "HEAD", "--"], paths].concat())?;
         Ok(text.lines().filter_map(Commit::parse).collect())
     }
 
     /// Returns Git's output, or its own message as the error.
-    fn run(&self, args: &[&str]) -> io::Result<String> {
+    fn run(&self, args: &[&str]) -> Result<String, FetchError> {
         let mut git = Command::new("git");
         git.current_dir(self.dir).args(args).env("GIT_TERMINAL_PROMPT", "0").env("LC_ALL", "C").stdin(Stdio::null());
         if let Some(token) = self.token {
@@ -229,11 +229,32 @@ impl Git<'_> {
             ]);
         }
 
-        let output = git.output()?;
+        let output = git.output().map_err(|error| match error.kind() {
+            // A missing working directory causes the same error.
+            io::ErrorKind::NotFound if self.dir.is_dir() => FetchError::NoGit,
+            _ => FetchError::Failed(error),
+        })?;
+
         if !output.status.success() {
             let message = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
-            return Err(io::Error::other(message.replace(char::is_control, "?")));
+            return Err(io::Error::other(message.replace(char::is_control, "?")).into());
         }
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_missing_directory_is_not_a_missing_git() {
+        let scratch = tempfile::tempdir().unwrap();
+        let gone = scratch.path().join("gone");
+        let git = Git { dir: &gone, token: None };
+
+        assert!(matches!(git.run(&["--version"]), Err(FetchError::Failed(_))));
+        assert!(matches!(FetchError::from(fs::read_dir(&gone).unwrap_err()), FetchError::Failed(_)));
     }
 }
