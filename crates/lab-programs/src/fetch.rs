@@ -143,8 +143,7 @@ fn read_body(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
 
     match copied {
         Ok(()) => Ok((reply.code, body)),
-        Err(BodyError::Read(error)) => Err(error),
-        Err(BodyError::Write(_)) => Err(io::Error::other("the response is too large")),
+        Err(BodyError::Read(error) | BodyError::Write(error)) => Err(error),
         Err(BodyError::Short(_) | BodyError::Damaged) => Err(io::ErrorKind::UnexpectedEof.into()),
     }
 }
