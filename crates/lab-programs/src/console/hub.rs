@@ -22,6 +22,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
+/// The delay after an event, so that a burst of events causes a single refresh.
+const DEBOUNCE: Duration = Duration::from_millis(50);
+/// The minimum pause after a failed poll, which leaves its lists stale.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The pause after each poll lasts this many times as long as the poll itself took.
 const ACTIVE_PAUSE_FACTOR: u32 = 4;
 const IDLE_PAUSE_FACTOR: u32 = 100;
@@ -147,8 +151,9 @@ impl Hub {
             let stale = self.take_stale(&mut polling);
             let polled = self.poll(&stale, &mut polling);
             let pause = *polled.as_ref().unwrap_or(&IDLE_INTERVAL);
+            let delay = if polled.is_ok() { DEBOUNCE } else { RETRY_DELAY };
             self.report_error(polled.err(), stale);
-            self.wait(pause);
+            self.wait(pause, delay);
         }
     }
 
@@ -189,8 +194,8 @@ impl Hub {
         }
     }
 
-    /// Waits for `pause` or until the engine reports an event. A burst of events causes a single refresh.
-    fn wait(&self, pause: Duration) {
+    /// Waits for `pause`, or for `delay` from the moment that something needs to be refetched.
+    fn wait(&self, pause: Duration, delay: Duration) {
         let end = Instant::now() + pause;
         let mut state = self.state();
         while state.stale.is_empty() {
@@ -201,7 +206,7 @@ impl Hub {
             state = self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
         }
         drop(state);
-        std::thread::sleep(Duration::from_millis(50));
+        std::thread::sleep(delay);
     }
 
     fn report_error(&self, api_error: Option<ApiError>, stale: BTreeSet<&'static str>) {
