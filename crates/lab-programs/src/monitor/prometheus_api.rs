@@ -79,15 +79,16 @@ fn parameter(request: &Request, name: &str) -> Option<String> {
 /// Parses a parameter given as Unix seconds or an RFC 3339 time, and returns Unix milliseconds.
 fn time(request: &Request, name: &'static str) -> Result<Option<i64>, BadRequest> {
     let Some(text) = parameter(request, name) else { return Ok(None) };
-    if let Ok(seconds) = text.parse::<f64>()
-        && seconds.is_finite()
-    {
-        return Ok(Some((seconds * 1000.0) as i64));
-    }
-    match text.parse::<jiff::Timestamp>() {
-        Ok(time) => Ok(Some(time.as_millisecond())),
-        Err(_) => Err(BadRequest::InvalidTime { name, text }),
-    }
+    parse_time(&text).map(Some).ok_or(BadRequest::InvalidTime { name, text })
+}
+
+/// Accepts only the years -9999 to 9999, so that the difference between two times can't overflow.
+fn parse_time(text: &str) -> Option<i64> {
+    let time = match text.parse::<f64>() {
+        Ok(seconds) if seconds.is_finite() => jiff::Timestamp::from_millisecond((seconds * 1000.0) as i64),
+        _ => text.parse::<jiff::Timestamp>(),
+    };
+    Some(time.ok()?.as_millisecond())
 }
 
 /// Parses the `step` parameter, given as seconds or as a duration, and returns a positive number of milliseconds.
@@ -150,7 +151,7 @@ fn range(monitor: &Monitor, request: &Request) -> Result<Json, BadRequest> {
         for (labels, value) in query.at(&store, at)?.into_vector() {
             series.entry(labels).or_default().push(point(at, value));
         }
-        at += step;
+        at = at.saturating_add(step);
     }
 
     let result: Vec<Json> =
@@ -186,4 +187,18 @@ fn alerts(monitor: &Monitor) -> Json {
         })
     });
     json!({ "alerts": all.collect::<Vec<_>>() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_outside_the_calendar_is_invalid() {
+        assert_eq!(parse_time("1.5"), Some(1500));
+        assert_eq!(parse_time("1970-01-01T00:00:02Z"), Some(2000));
+        for text in ["1e300", "-1e300", "NaN", "noon"] {
+            assert_eq!(parse_time(text), None, "{text}");
+        }
+    }
 }
