@@ -65,6 +65,9 @@ impl Executor<'_> {
             if unnoticed.is_empty() || matches!(result, Err(ApiError::Refused { status: 404, .. })) {
                 return;
             }
+            if result.is_err() {
+                std::thread::sleep(POLL_INTERVAL);
+            }
         }
     }
 }

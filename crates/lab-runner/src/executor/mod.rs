@@ -446,8 +446,10 @@ impl<'a> Executor<'a> {
         };
         let result = answer::retry_transient(once, |done| std::str::from_utf8(&done.output).unwrap_or_default());
 
-        // Every attempt but the last was retried.
-        outputs.pop();
+        // Every attempt but the last was retried. If the last one couldn't run, it left no output.
+        if result.is_ok() {
+            outputs.pop();
+        }
         for seen in outputs {
             let expected = "one attempt".to_owned();
             self.retries.push(CheckResult { status: Status::Pass, expected, seen, asked: line.to_owned() });
