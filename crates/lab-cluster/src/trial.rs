@@ -79,16 +79,18 @@ fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
     });
     call(cluster, "manager1", "POST", "/services/create", Some(&service))?;
 
-    let deadline = Instant::now() + TIMEOUT * speed::stretch();
+    let deadline = Instant::now() + timeout();
     loop {
         let tasks = call(cluster, "manager1", "GET", "/tasks", None)?;
         let status = &tasks[0]["Status"];
         match (status["State"].as_str().unwrap_or("new"), status["Err"].as_str()) {
             // A node that claims to enforce limits fails a task whose limit it can't set.
             ("running", _) => return Ok(call(cluster, "worker1", "GET", "/info", None)?["MemoryLimit"] == true),
-            (state @ ("failed" | "rejected"), why) => return Err(failed(state, why.unwrap_or_default().into())),
+            (state @ ("failed" | "rejected"), why) => {
+                return Err(failed("worker1", state, why.unwrap_or_default().into()));
+            }
             (state, why) if Instant::now() > deadline => {
-                return Err(failed(&format!("still {state}"), why.unwrap_or("timed out").into()));
+                return Err(failed("worker1", &format!("still {state}"), why.unwrap_or("timed out").into()));
             }
             _ => std::thread::sleep(POLL_INTERVAL),
         }
@@ -102,11 +104,17 @@ fn call(
     path: &str,
     body: Option<&Value>,
 ) -> Result<Value, EngineError> {
-    api::call(&cluster.socket(node)?, method, path, body, TIMEOUT).map_err(|error| failed(path, error.to_string()))
+    api::call(&cluster.socket(node)?, method, path, body, timeout())
+        .map_err(|error| failed(node, path, error.to_string()))
 }
 
-fn failed(what: &str, why: String) -> EngineError {
-    EngineError::Api { node: "manager1".into(), what: what.into(), why }
+/// Returns how long each part of the trial may take on this machine.
+fn timeout() -> Duration {
+    TIMEOUT * speed::stretch()
+}
+
+fn failed(node: &str, what: &str, why: String) -> EngineError {
+    EngineError::Api { node: node.into(), what: what.into(), why }
 }
 
 fn limits(is_limited: bool) -> Finding {
@@ -136,7 +144,7 @@ fn limits(is_limited: bool) -> Finding {
 
 /// Requests the published port from this machine. The request enters at the manager, so it crosses the routing mesh.
 fn published_port(cluster: &dyn Cluster) -> Finding {
-    let deadline = Instant::now() + TIMEOUT * speed::stretch();
+    let deadline = Instant::now() + timeout();
     loop {
         let why = match host_http::get(cluster, &format!("http://localhost:{PORT}/"), 1).as_deref() {
             Ok([lab::Reply::Ok { status: 200, .. }]) => {
