@@ -254,11 +254,11 @@ impl Reader {
                 self.put(Block::Text(vec![Run { text: plain(before), style: TextStyle::Plain }]));
             }
 
-            rest = after;
+            rest = if after.starts_with(char::is_whitespace) { after } else { skip_tag(after) };
             if after.starts_with("/details") {
                 self.folded = false;
             } else if after.starts_with("summary") {
-                let summary = between(after, "<summary>", "</summary>").or_else(|| between(after, ">", "</summary>"));
+                let summary = between(after, ">", "</summary>");
                 // The summary stays visible, and what follows it is folded.
                 self.folded = false;
                 self.put(Block::Fold(inline(summary.unwrap_or_default())));
@@ -270,6 +270,11 @@ impl Reader {
             }
         }
     }
+}
+
+/// Skips the rest of a tag whose `<` has been read.
+fn skip_tag(html: &str) -> &str {
+    html.split_once('>').map_or(html, |(_, rest)| rest)
 }
 
 fn describe_figure(html: &str) -> String {
@@ -385,5 +390,16 @@ mod tests {
                 .collect();
             assert_eq!(steps, (0..lab.steps.len()).collect::<Vec<_>>(), "{}", lab.id);
         }
+    }
+
+    #[test]
+    fn details_in_one_html_block_keep_their_own_captions_and_text() {
+        let items =
+            piece("<details><summary>A</summary><p>1</p></details>\n<details><summary>B</summary>2</details>\n");
+        let blocks: Vec<Block> = items.into_iter().map(|item| item.block).collect();
+        assert_eq!(
+            blocks,
+            [Block::Fold(inline("A")), Block::Text(inline("1")), Block::Fold(inline("B")), Block::Text(inline("2"))]
+        );
     }
 }
