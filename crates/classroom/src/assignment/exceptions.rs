@@ -71,13 +71,7 @@ impl Exceptions {
             for (file, _) in table.entries() {
                 let students = table.text(file, sink).unwrap_or_default();
                 let line = table.line_of(file, sink);
-                let name = crate::text::decode_name(file.as_bytes());
-
-                // Two keys can differ only in how they encode an accent.
-                let earlier = owners.insert(name, vec![(students.clone(), line)]);
-                if earlier.into_iter().flatten().any(|(others, _)| others != students) {
-                    sink.report(line, format!("`{}` is listed twice", cut(file)), "one entry for each file");
-                }
+                owners.insert(crate::text::decode_name(file.as_bytes()), vec![(students, line)]);
             }
         }
 
@@ -107,8 +101,7 @@ impl Assignment {
     /// Replaces the students that `assignment.toml` names with their ids, and adds its groups to the directory.
     ///
     /// # Errors
-    /// Fails if a name doesn't refer to exactly one student, or if a student has two different extensions. With an empty
-    /// roster, every name counts as an id.
+    /// Fails if a name doesn't refer to exactly one student. With an empty roster, every name counts as an id.
     pub fn enroll(&mut self, directory: &mut Directory) -> Result<(), Vec<Diagnostic>> {
         let mut errors = Vec::new();
         let exceptions = &mut self.exceptions;
@@ -128,13 +121,10 @@ impl Assignment {
             let mut named = (name, line);
             resolve(&mut named, directory, &mut errors);
 
-            if let Some((other, other_line)) = exceptions.extensions.get(&named.0)
-                && other.at != due.at
-            {
-                let found = format!("`{}` has a different extension on line {other_line}", cut(&named.0));
-                errors.push(Diagnostic::new(FILE, line, found, "one entry for each student under [extensions]"));
+            // A student who is listed under two names was granted both dates, so the later one counts.
+            if exceptions.extensions.get(&named.0).is_none_or(|(other, _)| other.at < due.at) {
+                exceptions.extensions.insert(named.0, (due, line));
             }
-            exceptions.extensions.insert(named.0, (due, line));
         }
 
         for (number, group) in exceptions.groups.iter_mut().enumerate() {

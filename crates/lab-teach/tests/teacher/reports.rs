@@ -29,18 +29,17 @@ fn a_total_replaces_the_late_penalty_and_an_exercises_points_do_not() {
 }
 
 #[test]
-fn two_extensions_for_one_student_must_agree() {
-    let enroll = |second: &str| {
+fn the_later_of_two_extensions_for_one_student_counts() {
+    for (by_name, by_id) in [("2026-12-24", "2026-12-22"), ("2026-12-22", "2026-12-24")] {
         let course = Course::new();
         std::fs::remove_file(course.path("roster.csv")).unwrap();
-        course.write("students.csv", "id,name\nann,Ann Oak\n");
-        course.configure(&format!("[extensions]\n\"Ann Oak\" = 2026-12-24\nann = {second}\n"));
-        course.class().add_roster(&course.path("students.csv"))
-    };
+        course.write("students.csv", "id,name\nann,Ann Oak\nben,Ben Elm\n");
+        course.configure(&format!("[extensions]\n\"Ann Oak\" = {by_name}\nann = {by_id}\nben = 2026-12-24\n"));
 
-    enroll("2026-12-24").unwrap();
-    let error = enroll("2026-12-22").unwrap_err().to_string();
-    assert!(error.contains("`ann` has a different extension on line 15"), "{error}");
+        let mut class = course.class();
+        class.add_roster(&course.path("students.csv")).unwrap();
+        assert_eq!(class.assignment.due_of("ann").unwrap().at, class.assignment.due_of("ben").unwrap().at);
+    }
 }
 
 #[test]
