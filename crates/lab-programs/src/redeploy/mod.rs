@@ -313,7 +313,7 @@ impl Redeploy {
         };
 
         // Once the tag has moved, that is remembered across polls until an update succeeds.
-        let last = self.last_digests.remove(&service.name);
+        let last = self.last_digests.get(&service.name);
         let mut moved = last.is_some_and(|last| last.moved || last.digest != now);
         let step = service.step(now, &tasks, self.back, moved);
 

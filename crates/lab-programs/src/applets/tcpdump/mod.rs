@@ -130,10 +130,10 @@ fn listen(interface: &str) -> io::Result<OwnedFd> {
         return Err(Errno::ENODEV.into());
     }
 
-    let all = (libc::ETH_P_ALL as u16).to_be();
+    // The protocol is set together with the interface. Until then, the socket would receive from all interfaces.
     // SAFETY: `socket` takes no pointers, and the new descriptor has no other owner.
     let socket = unsafe {
-        let file = libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, i32::from(all));
+        let file = libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0);
         OwnedFd::from_raw_fd(Errno::result(file)?)
     };
 
@@ -141,7 +141,7 @@ fn listen(interface: &str) -> io::Result<OwnedFd> {
     unsafe {
         let mut address: libc::sockaddr_ll = std::mem::zeroed();
         address.sll_family = libc::AF_PACKET as u16;
-        address.sll_protocol = all;
+        address.sll_protocol = (libc::ETH_P_ALL as u16).to_be();
         address.sll_ifindex = index.cast_signed();
         Errno::result(libc::bind(socket.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32))?;
     }
