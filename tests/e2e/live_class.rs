@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use classroom::room::message::{ClientMessage, Mark, State, StepStatus};
 use lab_learner::class::client;
@@ -149,41 +149,18 @@ fn teacher_sees_progress_and_raised_hands() {
 }
 
 fn attend_class(learner: &Learner) {
-    let teacher = learner.user.folder("teacher");
-    let class = Class::open(learner, &teacher, &["--listen", "127.0.0.1:0"]);
+    let teacher_home = learner.user.folder("teacher");
+    let class = Class::open(learner, &teacher_home, &["--listen", "127.0.0.1:0"]);
     let join = class.join.clone();
 
-    let printed = learner.says(&format!("start --class {join}"), 2);
-    assert!(printed.contains("with `--name NAME`") && printed.contains("none of your commands"), "{printed}");
-    assert_eq!(class.sees()["students"], serde_json::json!([]), "nothing is sent before there is a name");
-    let printed = learner.says(&format!("start --class {join} --name Ada"), 0);
-    assert!(
-        printed.contains("none of your commands") && printed.contains("Ada, you are in the class `A lab`."),
-        "{printed}"
-    );
-    class.awaits("Ada is at the first step", |ada| ada["name"] == "Ada" && ada["at"] == "file");
-
-    learner.says("check", 1);
-    class.awaits("she tried", |ada| ada["steps"]["file"]["tries"] == 1);
-    learner.sh("manager1", "touch /root/here");
-    learner.says("check", 0);
-    class.awaits("she has solved it", |ada| ada["steps"]["file"]["is"] == "solved" && ada["at"] == "more");
-
-    // `swarmlab hand` (raising a hand for help) also works inside a node, where students spend most of their time.
-    assert!(learner.sh("manager1", "swarmlab hand").contains("your teacher can see it"));
-    class.awaits("her hand is up", |ada| ada["hand"] == true && ada["needs_help"] == true);
-    assert!(class.get("").contains("hand up for a moment"));
-    class.ask("POST {}/helped/1");
-    class.awaits("the teacher was there", |ada| ada["hand"] == false);
-    learner.says("hand", 0);
-    class.awaits("she calls again", |ada| ada["hand"] == true);
-    learner.says("hand down", 0);
-    class.awaits("she has taken it back", |ada| ada["hand"] == false);
+    joining_needs_a_name(learner, &class, &join);
+    attempts_and_solutions_are_shown(learner, &class);
+    hands_are_raised_and_lowered(learner, &class);
 
     // The teacher stops the class server and later starts it again.
     class.close();
     assert!(learner.says("hand", 0).contains("your teacher can't see that yet"));
-    let class = Class::open(learner, &teacher, &[]);
+    let class = Class::open(learner, &teacher_home, &[]);
     assert_eq!(class.join, join);
     class.awaits("the latest state is sent automatically", |ada| ada["hand"] == true && ada["presence"] == "here");
 
@@ -195,6 +172,40 @@ fn attend_class(learner: &Learner) {
     learner.leaves_nothing();
 }
 
+fn joining_needs_a_name(learner: &Learner, class: &Class, join: &str) {
+    let printed = learner.says(&format!("start --class {join}"), 2);
+    assert!(printed.contains("with `--name NAME`") && printed.contains("none of your commands"), "{printed}");
+    assert_eq!(class.sees()["students"], serde_json::json!([]), "nothing is sent before there is a name");
+    let printed = learner.says(&format!("start --class {join} --name Ada"), 0);
+    assert!(
+        printed.contains("none of your commands") && printed.contains("Ada, you are in the class `A lab`."),
+        "{printed}"
+    );
+    class.awaits("Ada is at the first step", |ada| ada["name"] == "Ada" && ada["at"] == "file");
+}
+
+fn attempts_and_solutions_are_shown(learner: &Learner, class: &Class) {
+    learner.says("check", 1);
+    class.awaits("she tried", |ada| ada["steps"]["file"]["tries"] == 1);
+    learner.sh("manager1", "touch /root/here");
+    learner.says("check", 0);
+    class.awaits("she has solved it", |ada| ada["steps"]["file"]["is"] == "solved" && ada["at"] == "more");
+}
+
+fn hands_are_raised_and_lowered(learner: &Learner, class: &Class) {
+    // `swarmlab hand` (raising a hand for help) also works inside a node, where students spend most of their time.
+    assert!(learner.sh("manager1", "swarmlab hand").contains("your teacher can see it"));
+    class.awaits("her hand is up", |ada| ada["hand"] == true && ada["needs_help"] == true);
+    assert!(class.get("").contains("hand up for a moment"));
+    class.ask("POST {}/helped/1");
+    class.awaits("the teacher was there", |ada| ada["hand"] == false);
+
+    learner.says("hand", 0);
+    class.awaits("she calls again", |ada| ada["hand"] == true);
+    learner.says("hand down", 0);
+    class.awaits("she has taken it back", |ada| ada["hand"] == false);
+}
+
 #[test]
 fn joining_requires_the_right_certificate_and_secret() {
     let learner = Learner::all(CHAPTER, LAB).next().unwrap();
@@ -202,13 +213,16 @@ fn joining_requires_the_right_certificate_and_secret() {
     let class = Class::open(&learner, &home, &["--listen", "127.0.0.1:0"]);
     let impostor = Class::open(&learner, &other, &["--listen", "127.0.0.1:0"]);
     let (address, code) = class.join.split_once('/').unwrap();
-    let (_, impostor_code) = impostor.join.split_once('/').unwrap();
+    let (impostor_address, impostor_code) = impostor.join.split_once('/').unwrap();
+    // A class code identifies the certificate in its first 14 characters, and the rest is the secret.
+    let fingerprint = &code[..14];
+    let wrong_secret = &impostor_code[14..];
 
     // Try the right certificate with another class's secret, and the right secret with another class's certificate.
     let refused = |class: String| learner.says(&format!("start --class {class} --name Ada"), 2);
-    let printed = refused(format!("{address}/{}{}", &code[..14], &impostor_code[14..]));
+    let printed = refused(format!("{address}/{fingerprint}{wrong_secret}"));
     assert!(printed.contains("the last part of the class code is wrong"), "{printed}");
-    let printed = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
+    let printed = refused(format!("{impostor_address}/{code}"));
     assert!(printed.contains("doesn't match this class code, so nothing was sent to it"), "{printed}");
     assert!(refused(address.to_owned()).contains("the class address is incomplete"));
 
@@ -239,46 +253,48 @@ fn one_machine_serves_two_hundred_concurrent_students() {
     let client = Arc::new(client::Client::new(&class.join.parse().unwrap()).unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
 
-    let began = Instant::now();
-    let slowest = runtime.block_on(async {
-        let mut all = JoinSet::new();
+    runtime.block_on(async {
+        let mut reports = JoinSet::new();
         for number in 0..STUDENTS {
-            let client = client.clone();
-            all.spawn(async move {
-                let began = Instant::now();
-                let solved = Mark { is: StepStatus::Solved, ..Mark::default() };
-                let message = ClientMessage::Here(State {
-                    student: format!("student-{number}"),
-                    name: format!("Ada {number}"),
-                    chapter: "chapter-7".into(),
-                    at: Some("more".into()),
-                    steps: [("file".to_owned(), solved)].into(),
-                    hand: u32::from(number % 10 == 0),
-                });
-                let message = serde_json::to_vec(&message).unwrap();
-                client.exchange(hyper::Method::POST, "/student", message).await.unwrap();
-                began.elapsed()
-            });
+            reports.spawn(report_progress(client.clone(), number));
         }
-        all.join_all().await.into_iter().max().unwrap()
+        reports.join_all().await;
     });
-    let all = began.elapsed();
 
-    let pages_began = Instant::now();
     let seen = class.sees();
-    assert_eq!((&seen["here"], &seen["steps"][0]["solved"]), (&STUDENTS.into(), &STUDENTS.into()));
+    assert_eq!(seen["here"], STUDENTS);
+    assert_eq!(seen["steps"][0]["solved"], STUDENTS);
     let html = class.get("");
-    assert!(html.contains("<b>20</b> with a hand up") && html.contains("Ada 199"));
+    assert!(html.contains("<b>20</b> with a hand up"), "every tenth student has a hand up");
+    assert!(html.contains("Ada 199"));
 
-    let status = std::fs::read_to_string(format!("/proc/{}/status", class.process.id())).unwrap();
-    let peak_memory = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")).unwrap();
-    let peak_memory = peak_memory.parse::<usize>().unwrap() / 1024;
-    println!(
-        "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {peak_memory} MB",
-        pages_began.elapsed()
-    );
+    let peak_memory = peak_memory_mib(&class.process);
+    assert!(peak_memory < 200, "{peak_memory} MiB");
+}
 
-    // Every student must get a response within the client's 5 s timeout. This leaves a wide margin in practice, because
-    // a debug build on a busy test machine is about ten times slower than a real class server.
-    assert!(slowest < Duration::from_secs(5) && peak_memory < 200, "the last after {slowest:?}, {peak_memory} MB");
+/// Reports that a student has solved the first exercise. The server must accept the report on the first try.
+async fn report_progress(client: Arc<client::Client>, number: usize) {
+    /// How long a student's lab waits before it treats the server as unreachable.
+    const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
+
+    let solved = Mark { is: StepStatus::Solved, ..Mark::default() };
+    let message = ClientMessage::Here(State {
+        student: format!("student-{number}"),
+        name: format!("Ada {number}"),
+        chapter: "chapter-7".into(),
+        at: Some("more".into()),
+        steps: [("file".to_owned(), solved)].into(),
+        hand: u32::from(number.is_multiple_of(10)),
+    });
+    let message = serde_json::to_vec(&message).unwrap();
+
+    let request = client.exchange(hyper::Method::POST, "/student", message);
+    let response = tokio::time::timeout(CLIENT_TIMEOUT, request).await;
+    assert!(matches!(response, Ok(Ok(_))), "student {number}: {response:?}");
+}
+
+fn peak_memory_mib(process: &Child) -> usize {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")).unwrap();
+    kib.parse::<usize>().unwrap() / 1024
 }
