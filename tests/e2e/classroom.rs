@@ -46,25 +46,29 @@ fn class(user: &User, ids: &[&str]) -> PathBuf {
         let Some(parcel) = forty::parcel(student, &assignment) else { continue };
         let to = home.join("submissions").join(&parcel.name);
         times.push_str(&format!("{},{}\n", parcel.name, parcel.submitted.unwrap()));
+        write_submission(&to, parcel.content);
+    }
 
-        match parcel.content {
-            Content::File(bytes) => write(&to, &bytes),
-            Content::Folder(entries) => {
-                for (path, entry) in entries {
-                    match entry {
-                        Entry::File(bytes) => write(&to.join(path), &bytes),
-                        _ => {
-                            fs::create_dir_all(&to).unwrap();
-                            symlink("../../secret.txt", to.join(path)).unwrap();
-                        }
+    write(&home.join("submissions/submitted.csv"), times.as_bytes());
+    home
+}
+
+fn write_submission(to: &Path, content: Content) {
+    match content {
+        Content::File(bytes) => write(to, &bytes),
+        Content::Folder(entries) => {
+            for (path, entry) in entries {
+                match entry {
+                    Entry::File(bytes) => write(&to.join(path), &bytes),
+                    // Any other entry stands for a link to the teacher's secret.
+                    _ => {
+                        fs::create_dir_all(to).unwrap();
+                        symlink("../../secret.txt", to.join(path)).unwrap();
                     }
                 }
             }
         }
     }
-
-    write(&home.join("submissions/submitted.csv"), times.as_bytes());
-    home
 }
 
 fn grade(user: &User, home: &Path, more: &[&str]) -> Value {
@@ -84,15 +88,15 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
         let statuses = exercises.iter().map(status_letters).collect::<Vec<_>>().join(" ");
 
         let graded = student.standing.as_deref() == Some("graded");
-        let fits: Vec<&str> = actual["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
+        let copied_from: Vec<&str> = actual["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
         let notes = actual["notes"].to_string();
-        let right = actual["standing"].as_str() == student.standing.as_deref()
+        let is_as_expected = actual["standing"].as_str() == student.standing.as_deref()
             && actual["points"].as_f64() == student.points
             && (!graded || Some(&statuses) == student.holds.as_ref())
-            && fits == student.fits.iter().map(String::as_str).collect::<Vec<_>>()
+            && copied_from == student.fits.iter().map(String::as_str).collect::<Vec<_>>()
             && student.says.as_ref().is_none_or(|says| notes.contains(says.as_str()));
 
-        if !right {
+        if !is_as_expected {
             wrong.push(format!("{student:#?}\ngot {statuses:?}, {} points: {actual:#}", actual["points"]));
         }
     }
@@ -142,14 +146,14 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     user.ok(&["class", "handout", class_dir, "--student", "s01", "--out", out.to_str().unwrap()]);
     let handout = out.join("s01");
 
-    let student = |args: &[&str]| {
+    let as_student = |args: &[&str]| {
         let mut command = user.command(args);
         command.current_dir(&handout).env("HOME", &home).env("NO_COLOR", "1");
         command.env_remove("XDG_STATE_HOME").env_remove("XDG_RUNTIME_DIR");
         command
     };
     let says = |args: &[&str], code: i32, part: &str| {
-        let done = CommandResult::of(student(args).output().unwrap());
+        let done = CommandResult::of(as_student(args).output().unwrap());
         assert!(done.code == Some(code) && format!("{}{}", done.out, done.err).contains(part), "{args:?}: {done:?}");
     };
 
@@ -160,12 +164,39 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     says(&["check", "4"], 1, "Exercise 4: Open the shop (shop)");
     says(&["status"], 0, "  4  Open the shop");
 
+    solve_shop_in_a_shell(as_student(&["shell", "manager1"]));
+
+    // On a busy machine, the swarm takes a while to converge.
+    let solved =
+        || CommandResult::of(as_student(&["check"]).output().unwrap()).out.contains("That was the last exercise");
+    assert!((0..10).any(|_| solved()), "it is solved");
+
+    says(&["submit"], 0, "3 exercises without an answer.");
+    says(&["start"], 0, "nothing in it was changed");
+    says(&["stop"], 0, "Shut down the cluster");
+
+    // The sheet keeps the variable, but not the failed `docker service logs`.
+    let sheet = fs::read_to_string(handout.join("sheet.md")).unwrap();
+    let values = forty::assignment(&book()).values("s01");
+    let shop = &values["shop"];
+    assert!(sheet.contains(&format!("manager1$ NAME={shop}\n")) && !sheet.contains("logs"), "{sheet}");
+
+    // Only the fourth exercise, the shop, earns points.
+    let packed = handout.join("forty-s01.zip");
+    let args = ["grade", packed.to_str().unwrap(), "--trusted", "--assignment", class_dir, "--format", "gradescope"];
+    let result: Value = serde_json::from_str(&user.ok(&args)).unwrap();
+    assert_eq!(result["score"], 4, "{result:#}");
+    assert_eq!(result["tests"][3]["status"], "passed", "{result:#}");
+}
+
+/// Types a command that fails, and then the answer for student `s01`, which uses a shell variable.
+fn solve_shop_in_a_shell(command: Command) {
     let values = forty::assignment(&book()).values("s01");
     let shop = &values["shop"];
     let port = &values["port"];
     let count = &values["count"];
 
-    let mut shell = Terminal::open(student(&["shell", "manager1"]), (40, 200));
+    let mut shell = Terminal::open(command, (40, 200));
     shell.until("manager1$");
     shell.types("docker service logs nothing\n");
     shell.until("manager1$");
@@ -177,22 +208,6 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     shell.until("manager1$");
     shell.types("exit\n");
     shell.finish();
-
-    // On a busy machine, the swarm takes a while to converge.
-    let solved = || CommandResult::of(student(&["check"]).output().unwrap()).out.contains("That was the last exercise");
-    assert!((0..10).any(|_| solved()), "it is solved");
-
-    says(&["submit"], 0, "3 exercises without an answer.");
-    says(&["start"], 0, "nothing in it was changed");
-    says(&["stop"], 0, "Shut down the cluster");
-
-    let sheet = fs::read_to_string(handout.join("sheet.md")).unwrap();
-    assert!(sheet.contains(&format!("manager1$ NAME={shop}\n")) && !sheet.contains("logs"), "{sheet}");
-
-    let packed = handout.join("forty-s01.zip");
-    let args = ["grade", packed.to_str().unwrap(), "--trusted", "--assignment", class_dir, "--format", "gradescope"];
-    let result: Value = serde_json::from_str(&user.ok(&args)).unwrap();
-    assert_eq!((&result["score"], &result["tests"][3]["status"]), (&4.into(), &"passed".into()), "{result:#}");
 }
 
 /// Runs a program, which must succeed, and returns its output.
@@ -253,10 +268,13 @@ fn the_generated_gradescope_autograder_grades_a_submission() {
     let mut archive = zip::ZipArchive::new(fs::File::open(out.join("autograder.zip")).unwrap()).unwrap();
     archive.extract(folder.join("unpacked")).unwrap();
     run(Command::new("sh").args(["-c", unpack]).current_dir(&folder));
+
     write(&folder.join("submission/sheet.md"), &fs::read(&sheet).unwrap());
     let metadata = r#"{"created_at": "2026-10-05T12:00:00.5-07:00", "users": [{"email": "s24"}]}"#;
     write(&folder.join("submission_metadata.json"), metadata.as_bytes());
     run(Command::new("./run_autograder").current_dir(&folder).env("SWARMLAB_STATE_DIR", user.state()));
+
+    // Each of the four exercises is a test, and this student's answers earn no points.
     let result: Value = serde_json::from_slice(&fs::read(folder.join("results/results.json")).unwrap()).unwrap();
     assert_eq!((&result["score"], result["tests"].as_array().map(Vec::len)), (&0.into(), Some(4)), "{result:#}");
 }

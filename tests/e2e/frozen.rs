@@ -20,10 +20,8 @@ const FIXTURES: &[(&str, &[u8])] = fixtures![
     "handout/sheet.md",
 ];
 
-const OLD_SHEETS: [&str; 2] = [
-    include_str!("../fixtures/release-0.1.0/handout/sheet.md"),
-    include_str!("../fixtures/release-0.2.0/handout/sheet.md"),
-];
+const SHEET_0_1_0: &str = include_str!("../fixtures/release-0.1.0/handout/sheet.md");
+const SHEET_0_2_0: &str = include_str!("../fixtures/release-0.2.0/handout/sheet.md");
 
 /// Returns a teacher's account with the assignment `hw`.
 fn teacher(exercises: &str) -> Account {
@@ -74,6 +72,7 @@ fn a_sheet_of_0_1_0_is_graded_against_what_it_asked() {
 
 #[test]
 fn every_chapter_of_an_earlier_release_can_be_handed_out_and_updated() {
+    // One exercise from each chapter, in the book's order.
     let exercises = [
         "scale-web",
         "join-fourth",
@@ -96,7 +95,8 @@ fn every_chapter_of_an_earlier_release_can_be_handed_out_and_updated() {
     let account = teacher(&tables.collect::<String>());
     account.expect("class update hw", 2, &["--release"]);
 
-    account.write("hw/handout/old/sheet.md", OLD_SHEETS[0]);
+    // An old handout shows which release the assignment came from.
+    account.write("hw/handout/old/sheet.md", SHEET_0_1_0);
     account.expect("class handout hw", 0, &["release 0.1.0"]);
     account.expect("class update hw --release 0.2.0", 0, &["e8: checks"]);
 }
@@ -104,8 +104,8 @@ fn every_chapter_of_an_earlier_release_can_be_handed_out_and_updated() {
 #[test]
 fn handouts_of_two_releases_need_a_decision() {
     let account = teacher("{ from = 'chapter-8/from-file', weights = [3] }");
-    account.write("hw/handout/ada/sheet.md", OLD_SHEETS[0]);
-    account.write("hw/handout/bob/sheet.md", OLD_SHEETS[1]);
+    account.write("hw/handout/ada/sheet.md", SHEET_0_1_0);
+    account.write("hw/handout/bob/sheet.md", SHEET_0_2_0);
     account.expect("class ci hw --for github", 2, &["0.2.0 or 0.1.0"]);
 
     account.expect("class update hw --release 0.1.0", 0, &[]);

@@ -16,6 +16,8 @@ use crate::support::{CommandResult, Terminal, User, users};
 
 const PROMPT: &str = "manager1$ ";
 const GREEN: &str = "docker node update --label-add tea=green manager1";
+const CTRL_C: &str = "\u{3}";
+const CTRL_D: &str = "\u{4}";
 const CHAPTER: &str = "# Tea\n\n```exercise {step=label}\nGive `manager1` the label `tea=green`.\n```\n";
 const LAB: &str = r#"format_version = 1
 title = "Tea"
@@ -50,6 +52,7 @@ impl Student {
     fn with(settings: &str, exercises: &[(&str, &str)]) -> Self {
         let user = users().pop().unwrap();
         let teacher = user.folder("teacher");
+
         let mut toml = format!("format_version = 1\nid = \"hw\"\ntitle = \"Homework\"\n{settings}\n");
         for (id, from) in exercises {
             toml.push_str(&format!("[[exercise]]\nid = \"{id}\"\nfrom = \"{from}\"\npoints = 1\n"));
@@ -60,6 +63,7 @@ impl Student {
                 fs::write(own.join("lab.toml"), LAB).unwrap();
             }
         }
+
         fs::write(teacher.join("assignment.toml"), toml).unwrap();
         fs::write(teacher.join("secret.txt"), "ab".repeat(32)).unwrap();
         user.ok(&["class", "handout", teacher.to_str().unwrap()]);
@@ -134,39 +138,38 @@ fn enter(shell: &mut Terminal, line: &str) {
     shell.until(PROMPT);
 }
 
+/// Runs a command that reads from the terminal, and types `input` and Ctrl-D.
+fn enter_with_input(shell: &mut Terminal, line: &str, input: &str) {
+    // The marker is computed, so that the echo of the typed line doesn't match it.
+    shell.types(&format!("echo $((6*7))ready; {line}\n"));
+    shell.until("42ready");
+    enter(shell, &format!("{input}{CTRL_D}"));
+}
+
 #[test]
 fn edited_files_shell_state_and_interruptions_are_replayed() {
     needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label")]);
 
-    // Start the lab with SIGINT ignored, as a background job in a script would be. Ctrl-C must still work in the lab.
-    let mut start = student.command(&["start"]);
-    let ignore = || {
-        // SAFETY: no handler is installed.
-        Ok(unsafe { signal(Signal::SIGINT, SigHandler::SigIgn) }.map(drop)?)
-    };
-    // SAFETY: `signal` is async-signal-safe.
-    assert!(unsafe { start.pre_exec(ignore) }.output().unwrap().status.success());
+    start_with_sigint_ignored(&student);
 
+    // The answer builds `green` from $A and $B, which hold two versions of one file.
     let mut shell = student.terminal();
     enter(&mut shell, "mkdir -p app/parts && cd app && FIRST=$(hostname)");
-    // `tee` stands in for an editor, because it writes typed input to a file and exists on every machine.
-    for (part, then) in [("gr", "A=$(cat parts/p)"), ("een", "B=$(cat parts/p)")] {
-        shell.types(&format!("echo $((6*7))ready; tee parts/p >/dev/null && {then}\n"));
-        shell.until("42ready");
-        enter(&mut shell, &format!("{part}\n\u{4}"));
-    }
-    student.sh("manager1", "cd /tmp; export A=other");
 
+    // `tee` stands in for an editor, because it writes typed input to a file and exists on every machine.
+    enter_with_input(&mut shell, "tee parts/p >/dev/null && A=$(cat parts/p)", "gr\n");
+    enter_with_input(&mut shell, "tee parts/p >/dev/null && B=$(cat parts/p)", "een\n");
+
+    // Neither another shell nor an interrupted command may change the directory or the variables.
+    student.sh("manager1", "cd /tmp; export A=other");
     shell.types("sh -c 'echo $((6*7))waits; exec sleep 600' && B=wrong\n");
     shell.until("42waits");
-    shell.types("\u{3}");
+    shell.types(CTRL_C);
     shell.until(PROMPT);
 
-    shell.types("echo $((6*7))ready; docker config create typed -\n");
-    shell.until("42ready");
-    enter(&mut shell, "by hand\n\u{4}");
-
+    // The last command sets the right label only if the replay reproduces everything before it.
+    enter_with_input(&mut shell, "docker config create typed -", "by hand\n");
     enter(
         &mut shell,
         "test -f parts/p && docker config inspect typed >/dev/null &&\ndocker node update --label-add tea=$A$B $FIRST",
@@ -178,17 +181,30 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
     student.gets_all_points();
 }
 
+fn start_with_sigint_ignored(student: &Student) {
+    // Start the lab with SIGINT ignored, as a background job in a script would be. Ctrl-C must still work in the lab.
+    let mut start = student.command(&["start"]);
+    let ignore = || {
+        // SAFETY: no handler is installed.
+        Ok(unsafe { signal(Signal::SIGINT, SigHandler::SigIgn) }.map(drop)?)
+    };
+    // SAFETY: `signal` is async-signal-safe.
+    assert!(unsafe { start.pre_exec(ignore) }.output().unwrap().status.success());
+}
+
 #[test]
 fn newer_work_is_handed_in_and_no_work_is_lost() {
     needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label"), ("more", "more/label")]);
     student.ok(&["start"]);
 
+    // The student corrects the first exercise after submitting it.
     student.sh("manager1", &GREEN.replace("green", "red"));
     assert!(student.submit(&[]).contains("Replay: not solved"));
     student.sh("manager1", GREEN);
     assert!(student.ok(&["check"]).contains("Solved"));
 
+    // In the second exercise, the student edits the sheet by hand and then continues in the lab.
     student.ok(&["start", "more"]);
     student.sh("manager1", "echo one > /tmp/a");
     student.submit(&["--no-replay"]);
@@ -198,6 +214,7 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
     student.ok(&["fault", "start", "manager1"]);
     student.sh("manager1", &format!("until {GREEN}; do sleep 0.2; done"));
 
+    // Returning to the first exercise starts a second attempt, which must not replace the solved one.
     student.ok(&["start", "tea"]);
     student.sh("manager1", "docker node update --label-add just=looking manager1");
 
@@ -207,7 +224,10 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
         "{printed}"
     );
 
-    let order = "manager1$ echo mine > /tmp/a\nlab$ swarmlab fault kill manager1\nlab$ swarmlab fault start manager1\nmanager1$ until";
+    let order = "manager1$ echo mine > /tmp/a\n\
+                 lab$ swarmlab fault kill manager1\n\
+                 lab$ swarmlab fault start manager1\n\
+                 manager1$ until";
     let sheet = student.sheet();
     let commands: Vec<&str> = sheet.lines().filter(|line| !line.starts_with("#: ")).collect();
     assert!(commands.join("\n").contains(order), "{}", student.sheet());
@@ -221,12 +241,16 @@ fn submit_explains_a_different_verdict_and_fresh_asks_before_it_discards_points(
     student.ok(&["start"]);
     student.sh("manager1", GREEN);
     student.ok(&["check"]);
+
+    // The student writes a failing command into the sheet.
     fs::write(student.folder.join("sheet.md"), student.sheet().replace(PROMPT, "manager1$ docker node update x"))
         .unwrap();
     let printed = student.submit(&[]);
     for part in ["Your lab counted this exercise as solved", "`docker node update x` failed in the replay", "--anew"] {
         assert!(printed.contains(part), "{printed}");
     }
+
+    // On a terminal, `--fresh` asks first. The solved attempt can be submitted even after starting over.
     let mut fresh = Terminal::open(student.command(&["start", "--fresh"]), (40, 200));
     fresh.until("You lose 1 point.");
     fresh.types("n\n");
@@ -250,24 +274,28 @@ fn copied_ids_name_the_same_objects_in_the_replay_and_a_claim_earns_nothing() {
     needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label")]);
     student.ok(&["start"]);
-    let run = |colour| student.sh("manager1", &format!("docker run -d -e TEA={colour} swarmlab/tools:1.0 sleep 600"));
-    let green = run("green");
-    run("red");
-    let node = student.sh("manager1", "docker node ls -q");
 
+    let run = |colour| student.sh("manager1", &format!("docker run -d -e TEA={colour} swarmlab/tools:1.0 sleep 600"));
+    let green_id = run("green");
+    run("red");
+    let node_id = student.sh("manager1", "docker node ls -q");
+
+    // The student pastes a container's ID into a command that is refused, and the node's ID into a file.
     let mut shell = student.terminal();
-    enter(&mut shell, &format!("docker rm {green:.12}"));
-    shell.types("echo $((6*7))ready; tee node >/dev/null\n");
-    shell.until("42ready");
-    enter(&mut shell, &(node + "\u{4}"));
+    enter(&mut shell, &format!("docker rm {green_id:.12}"));
+    enter_with_input(&mut shell, "tee node >/dev/null", &node_id);
+
+    // The replay must also translate a generated service name, and confirm the prompt of `prune`.
     enter(&mut shell, "docker network create unused");
     enter(&mut shell, "docker service create -d --replicas 0 swarmlab/web:1.0");
-    let unnamed = student.sh("manager1", "docker service ls --format '{{.Name}}'");
-    enter(&mut shell, &format!("docker service rm {} || rm node", unnamed.trim()));
+    let generated_name = student.sh("manager1", "docker service ls --format '{{.Name}}'");
+    enter(&mut shell, &format!("docker service rm {} || rm node", generated_name.trim()));
     shell.types("docker network prune\n");
     shell.until("[y/N]");
     enter(&mut shell, "y");
-    enter(&mut shell, &format!("TEA=$(docker exec -it {green:.6} sh -c 'ls -d / >/dev/null; printf $TEA')"));
+
+    // The label is set only if all of that worked and the ID's prefix names the green container.
+    enter(&mut shell, &format!("TEA=$(docker exec -it {green_id:.6} sh -c 'ls -d / >/dev/null; printf $TEA')"));
     enter(&mut shell, "docker network inspect unused || docker node update --label-add tea=$TEA $(cat node)");
     student.ok(&["check"]);
 
@@ -276,6 +304,11 @@ fn copied_ids_name_the_same_objects_in_the_replay_and_a_claim_earns_nothing() {
     student.submit(&[]);
     student.gets_all_points();
 
+    a_false_claim_earns_nothing(&student);
+}
+
+/// Breaks the answer in a sheet that still claims to be solved. The grader gives no points and asks the teacher.
+fn a_false_claim_earns_nothing(student: &Student) {
     let sheet = student.sheet().replace("$(cat node)", "nobody; false");
     fs::write(student.folder.join("sheet.md"), sheet).unwrap();
     student.submit(&["--no-replay"]);

@@ -9,6 +9,9 @@ const PAGE: &str = include_str!("../../book/src/first-lab.md");
 /// The pages to which it sends a reader who has no lab yet, or no browser.
 const LINKED: [&str; 2] = [include_str!("../../book/src/install.md"), include_str!("../../book/src/terminal.md")];
 
+/// The key that precedes each command of `swarmlab learn`.
+const CTRL_G: &str = "\x07";
+
 /// A front end with a shell on each machine.
 trait Shells {
     /// Switches to a machine's shell, and waits for its prompt.
@@ -44,7 +47,8 @@ impl Shells for Browser {
 
 impl Shells for Terminal {
     fn choose(&mut self, machine: &str) {
-        self.types(if machine == "lab" { "\x076" } else { "\x071" });
+        let tab = if machine == "lab" { 6 } else { 1 };
+        self.types(&format!("{CTRL_G}{tab}"));
         self.until_shown(&format!("\n{machine}$"));
     }
 
@@ -74,14 +78,9 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
     browser.until("document.querySelector('.wb-run')?.getBoundingClientRect().bottom < innerHeight");
 
     follow_page(&mut browser, &account);
+    open_the_published_port(&mut browser, &account, &book);
 
-    account.expect_on_manager("curl -m 1 -s manager1:8080 | grep -c slot", "1");
-    browser.until_text("a.pic-port", quoted(":8080 ↗"));
-    let site = browser.value("document.querySelector('a.pic-port').href");
-    browser.go(site.as_str().unwrap());
-    browser.until_text("body", "slot");
-    browser.go(&format!("{}first-lab.html", book.address));
-
+    // Leave the line `before: 0` in the `lab` shell, to recognize that shell on the next page.
     succeeds(&mut browser, "lab", "true", "before");
     browser.click_text(".wb-bar button", quoted("Start over"));
     browser.agree("Start the chapter over");
@@ -108,6 +107,15 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
     browser.until_text("dialog[open]", "“Why orchestration” is running");
 }
 
+fn open_the_published_port(browser: &mut Browser, account: &Account, book: &Book) {
+    account.expect_on_manager("curl -m 1 -s manager1:8080 | grep -c slot", "1");
+    browser.until_text("a.pic-port", quoted(":8080 ↗"));
+    let site = browser.value("document.querySelector('a.pic-port').href");
+    browser.go(site.as_str().unwrap());
+    browser.until_text("body", "slot");
+    browser.go(&format!("{}first-lab.html", book.address));
+}
+
 #[test]
 fn the_first_lab_leads_into_chapter_1_in_a_small_terminal() {
     needs!(Namespaces);
@@ -117,29 +125,32 @@ fn the_first_lab_leads_into_chapter_1_in_a_small_terminal() {
 
     follow_page(&mut window, &account);
 
-    window.types("\x07q");
+    // Quit, and start the chapter over.
+    window.types(&format!("{CTRL_G}q"));
     assert_eq!(window.finish(), Some(0));
     let mut window = open_window(&account, "swarmlab learn --fresh");
     window.sees("Continue? [y/N]");
     window.enter("y");
 
+    // Run the first demo, and go to the next step.
     window.sees("Step 1 of");
-    window.types("\x07\r\r");
+    window.types(&format!("{CTRL_G}\r\r"));
     window.sees("Done.");
-    window.types("\x07n");
+    window.types(&format!("{CTRL_G}n"));
     window.sees("Step 2 of");
 
     // A terminal sends the line breaks of pasted text as CR.
     window.enter("\x1b[200~tr '\\n' '|' <<END\rone: 1\r  two: 2\rEND\x1b[201~");
     window.sees("one: 1|  two: 2|");
 
-    window.types(&format!("\x07{}", "n".repeat(12)));
+    // Skip ahead to the first exercise, and ask for all its hints.
+    window.types(&format!("{CTRL_G}{}", "n".repeat(12)));
     window.sees("Exercise 1 of 4");
     for number in 1..=3 {
-        window.types("\x07h");
+        window.types(&format!("{CTRL_G}h"));
         window.sees(&format!("Hint {number} of 3"));
     }
-    window.types("\x07q");
+    window.types(&format!("{CTRL_G}q"));
     assert_eq!(window.finish(), Some(0));
 }
 
@@ -192,6 +203,7 @@ fn follow_page(shells: &mut impl Shells, account: &Account) {
         }
     }
 
+    // The page cut worker2's power, so all eight replicas must end up on other nodes.
     succeeds(shells, "manager1", "until docker node ls | grep -q Down; do sleep 0.5; done", "noticed");
     let tasks = quoted("docker service ps web -f desired-state=running");
     account.expect_on_manager(&format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'"), "8");

@@ -8,6 +8,11 @@ use std::process::{Command, Stdio};
 
 use crate::support::{CommandResult, Terminal, User, eventually, users};
 
+/// The key that precedes each command of `swarmlab learn`.
+const CTRL_G: &str = "\x07";
+const ENTER_ALTERNATE_SCREEN: &str = "\x1b[?1049h";
+const LEAVE_ALTERNATE_SCREEN: &str = "\x1b[?1049l";
+
 const CHAPTER: &str = "# Labels
 
 A node can carry a label.
@@ -97,7 +102,7 @@ impl Learner {
         command
     }
 
-    fn ends(&self) {
+    fn discard_lab(&self) {
         let done = CommandResult::of(self.command(&["stop", "--discard"]).output().unwrap());
         assert_eq!(done.code, Some(0), "as {}: {done:?}", self.user.name());
         eventually(&format!("as {}: nothing is left", self.user.name()), || match self.user.traces() {
@@ -112,31 +117,19 @@ fn a_learner_works_through_a_chapter_in_one_window() {
     needs!(Namespaces);
     for learner in Learner::all() {
         let mut window = Terminal::open(learner.command(&["learn", "7"]), (40, 150));
-        window.until("\x1b[?1049h");
+        window.until(ENTER_ALTERNATE_SCREEN);
         window.until_shown("A node can carry a label.");
         window.until_shown("manager1$");
-        // A step whose check always passes is marked as done once its command has run. The workbook types the command
-        // into the shell, and the learner presses Enter to run it.
-        window.until_shown("○ Two machines are there.");
-        window.types("\x07\r\r");
-        window.until_shown("✓ Two machines are there.");
-        window.until_shown("✓ Done.");
-        window.types("\x07n");
-        window.until_shown("Step 2 of 3");
-        window.types("\x07\r\r");
-        window.until_shown("✓ Done.");
-        window.types("\x07n");
-        window.until_shown("Exercise 1 of 1");
-        // Typing a command moves the focus to the shell.
-        window.types("docker node update --label-add disk=slow manager1\r");
-        window.until_shown("✓ Well done!");
+        finish_all_three_steps(&mut window);
+
         // The shell on the learner's own machine has this binary in its PATH.
-        window.types("\x073");
+        window.types(&format!("{CTRL_G}3"));
         window.until_shown("lab$");
         window.types("swarmlab status | head -n 2\r");
         window.until_shown("3 of 3 steps finished");
-        window.types("\x07q");
-        window.until("\x1b[?1049l");
+
+        window.types(&format!("{CTRL_G}q"));
+        window.until(LEAVE_ALTERNATE_SCREEN);
         window.until("chapter-7 is still running.");
         assert!(window.echoes(), "the terminal is restored");
         assert_eq!(window.finish(), Some(0));
@@ -145,11 +138,31 @@ fn a_learner_works_through_a_chapter_in_one_window() {
         let mut window = Terminal::open(learner.command(&["learn"]), (24, 80));
         window.until_shown("manager1$");
         window.signal(nix::libc::SIGHUP);
-        window.until("\x1b[?1049l");
+        window.until(LEAVE_ALTERNATE_SCREEN);
         assert!(window.echoes(), "the terminal is restored");
         window.finish();
-        learner.ends();
+        learner.discard_lab();
     }
+}
+
+fn finish_all_three_steps(window: &mut Terminal) {
+    // A step whose check always passes is marked as done once its command has run. The workbook types the command
+    // into the shell, and the learner presses Enter to run it.
+    window.until_shown("○ Two machines are there.");
+    window.types(&format!("{CTRL_G}\r\r"));
+    window.until_shown("✓ Two machines are there.");
+    window.until_shown("✓ Done.");
+
+    window.types(&format!("{CTRL_G}n"));
+    window.until_shown("Step 2 of 3");
+    window.types(&format!("{CTRL_G}\r\r"));
+    window.until_shown("✓ Done.");
+
+    window.types(&format!("{CTRL_G}n"));
+    window.until_shown("Exercise 1 of 1");
+    // Typing a command moves the focus to the shell.
+    window.types("docker node update --label-add disk=slow manager1\r");
+    window.until_shown("✓ Well done!");
 }
 
 #[test]
@@ -167,7 +180,7 @@ fn learn_prints_plain_text_without_a_terminal() {
         {
             assert!(done.out.contains(part), "as {}: no {part:?} in {done:?}", learner.user.name());
         }
-        learner.ends();
+        learner.discard_lab();
     }
 }
 
@@ -184,7 +197,7 @@ fn plain_text_hides_a_prediction_until_it_is_revealed() {
     };
     let hidden = read("check\nquit\n");
     let revealed = read("reveal\nquit\n");
-    learner.ends();
+    learner.discard_lab();
 
     assert!(hidden.contains("manager1$ docker node ls"), "{hidden}");
     for answer in ["The machines", "(look)", "\n  worker1\n", "Two machines are there."] {

@@ -188,88 +188,118 @@ fn contains(text: &str, parts: &[&str]) {
 fn learner_works_through_a_lab_and_resumes_it() {
     needs!(Namespaces);
     for learner in learners() {
-        contains(&learner.says("status", 2), &["swarmlab start CHAPTER"]);
-        let printed = learner.says("start 7", 0);
-        contains(
-            &printed,
-            &["chapter-7: A lab", "manager1, worker1", "Step 1: Look at the nodes (look)", "docker node ls"],
-        );
-        contains(&learner.says("start 7", 0), &["still running; nothing in it was changed"]);
-        let status = learner.says("status", 0);
-        contains(&status, &["0 of 6 steps finished, 0 of 4 points", "manager1, worker1"]);
-        contains(
-            &status,
-            &[">           1  Look at the nodes", "            2  Two of a kind       exercise, 1 point"],
-        );
-        let printed = learner.says("check", 0);
-        contains(&printed, &["pass  Both nodes are ready.\n", "Exercise 2: Two of a kind (scale)", "two replicas"]);
-        assert_eq!(learner.state("look"), "done");
+        start_and_pass_the_first_demo(&learner);
+        fail_a_check_and_ask_for_hints(&learner);
+        solve_reset_and_skip_an_exercise(&learner);
+        publish_a_port(&learner);
+        pause_and_resume_a_node(&learner);
+        stop_and_resume(&learner);
+        discard_replay_and_start_over(&learner);
 
-        contains(
-            &learner.says("check", 1),
-            &["not yet: Two tasks of `web` run.", "Not yet. Run `swarmlab hint 2` for help"],
-        );
-        let first = learner.says("hint", 0);
-        contains(
-            &first,
-            &[
-                "wanted  2 running tasks\n  now     service web not found",
-                "docker service ps web",
-                "Hint 1 of 3: `docker service create` makes one.",
-                "Run `swarmlab hint` again for the next hint.",
-            ],
-        );
-        assert!(!first.contains("Hint 2"), "{first}");
-        contains(&learner.says("hint scale", 0), &["Hint 1 of 3", "Hint 2 of 3"]);
-
-        // A solution that differs from the author's also passes, even if it's checked while the swarm is converging.
-        learner.docker("network create -d overlay inside");
-        learner.docker("service create -q --name web --network inside swarmlab/web:1.0");
-        learner.docker("service scale -d web=2");
-        let printed = learner.says("check 2", 0);
-        contains(&printed, &["pass  `tasks.web` means both of them.\n", "A task reaches `web` by its name."]);
-        assert_eq!(learner.state("scale"), "done");
-        contains(&learner.says("reset", 0), &["You can try this step again: Exercise 2: Two of a kind (scale)."]);
-        assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
-        contains(&learner.says("solve", 0), &["docker service create", "Exercise 3: Out into the world (publish)"]);
-        assert_eq!(learner.state("scale"), "skipped");
-
-        contains(&learner.says("solve publish", 0), &["Your own browser sees it.", "A node has one name."]);
-        let status = learner.says("status", 0);
-        let port_line = format!("web  http://localhost:{port}  (published port {port})", port = learner.port);
-        contains(&status, &[&port_line, "  skipped   3  Out into the world", ">           4  Reach it"]);
-        contains(&learner.says("solve", 0), &["Exercise 5: Nothing is left (tidy)"]);
-        contains(&learner.says("fault pause worker1", 0), &["worker1: frozen"]);
-        contains(&learner.says("status", 0), &["fault: worker1: frozen; start it with `swarmlab fault start worker1`"]);
-        contains(&learner.says("fault start worker1", 0), &["worker1: running"]);
-        contains(&learner.says("fault kill worker9", 2), &["no node `worker9`", "did you mean `worker1`"]);
-
-        // The learner's files, containers and services survive a stop and start.
-        learner.sh("worker1", "echo mine > /root/note; docker run -d --name alone swarmlab/web:1.0");
-        contains(&learner.says("stop", 0), &["Shut down the cluster", "resume where you left off"]);
-        contains(&learner.says("status", 2), &["no lab is open"]);
-        // Without an argument, `start` resumes the most recent chapter.
-        contains(
-            &learner.says("start", 0),
-            &["Resumed chapter-7 where you left off", &port_line, "Nothing is left (tidy)"],
-        );
-        let found = learner.sh("worker1", "cat /root/note; docker ps --filter name=alone --format '{{.Names}}'");
-        assert_eq!(
-            (found.as_str(), learner.docker("service ls --format {{.Name}}").as_str()),
-            ("mine\nalone\n", "web")
-        );
-
-        // If the nodes' disks were discarded, `start` replays the steps that the learner had finished.
-        contains(&learner.says("stop --discard", 0), &["your progress is kept"]);
-        learner.leaves_nothing();
-        let again = learner.says("start sample", 0);
-        contains(&again, &["Replaying earlier work: 4 steps.", "Reach it", "Nothing is left (tidy)", &port_line]);
-        assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
-        contains(&learner.says("start 7 --fresh", 0), &["Look at the nodes (look)"]);
-        assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
         learner.says("stop --discard", 0);
         learner.leaves_nothing();
     }
+}
+
+fn start_and_pass_the_first_demo(learner: &Learner) {
+    contains(&learner.says("status", 2), &["swarmlab start CHAPTER"]);
+    let printed = learner.says("start 7", 0);
+    contains(
+        &printed,
+        &["chapter-7: A lab", "manager1, worker1", "Step 1: Look at the nodes (look)", "docker node ls"],
+    );
+    contains(&learner.says("start 7", 0), &["still running; nothing in it was changed"]);
+
+    let status = learner.says("status", 0);
+    contains(&status, &["0 of 6 steps finished, 0 of 4 points", "manager1, worker1"]);
+    contains(&status, &[">           1  Look at the nodes", "            2  Two of a kind       exercise, 1 point"]);
+
+    let printed = learner.says("check", 0);
+    contains(&printed, &["pass  Both nodes are ready.\n", "Exercise 2: Two of a kind (scale)", "two replicas"]);
+    assert_eq!(learner.state("look"), "done");
+}
+
+fn fail_a_check_and_ask_for_hints(learner: &Learner) {
+    contains(
+        &learner.says("check", 1),
+        &["not yet: Two tasks of `web` run.", "Not yet. Run `swarmlab hint 2` for help"],
+    );
+
+    let first = learner.says("hint", 0);
+    contains(
+        &first,
+        &[
+            "wanted  2 running tasks\n  now     service web not found",
+            "docker service ps web",
+            "Hint 1 of 3: `docker service create` makes one.",
+            "Run `swarmlab hint` again for the next hint.",
+        ],
+    );
+    assert!(!first.contains("Hint 2"), "{first}");
+    contains(&learner.says("hint scale", 0), &["Hint 1 of 3", "Hint 2 of 3"]);
+}
+
+fn solve_reset_and_skip_an_exercise(learner: &Learner) {
+    // A solution that differs from the author's also passes, even if it's checked while the swarm is converging.
+    learner.docker("network create -d overlay inside");
+    learner.docker("service create -q --name web --network inside swarmlab/web:1.0");
+    learner.docker("service scale -d web=2");
+    let printed = learner.says("check 2", 0);
+    contains(&printed, &["pass  `tasks.web` means both of them.\n", "A task reaches `web` by its name."]);
+    assert_eq!(learner.state("scale"), "done");
+
+    // After a reset, `solve` does the work, so the step counts as skipped.
+    contains(&learner.says("reset", 0), &["You can try this step again: Exercise 2: Two of a kind (scale)."]);
+    assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
+    contains(&learner.says("solve", 0), &["docker service create", "Exercise 3: Out into the world (publish)"]);
+    assert_eq!(learner.state("scale"), "skipped");
+}
+
+fn publish_a_port(learner: &Learner) {
+    contains(&learner.says("solve publish", 0), &["Your own browser sees it.", "A node has one name."]);
+    let status = learner.says("status", 0);
+    contains(&status, &[&port_line(learner), "  skipped   3  Out into the world", ">           4  Reach it"]);
+    contains(&learner.says("solve", 0), &["Exercise 5: Nothing is left (tidy)"]);
+}
+
+fn pause_and_resume_a_node(learner: &Learner) {
+    contains(&learner.says("fault pause worker1", 0), &["worker1: frozen"]);
+    contains(&learner.says("status", 0), &["fault: worker1: frozen; start it with `swarmlab fault start worker1`"]);
+    contains(&learner.says("fault start worker1", 0), &["worker1: running"]);
+    contains(&learner.says("fault kill worker9", 2), &["no node `worker9`", "did you mean `worker1`"]);
+}
+
+fn stop_and_resume(learner: &Learner) {
+    // The learner's files, containers and services survive a stop and start.
+    learner.sh("worker1", "echo mine > /root/note; docker run -d --name alone swarmlab/web:1.0");
+    contains(&learner.says("stop", 0), &["Shut down the cluster", "resume where you left off"]);
+    contains(&learner.says("status", 2), &["no lab is open"]);
+
+    // Without an argument, `start` resumes the most recent chapter.
+    contains(
+        &learner.says("start", 0),
+        &["Resumed chapter-7 where you left off", &port_line(learner), "Nothing is left (tidy)"],
+    );
+    let found = learner.sh("worker1", "cat /root/note; docker ps --filter name=alone --format '{{.Names}}'");
+    assert_eq!(found, "mine\nalone\n");
+    assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
+}
+
+fn discard_replay_and_start_over(learner: &Learner) {
+    // If the nodes' disks were discarded, `start` replays the steps that the learner had finished.
+    contains(&learner.says("stop --discard", 0), &["your progress is kept"]);
+    learner.leaves_nothing();
+    let again = learner.says("start sample", 0);
+    contains(&again, &["Replaying earlier work: 4 steps.", "Reach it", "Nothing is left (tidy)", &port_line(learner)]);
+    assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
+
+    contains(&learner.says("start 7 --fresh", 0), &["Look at the nodes (look)"]);
+    assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
+}
+
+/// Returns the line with which `start` and `status` list the published port of `web`.
+fn port_line(learner: &Learner) -> String {
+    format!("web  http://localhost:{port}  (published port {port})", port = learner.port)
 }
 
 #[test]
@@ -277,6 +307,7 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
     needs!(Namespaces);
     for learner in learners() {
         learner.says("start 7", 0);
+
         // This exercise's condition is already true in a fresh lab, without any work by the learner, so it must not
         // count as solved.
         let printed = learner.says("check tidy", 1);
@@ -291,9 +322,13 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         assert_eq!(learner.state("tidy"), "open");
         contains(&learner.says("hint", 0), &["Exercise 5: Nothing is left (tidy)"]);
         assert_eq!(learner.state("look"), "open", "naming a step doesn't mark earlier ones as done");
+
+        // `solve` first replays the steps that the exercise needs.
         let printed = learner.says("solve 5", 0);
         contains(&printed, &["isn't set up. It needs this starting state:", "Replaying earlier work: 2 steps."]);
         assert_eq!((learner.state("scale"), learner.state("tidy")), ("skipped".to_owned(), "skipped".to_owned()));
+
+        // After a reset, `web` exists, so removing it counts as the learner's work.
         contains(
             &learner.says("reset 5", 0),
             &["You can try this step again: Exercise 5: Nothing is left (tidy).", "Remove `web`."],
@@ -340,28 +375,34 @@ fn own_work_is_not_discarded_without_confirmation() {
         learner.says("start 7 --at publish", 0);
         // The lab contains none of the learner's own work, so starting over needs no confirmation.
         learner.says("start 7 --at publish", 0);
+
         learner.docker("config create mine /etc/hostname");
         learner.sh("worker1", "echo mine > /root/note");
         for line in ["start 7 --at publish", "reset look"] {
             let printed = learner.says(line, 2);
             contains(&printed, &["You would lose", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
+
         // The first `solve` works on the lab as it is. The second has to rebuild the lab, which would discard the
         // learner's objects, so it requires confirmation.
         learner.says("solve tidy", 0);
         let printed = learner.says("solve tidy", 2);
         contains(&printed, &["isn't set up. It needs this starting state:", "the config mine", "`--yes`"]);
+
+        // A stopped lab is protected too.
         learner.says("stop", 0);
         contains(&learner.says("start 7 --at publish", 2), &["the config mine", "`--yes`"]);
         learner.says("start 7", 0);
         assert_eq!(learner.docker("config ls --format {{.Name}}"), "mine");
 
+        // On a terminal, `reset` asks, and the default answer is no.
         let mut reset = Terminal::open(learner.command(&["reset", "look"]), (30, 120));
         reset.until("the config mine");
         reset.until("[y/N] ");
         reset.types("\r");
         reset.until("cancelled; the lab wasn't changed");
         assert_eq!(reset.finish(), Some(2));
+
         learner.says("reset look --yes", 0);
         assert_eq!(learner.docker("config ls -q"), "");
         learner.says("stop --discard", 0);
@@ -465,70 +506,89 @@ fn node_shell_offers_lab_commands_but_no_host_commands() {
     needs!(Namespaces);
     for learner in learners() {
         learner.says("start 7", 0);
-        let inside = |line: &str, code: i32| learner.says(&format!("shell worker1 -- swarmlab {line}"), code);
-        contains(&inside("status", 0), &["chapter-7: A lab", "0 of 6 steps finished"]);
-        contains(&inside("check 1", 0), &["pass  Both nodes are ready.", "Two of a kind (scale)"]);
-        contains(&inside("hint", 0), &["Two tasks of `web` run."]);
-        contains(
-            &inside("stop", 2),
-            &["this is worker1, a node of the lab", "Run `swarmlab stop` on your own machine"],
-        );
-        contains(&inside("start 3", 2), &["Run `swarmlab start 3` on your own machine"]);
-        let done =
-            CommandResult::of(learner.command(&["shell", "worker1", "--", "sh", "-c", "exit 7"]).output().unwrap());
-        assert_eq!(done.code, Some(7));
-
-        let mut shell = learner.command(&["shell", "worker1"]);
-        let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        shell.stdin.take().unwrap().write_all(b"hostname; exit 7\n").unwrap();
-        let done = CommandResult::of(shell.wait_with_output().unwrap());
-        assert_eq!((done.code, done.out.as_str()), (Some(7), "worker1\n"));
-
-        let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
-        shell.until("manager1$ ");
-        // The arrow keys edit the line, and Tab completes `docker` commands.
-        shell.types("docker node ls --format '{{.Host}}'\x1b[D\x1b[D\x1b[Dname\r");
-        shell.until("manager1\r\nworker1\r\n");
-        shell.types("docker node insp\tself --format '{{.Spec.Role}}'\r");
-        shell.until("manager\r");
-        shell.types("stty size; exit 5\r");
-        shell.until("30 120\r");
-        assert_eq!(shell.finish(), Some(5));
-        let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
-        shell.until("manager1$ ");
-        // The previous shell's history is available.
-        shell.types("\x1b[A\x1b[A\r");
-        shell.until("manager\r");
-        shell.types("exit\r");
-        shell.finish();
+        only_lab_commands_work_on_a_node(&learner);
+        shell_works_without_a_terminal(&learner);
+        shell_has_editing_completion_and_history(&learner);
         learner.says("stop --discard", 0);
     }
+}
+
+fn only_lab_commands_work_on_a_node(learner: &Learner) {
+    let inside = |line: &str, code: i32| learner.says(&format!("shell worker1 -- swarmlab {line}"), code);
+    contains(&inside("status", 0), &["chapter-7: A lab", "0 of 6 steps finished"]);
+    contains(&inside("check 1", 0), &["pass  Both nodes are ready.", "Two of a kind (scale)"]);
+    contains(&inside("hint", 0), &["Two tasks of `web` run."]);
+    contains(&inside("stop", 2), &["this is worker1, a node of the lab", "Run `swarmlab stop` on your own machine"]);
+    contains(&inside("start 3", 2), &["Run `swarmlab start 3` on your own machine"]);
+}
+
+fn shell_works_without_a_terminal(learner: &Learner) {
+    // `shell` passes on the exit code of a command, and of a script on its standard input.
+    let done = CommandResult::of(learner.command(&["shell", "worker1", "--", "sh", "-c", "exit 7"]).output().unwrap());
+    assert_eq!(done.code, Some(7));
+
+    let mut shell = learner.command(&["shell", "worker1"]);
+    let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    shell.stdin.take().unwrap().write_all(b"hostname; exit 7\n").unwrap();
+    let done = CommandResult::of(shell.wait_with_output().unwrap());
+    assert_eq!((done.code, done.out.as_str()), (Some(7), "worker1\n"));
+}
+
+fn shell_has_editing_completion_and_history(learner: &Learner) {
+    let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
+    shell.until("manager1$ ");
+    // The arrow keys edit the line, and Tab completes `docker` commands.
+    shell.types("docker node ls --format '{{.Host}}'\x1b[D\x1b[D\x1b[Dname\r");
+    shell.until("manager1\r\nworker1\r\n");
+    shell.types("docker node insp\tself --format '{{.Spec.Role}}'\r");
+    shell.until("manager\r");
+    shell.types("stty size; exit 5\r");
+    shell.until("30 120\r");
+    assert_eq!(shell.finish(), Some(5));
+
+    let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
+    shell.until("manager1$ ");
+    // The previous shell's history is available.
+    shell.types("\x1b[A\x1b[A\r");
+    shell.until("manager\r");
+    shell.types("exit\r");
+    shell.finish();
 }
 
 #[test]
 fn interrupted_and_concurrent_starts_are_safe() {
     needs!(Namespaces);
     let learner = learners().last().unwrap();
+    an_interrupted_start_can_be_repeated(&learner);
+    only_one_of_two_concurrent_starts_succeeds(&learner);
+    learner.leaves_nothing();
+}
+
+fn an_interrupted_start_can_be_repeated(learner: &Learner) {
     learner.says("start 7", 0);
     learner.says("solve 3", 0);
     learner.says("stop --discard", 0);
+
     let mut start = learner.command(&["start", "7"]).stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let lines = BufReader::new(start.stderr.take().unwrap()).lines().map_while(Result::ok);
     // Interrupt the start while it replays the earlier steps.
     assert!(lines.take_while(|line| !line.contains("Two of a kind")).count() > 0);
-    nix::sys::signal::kill(nix::unistd::Pid::from_raw(start.id().cast_signed()), nix::sys::signal::Signal::SIGINT)
-        .unwrap();
+    kill(Pid::from_raw(start.id().cast_signed()), Signal::SIGINT).unwrap();
     start.wait().unwrap();
+
     contains(&learner.says("status", 0), &["chapter-7: A lab"]);
     contains(&learner.says("start 7", 0), &["Replaying earlier work", "Reach it (reach)"]);
     assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
     learner.says("stop --discard", 0);
+}
 
+fn only_one_of_two_concurrent_starts_succeeds(learner: &Learner) {
     let in_chapter_8 = |name: &str| learner.home.join(name.replace('7', "8"));
     for name in ["book/src/chapter-7.md", "labs/chapter-7/lab.toml"] {
         fs::create_dir_all(in_chapter_8(name).parent().unwrap()).unwrap();
         fs::copy(learner.home.join(name), in_chapter_8(name)).unwrap();
     }
+
     let both = ["7", "8"].map(|chapter| learner.command(&["start", chapter, "--fresh"]).stderr(Stdio::piped()).spawn());
     let both = both.map(|start| CommandResult::of(start.unwrap().wait_with_output().unwrap()));
     let mut codes = both.each_ref().map(|done| done.code);
@@ -536,7 +596,6 @@ fn interrupted_and_concurrent_starts_are_safe() {
     assert_eq!(codes, [Some(0), Some(2)], "{both:?}");
     contains(&format!("{both:?}"), &["is already open; run `swarmlab stop` to close it first"]);
     learner.says("stop --discard", 0);
-    learner.leaves_nothing();
 }
 
 #[test]
@@ -586,6 +645,8 @@ fn invalid_host_commands_are_reported_with_file_and_line() {
 #[test]
 fn solve_waits_for_a_starting_task_instead_of_resetting() {
     needs!(Namespaces);
+
+    // Make `tidy` require a running task, instead of only a service.
     let running = "path = '/tasks'\nwhere = { '/Status/State' = 'running' }\nexpect = { count = 1 }";
     let lab = LAB.replace("path = \"/services\"\nexpect = { count = 1 }", running);
     for learner in Learner::all(CHAPTER, &lab) {
@@ -596,6 +657,7 @@ fn solve_waits_for_a_starting_task_instead_of_resetting() {
             .docker(&format!("service create -d --name web --constraint node.role==manager {health} swarmlab/web:1.0"));
         eventually("the container runs", || learner.docker("ps -q").lines().next().map(drop).ok_or("none".into()));
 
+        // Wait for the first line from `solve` before letting the task become healthy.
         let mut solve = learner.command(&["solve", "tidy"]).stdout(Stdio::piped()).spawn().unwrap();
         let mut output = BufReader::new(solve.stdout.take().unwrap());
         let mut printed = String::new();
@@ -621,13 +683,9 @@ fn cluster_env_points_docker_at_a_playground() {
         );
         contains(&learner.says("cluster up mine", 2), &["already running"]);
 
-        let hosts: Vec<String> = ["cluster env mine", "cluster env mine worker1"]
-            .map(|line| {
-                learner.says(line, 0).lines().next().unwrap().strip_prefix("export DOCKER_HOST=").unwrap().to_owned()
-            })
-            .into();
-        let names = ["manager1", "worker1"];
-        for (host, name) in hosts.iter().zip(names) {
+        let manager = docker_host(&learner.says("cluster env mine", 0));
+        let worker = docker_host(&learner.says("cluster env mine worker1", 0));
+        for (host, name) in [(manager, "manager1"), (worker, "worker1")] {
             let mut docker = learner.command(&["docker", "info", "--format", "{{.Name}} {{.Swarm.LocalNodeState}}"]);
             let done = CommandResult::of(docker.env("DOCKER_HOST", host).output().unwrap());
             assert_eq!(done.out, format!("{name} active\n"), "{done:?}");
@@ -642,6 +700,11 @@ fn cluster_env_points_docker_at_a_playground() {
         contains(&learner.says("cluster ls", 0), &["No clusters are running."]);
         learner.leaves_nothing();
     }
+}
+
+/// Returns the value of `DOCKER_HOST` from the output of `cluster env`.
+fn docker_host(exports: &str) -> String {
+    exports.lines().next().unwrap().strip_prefix("export DOCKER_HOST=").unwrap().to_owned()
 }
 
 #[test]
@@ -669,6 +732,7 @@ fn sigterm_stops_a_run_whose_stderr_is_closed() {
         let mut run = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let marker = learner.user.state().join(format!("chapter-7-{}/nodes/manager1/home/waits", run.id()));
         eventually("the step runs", || fs::metadata(&marker).map(drop).map_err(|error| error.to_string()));
+
         drop(run.stderr.take());
         kill(Pid::from_raw(run.id().cast_signed()), Signal::SIGTERM).unwrap();
         let run = std::cell::RefCell::new(run);

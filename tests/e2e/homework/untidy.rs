@@ -14,7 +14,7 @@ use super::Student;
 use crate::support::{CommandResult, Terminal};
 
 /// How long the student waits for a command before pressing Ctrl-C.
-const PATIENCE: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 const LISTINGS: [&str; 5] =
     ["docker node ls", "docker service ls", "docker ps -a", "docker network ls", "docker images"];
 
@@ -45,12 +45,15 @@ fn every_mark_is_the_verdict_of_the_lab() {
     let queue = Mutex::new(trials.iter());
     let counts = Mutex::new(BTreeMap::new());
     let work = || {
+        // The braces release the lock before the trial runs.
         while let Some(trial) = { queue.lock().unwrap().next() } {
+            // A trial has its own thread, so that a panic only counts as `Broken`.
             let outcome = std::thread::scope(|scope| scope.spawn(|| trial.run()).join().unwrap_or(Outcome::Broken));
             println!("{outcome:?}: {}, seed {}, {}", trial.from, trial.seed, trial.answer.name);
             *counts.lock().unwrap().entry(outcome).or_insert(0) += 1;
         }
     };
+
     // Students mostly wait. This many keep the machine under load.
     let default = 8 * std::thread::available_parallelism().unwrap().get();
     let students = std::env::var("SWARMLAB_STUDENTS").map_or(default, |count| count.parse().unwrap());
@@ -61,16 +64,11 @@ fn every_mark_is_the_verdict_of_the_lab() {
     println!("{} answers: {counts:?}", trials.len());
     assert!(!trials.is_empty());
     assert_eq!(count(Outcome::WrongMark) + count(Outcome::Broken), 0);
-    assert!(count(Outcome::TeacherAsked) * 100 <= trials.len());
+    assert!(count(Outcome::TeacherAsked) * 100 <= trials.len(), "at most 1% of the answers may need the teacher");
 }
 
 fn trials(seed: u64) -> Vec<Trial> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let chosen = std::env::var("SWARMLAB_CHAPTERS").ok();
-    let is_chosen = |from: &str| {
-        let has = |list: &String| list.split(',').any(|one| format!("{from}/").starts_with(&format!("chapter-{one}/")));
-        chosen.as_ref().is_none_or(has)
-    };
 
     let mut trials = Vec::new();
     for chapter in (1..).map(|number| format!("chapter-{number}")).take_while(|id| root.join("labs").join(id).is_dir())
@@ -95,6 +93,12 @@ fn trials(seed: u64) -> Vec<Trial> {
     // Mix the heavy chapters with the light ones.
     Rng::with_seed(seed).shuffle(&mut trials);
     trials
+}
+
+/// Returns whether `SWARMLAB_CHAPTERS` is unset, or lists this exercise or its chapter.
+fn is_chosen(exercise: &str) -> bool {
+    let Ok(list) = std::env::var("SWARMLAB_CHAPTERS") else { return true };
+    list.split(',').any(|entry| format!("{exercise}/").starts_with(&format!("chapter-{entry}/")))
 }
 
 fn random(exercise: &str, seed: u64) -> Rng {
@@ -123,12 +127,18 @@ impl Trial {
         desk.visit(node);
         self.answer.commands.iter().for_each(|command| desk.work_on(command));
 
+        // Repeat the check while the swarm is still converging.
         let checks = (0..5).map(|_| CommandResult::of(student.command(&["check", "--plain"]).output().unwrap()));
         let check = checks.into_iter().find(|check| !check.out.contains("again in a moment")).unwrap();
         assert!(matches!(check.code, Some(0 | 1)), "{check:?}");
         student.submit(&["--no-replay"]);
         student.ok(&["stop", "--discard"]);
 
+        self.compare_with_grader(&student, &check, &desk.screen)
+    }
+
+    /// Grades the submission, and compares the result with the lab's `check`. Prints the details unless they agree.
+    fn compare_with_grader(&self, student: &Student, check: &CommandResult, screen: &str) -> Outcome {
         let (code, results) = student.grade(&[]);
         let grade = &results["grades"][0]["exercises"][0];
         let graded = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
@@ -144,6 +154,7 @@ impl Trial {
             _ => Outcome::Broken,
         };
 
+        // Log how the command from `Desk::visit` ended in the replay.
         let is_visit = |ran: &&serde_json::Value| ran["command"].as_str().unwrap().ends_with(" hostname");
         if let Some(visit) = grade["commands"].as_array().unwrap().iter().find(is_visit) {
             println!("Visit: {} in {}, seed {}: {}", visit["end"], self.from, self.seed, visit["output"]);
@@ -152,12 +163,12 @@ impl Trial {
         // The lab itself must accept a right answer and reject a wrong one.
         let is_right = !matches!(self.answer.kind, ExampleKind::Wrong { .. });
         let outcome = if is_solved == is_right { outcome } else { Outcome::Broken };
-        if outcome > Outcome::BothUnsolved {
+        if !matches!(outcome, Outcome::BothSolved | Outcome::BothUnsolved) {
             let sheet = student.sheet();
             let answer = sheet.split("```console").last().unwrap();
             println!(
                 "--- {}, seed {}{answer}{}{}{}\n{grade}",
-                self.from, self.seed, desk.screen, check.out, results["questions"]
+                self.from, self.seed, screen, check.out, results["questions"]
             );
         }
         outcome
@@ -185,6 +196,7 @@ impl Desk<'_> {
     fn work_on(&mut self, command: &lab::Command) {
         let node = &command.node;
         if node == lab::LAB_NODE {
+            // The command may switch nodes off, which would end their shells.
             self.terminals.clear();
             if let Some(args) = command.line.strip_prefix("swarmlab ") {
                 self.student.command(&args.split_whitespace().collect::<Vec<_>>()).output().unwrap();
@@ -286,6 +298,7 @@ impl Desk<'_> {
         };
 
         for word in words.iter_mut().rev().take(max_names).filter(|word| !word.starts_with('-')) {
+            // An argument of `scale` has the form NAME=REPLICAS.
             let name = word.split('=').next().unwrap().to_owned();
             if let Some(id) = self.id_of(node, &listing, &name) {
                 *word = word.replacen(&name, &id, 1);
@@ -316,18 +329,19 @@ impl Desk<'_> {
             None => {
                 let mut terminal = Terminal::open(self.student.command(&["shell", node]), (50, 250));
                 // The node may be off.
-                let Some(_) = terminal.read_until(&prompt, PATIENCE) else { return String::new() };
+                let Some(_) = terminal.read_until(&prompt, COMMAND_TIMEOUT) else { return String::new() };
                 terminal
             }
         };
 
         terminal.types(&format!("\x1b[200~{}\x1b[201~\n", line.trim_end()));
         terminal.until("\x1b[?2004l");
-        let output = terminal.read_until(&prompt, PATIENCE).or_else(|| {
+        let output = terminal.read_until(&prompt, COMMAND_TIMEOUT).or_else(|| {
             terminal.types("\x03");
-            terminal.read_until(&prompt, PATIENCE)
+            terminal.read_until(&prompt, COMMAND_TIMEOUT)
         });
 
+        // Reuse the terminal only if its prompt came back.
         if output.is_some() {
             self.terminals.insert(node.to_owned(), terminal);
         } else {
