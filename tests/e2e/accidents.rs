@@ -45,12 +45,15 @@ fn a_huge_service_runs_up_to_the_container_limit() {
     c.user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "0"]);
     let create = "manager1 service create -d --name typo --stop-grace-period 0s --replicas 100000";
 
+    // The service gets four of the five containers, and only one more task is created to wait for room.
     c.refused(&format!("{create} {TOOLS} sleep 600"), 0, "at most 4 of the 100000 replicas will run");
     await_replicas(&c, "4/100000");
     let tasks = c.until("manager1 service ps --no-trunc --format {{.Name}}:{{.Error}} typo", |tasks| {
         tasks.contains("container limit reached on 1 node")
     });
     assert_eq!(tasks.lines().count(), 5, "{tasks}");
+
+    // The fifth container is left for the user.
     c.ok(&format!("manager1 run -d {TOOLS} sleep 600"));
     c.refused(&format!("manager1 run --rm {TOOLS} true"), 125, "limit of 5 running containers");
 
@@ -72,6 +75,7 @@ fn a_crashed_daemon_is_reported_until_a_restart_succeeds() {
         await_replicas(&c, "1/1");
         let container = c.ok("manager1 ps -q");
 
+        // While its configuration is damaged, the killed daemon (code 137) fails every restart (code 1).
         let path = c.socket("manager1").with_file_name("daemon.json");
         let config = std::fs::read(&path).unwrap();
         std::fs::write(&path, "damaged").unwrap();
@@ -105,6 +109,7 @@ fn a_full_disk_is_named_and_the_lab_recovers() {
     c.user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "0"]);
     c.ok(&format!("manager1 run -d --name idle {TOOLS} sleep 600"));
     c.ok(&format!("manager1 run -d --name talk {TOOLS} sleep 600"));
+
     let filler = disk.join("filler");
     std::io::copy(&mut std::io::repeat(0), &mut std::fs::File::create(&filler).unwrap()).unwrap_err();
 
@@ -113,6 +118,8 @@ fn a_full_disk_is_named_and_the_lab_recovers() {
     c.refused("manager1 service ls", 1, "The disk is full");
     c.refused(&format!("manager1 run {TOOLS} true"), 125, "the disk is full");
     await_fault_list(&c, "is full; free some space");
+
+    // A container survives output that can't be logged, and another can still be stopped.
     c.ok("manager1 exec talk sh -c 'seq 30000 >/proc/1/fd/1'");
     c.ok("manager1 stop -t 0 idle");
 

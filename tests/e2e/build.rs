@@ -1,10 +1,11 @@
 //! Tests creating images on a node with `docker build`, `commit` and `import`, including cleanup after failures.
 #![allow(clippy::unwrap_used)]
 
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use crate::support::Cluster;
 
+/// A path, its type, and a file's content or a link's target.
 type Entry<'a> = (&'a str, tar::EntryType, &'a str);
 
 const FILE: tar::EntryType = tar::EntryType::Regular;
@@ -34,6 +35,7 @@ fn archive(entries: &[Entry<'_>]) -> Vec<u8> {
         archive.resize(archive.len().next_multiple_of(512), 0);
     }
 
+    // Two empty blocks end the archive.
     archive.resize(archive.len() + 1024, 0);
     archive
 }
@@ -60,9 +62,11 @@ fn multi_stage_build_produces_a_runnable_image() {
 
         let again = c.feed("manager1 build -q -t shop:again -", &context(SHOP, &files));
         assert_eq!(again.out.trim(), id, "every step is cached");
+
+        // Rebuild without the cache, and with the last `RUN` commented out.
+        let dockerfile = SHOP.replace("RUN cat", "#");
+        let uncached = c.feed("manager1 build --no-cache -t shop:anew -", &context(&dockerfile, &files));
         let layers = "manager1 inspect -f '{{json .RootFS.Layers}}'";
-        let uncached =
-            c.feed("manager1 build --no-cache -t shop:anew -", &context(&SHOP.replace("RUN cat", "#"), &files));
         assert!(uncached.code == Some(0) && !uncached.out.contains("Using cache"), "{uncached:?}");
         let first_layers = |image| c.ok(&format!("{layers} {image}")).split(',').take(3).collect::<Vec<_>>().join(",");
         assert_eq!(first_layers("shop:anew"), first_layers("shop:2.0"), "identical files produce identical layers");
@@ -74,6 +78,7 @@ fn multi_stage_build_produces_a_runnable_image() {
         let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
         // If the sandbox's user namespace maps only one user ID, root owns every file.
         assert!(["7:8", "0:0"].contains(&owner.as_str()), "{owner}");
+
         c.ok("manager1 service create -d --name shop --replicas 2 shop:2.0");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "2/2");
     }
@@ -105,17 +110,21 @@ fn failed_build_leaves_nothing_behind() {
         }
 
         // Killing the client stops the running build step.
-        let lines = context("FROM swarmlab/tools:1.0\nRUN echo x > /x\nRUN sleep 1000", &[]);
-        let mut build =
-            c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-        std::io::Write::write_all(&mut build.stdin.take().unwrap(), &lines).unwrap();
-        c.until("manager1 ps --no-trunc --format {{.Command}}", |out| out.contains("sleep 1000"));
-
+        let mut build = start_sleeping_build(&c, "FROM swarmlab/tools:1.0\nRUN echo x > /x\nRUN sleep 1000");
         build.kill().unwrap();
         build.wait().unwrap();
         c.until("manager1 ps -aq", str::is_empty);
-        c.until("manager1 images -aq", |out| out == before.0);
+        let (images_before, ..) = before;
+        c.until("manager1 images -aq", |out| out == images_before);
     }
+}
+
+/// Starts a build, and returns its client once the step `RUN sleep 1000` is running.
+fn start_sleeping_build(c: &Cluster, dockerfile: &str) -> Child {
+    let mut build = c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    std::io::Write::write_all(&mut build.stdin.take().unwrap(), &context(dockerfile, &[])).unwrap();
+    c.until("manager1 ps --no-trunc --format {{.Command}}", |out| out.contains("sleep 1000"));
+    build
 }
 
 #[test]
@@ -140,6 +149,8 @@ fn commit_and_import_create_images() {
     c.ok("manager1 create --name two imported:1");
     let copied = c.docker("manager1 cp two:/a -");
     assert!(copied.out.contains("text"), "{copied:?}");
+
+    // A truncated archive creates no image.
     let before = c.ok("manager1 images -aq");
     let cut = archive(&[("a", FILE, &"text".repeat(1000))]);
     assert_eq!(c.feed("manager1 import - cut:1", &cut[..2000]).code, Some(1));
@@ -155,10 +166,7 @@ fn commit_and_import_create_images() {
 fn daemon_restart_during_a_build_leaves_no_container() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
-    let lines = context("FROM swarmlab/tools:1.0\nRUN sleep 1000", &[]);
-    let mut build = c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-    std::io::Write::write_all(&mut build.stdin.take().unwrap(), &lines).unwrap();
-    c.until("manager1 ps --no-trunc --format {{.Command}}", |out| out.contains("sleep 1000"));
+    let mut build = start_sleeping_build(&c, "FROM swarmlab/tools:1.0\nRUN sleep 1000");
     c.restart_daemon("manager1");
     assert!(!build.wait().unwrap().success());
     c.until("manager1 ps -aq", str::is_empty);
@@ -182,6 +190,7 @@ fn failed_step_keeps_earlier_steps_cached() {
     );
     assert!(!failed.out.contains("Using cache"), "{failed:?}");
 
+    // The two `RUN` steps and the `COPY` before the failed step are cached.
     let done = build("cat /a /x > /both");
     assert_eq!((done.code, done.out.matches("Using cache").count()), (Some(0), 3), "{done:?}");
     assert_eq!(c.ok("manager1 run --rm it:1 cat /both"), "a\nx");
@@ -197,17 +206,22 @@ fn onbuild_triggers_run_in_child_builds() {
     let c = Cluster::one(1, 0);
     let built =
         |name: &str, lines: &str| c.feed(&format!("manager1 build -t {name} -"), &context(lines, &[("f", FILE, "hi")]));
+
     // An invalid ONBUILD instruction fails only when it's triggered.
     let base = "FROM swarmlab/tools:1.0\nONBUILD COPY f /f\nONBUILD RUN cat /f > /g\nONBUILD ENV A=b\n";
     assert_eq!((built("base:1", base).code, built("odd:1", "FROM base:1\nONBUILD BOGUS x").code), (Some(0), Some(0)));
     let config = "manager1 inspect -f '{{json .Config.OnBuild}}'";
     assert_eq!(c.ok(&format!("{config} base:1")), r#"["COPY f /f","RUN cat /f > /g","ENV A=b"]"#);
+
     let made = built("made:1", "FROM base:1\nRUN echo $A >> /g");
     assert!(made.code == Some(0) && made.out.contains("FROM base:1\n# Executing 3 build triggers\n"), "{made:?}");
     assert_eq!(c.ok("manager1 run --rm made:1 cat /g"), "hib");
     assert_eq!(c.ok(&format!("{config} made:1")), "null", "triggers aren't inherited");
+
+    // The three triggers and the `RUN` are cached.
     let again = built("again:1", "FROM base:1\nRUN echo $A >> /g");
     assert_eq!(again.out.matches("Using cache").count(), 4, "{again:?}");
+
     let odd = built("x:1", "FROM odd:1\nRUN true");
     assert!(odd.code == Some(1) && odd.err.contains("unknown instruction: BOGUS"), "{odd:?}");
 }

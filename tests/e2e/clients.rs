@@ -104,24 +104,23 @@ pub fn compare_clients<'a>(program: &str, lines: impl Iterator<Item = &'a str>) 
     c.until("manager1 service ps talk --format {{.CurrentState}}", |out| out.starts_with("Complete"));
     c.until("manager1 logs plain", |out| out == "one\ntwo");
 
-    let mut different = String::new();
-    for line in lines {
-        // An age in the output (such as "2 minutes ago") may change between running the two clients, so try up to three
-        // times.
-        let mut difference = None;
-        for _ in 0..3 {
-            let ours = show(c.docker(&format!("manager1 {line}")));
-            let theirs = show(run_client(program, &c, line));
-            difference = (without_seconds(&ours) != without_seconds(&theirs))
-                .then(|| format!("== docker {line}\n-- docker:\n{theirs}\n-- ours:\n{ours}\n"));
-            if difference.is_none() {
-                break;
-            }
-        }
-        different.extend(difference);
-    }
-
+    let different: String = lines.filter_map(|line| difference(program, &c, line)).collect();
     assert!(different.is_empty(), "{different}");
+}
+
+/// Runs a line with our client and with `program`, and returns both outputs if they differ.
+fn difference(program: &str, c: &Cluster, line: &str) -> Option<String> {
+    // An age such as "2 minutes ago" may change between running the two clients, so try up to three times.
+    let mut report = String::new();
+    for _ in 0..3 {
+        let ours = show(c.docker(&format!("manager1 {line}")));
+        let theirs = show(run_client(program, c, line));
+        if without_seconds(&ours) == without_seconds(&theirs) {
+            return None;
+        }
+        report = format!("== docker {line}\n-- docker:\n{theirs}\n-- ours:\n{ours}\n");
+    }
+    Some(report)
 }
 
 #[test]
@@ -173,45 +172,44 @@ exec one find IN";
 fn copies_and_builds_of_both_clients_are_the_same() {
     needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 0);
-    let mut transcripts = Vec::new();
+    let ours = copy_and_build(&c, |line| c.docker(&format!("manager1 {line}")));
+    let theirs = copy_and_build(&c, |line| docker_client(&c, line));
 
-    for is_ours in [true, false] {
-        let run = |line: &str| if is_ours { c.docker(&format!("manager1 {line}")) } else { docker_client(&c, line) };
+    let different: Vec<_> = ours.lines().zip(theirs.lines()).filter(|(ours, theirs)| ours != theirs).collect();
+    assert!(ours == theirs, "{different:#?}\n{ours}\n-- docker:\n{theirs}");
+}
 
-        // The directory is made world-writable, because the two clients run as different users.
-        let dir = tempfile::tempdir().unwrap();
-        let dir_path = dir.path().to_str().unwrap();
-        let script = "cd $0 && chmod 777 . && mkdir -p from/d/deep from/junk && echo a > from/a && echo b > from/d/deep/b && \
-            ln -s a from/link && echo junk > from/.dockerignore && chmod -R a+rX,a+w . && \
-            printf 'FROM scratch\\nCOPY . /all/\\nCOPY d/ link /some/\\n' > from/Dockerfile && \
-            find from -exec touch -h -d @1700000000 {} +";
-        assert!(Command::new("sh").args(["-c", script, dir_path]).status().unwrap().success());
+/// Runs [`COPIES`] and a build with one client. Returns its output, the files on the host and the image's layers.
+fn copy_and_build(c: &Cluster, run: impl Fn(&str) -> CommandResult) -> String {
+    // The directory is made world-writable, because the two clients run as different users.
+    let dir = tempfile::tempdir().unwrap();
+    let dir_path = dir.path().to_str().unwrap();
+    let script = "cd $0 && chmod 777 . && mkdir -p from/d/deep from/junk && echo a > from/a && echo b > from/d/deep/b && \
+        ln -s a from/link && echo junk > from/.dockerignore && chmod -R a+rX,a+w . && \
+        printf 'FROM scratch\\nCOPY . /all/\\nCOPY d/ link /some/\\n' > from/Dockerfile && \
+        find from -exec touch -h -d @1700000000 {} +";
+    assert!(Command::new("sh").args(["-c", script, dir_path]).status().unwrap().success());
 
-        c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
-        let mut printed = String::new();
-        for line in COPIES.lines() {
-            let done = run(&line.replace("AT", dir_path).replace("IN", "/srv/in"));
-            // Docker's client sometimes logs an extra line when a copy is rejected, so filter out log lines.
-            let shown = show(done).replace(dir_path, "AT");
-            let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
-            printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
-        }
-
-        let found = Command::new("find").args([dir_path, "-printf", "%P %y %l\n"]).output().unwrap();
-        let mut found: Vec<String> = String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect();
-        found.sort();
-
-        let built = run(&format!("build --no-cache -q -t built:1 {dir_path}/from"));
-        assert_eq!(built.code, Some(0), "{built:?}");
-        let layers = c.ok("manager1 inspect -f '{{json .RootFS.Layers}}' built:1");
-        transcripts.push(format!("{printed}\n{}\n{layers}", found.join("\n")));
-        c.ok("manager1 rm -f one");
+    c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
+    let mut printed = String::new();
+    for line in COPIES.lines() {
+        let done = run(&line.replace("AT", dir_path).replace("IN", "/srv/in"));
+        // Docker's client sometimes logs an extra line when a copy is rejected, so filter out log lines.
+        let shown = show(done).replace(dir_path, "AT");
+        let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
+        printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
     }
 
-    let ours = transcripts[0].lines();
-    let theirs = transcripts[1].lines();
-    let different: Vec<_> = ours.zip(theirs).filter(|(ours, theirs)| ours != theirs).collect();
-    assert!(transcripts[0] == transcripts[1], "{different:#?}\n{}\n-- docker:\n{}", transcripts[0], transcripts[1]);
+    let found = Command::new("find").args([dir_path, "-printf", "%P %y %l\n"]).output().unwrap();
+    let mut found: Vec<String> = String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect();
+    found.sort();
+
+    let built = run(&format!("build --no-cache -q -t built:1 {dir_path}/from"));
+    assert_eq!(built.code, Some(0), "{built:?}");
+    let layers = c.ok("manager1 inspect -f '{{json .RootFS.Layers}}' built:1");
+
+    c.ok("manager1 rm -f one");
+    format!("{printed}\n{}\n{layers}", found.join("\n"))
 }
 
 /// Masks ages that are shown in seconds, because on a busy machine the second client always runs at least a second

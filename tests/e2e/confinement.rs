@@ -19,15 +19,18 @@ fn node_root_is_unprivileged_on_the_host() {
         let daemon = fs::read_to_string(format!("/proc/{}/status", c.daemon("manager1"))).unwrap();
         let uid = daemon.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap().split_whitespace().next();
         assert_ne!(uid, Some("0"), "the lab's root must not be root on the host");
+
         let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
         root(&c.user, "manager1", "echo taken > /proc/sys/kernel/core_pattern");
         assert_eq!(fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap(), pattern);
+
         let seen = root(
             &c.user,
             "manager1",
             "mount -o remount,rw,bind /usr; ls /etc/shadow /etc/cron.d /home/*; touch /usr/mine",
         );
         assert!(seen.matches("No such file").count() == 3 && seen.contains("Read-only file system"), "{seen}");
+
         let privileged = "manager1 run --rm --privileged -v /:/host swarmlab/tools:1.0 cat /host/etc/shadow";
         c.refused(privileged, 1, "No such file");
     }
@@ -61,6 +64,7 @@ fn node_root_cannot_reach_the_daemon() {
         }
         assert_eq!(root(&c.user, "manager1", "find /run -name images.sock"), "", "only the daemon may pull");
 
+        // Root can neither remove the socket nor add files to the daemon's directories.
         let tamper = "rm -f /run/swarmlab/docker.sock; mount -o remount,bind,rw /run/swarmlab; \
                     touch /run/swarmlab/mine /run/docker/netns/mine; ls /run/swarmlab /run/docker/netns";
         let left = root(&c.user, "manager1", tamper);
@@ -266,10 +270,11 @@ fn lab_cannot_exhaust_host_processes() {
 #[test]
 fn strict_lab_is_limited_or_refuses_to_start() {
     needs!(Namespaces);
-    let other = Cluster::one(1, 0);
+    let bystander = Cluster::one(1, 0);
     for user in users() {
         let up = user.command(&["cluster", "up", "strict", "--managers", "1", "--strict"]).output().unwrap();
-        if !nix::unistd::geteuid().is_root() || user.uid().is_some() {
+        let is_root = nix::unistd::geteuid().is_root() && user.uid().is_none();
+        if !is_root {
             let printed = String::from_utf8_lossy(&up.stderr);
             assert!(
                 !up.status.success() && printed.contains("can't limit the lab's") && printed.contains("root"),
@@ -279,31 +284,36 @@ fn strict_lab_is_limited_or_refuses_to_start() {
         }
         assert!(up.status.success(), "{}", String::from_utf8_lossy(&up.stderr));
 
-        let run = |script: &str| {
-            let done = user.run(&["cluster", "exec", "strict", "manager1", "sh", "-c", script]);
-            String::from_utf8_lossy(&done.stdout).into_owned() + &String::from_utf8_lossy(&done.stderr)
-        };
+        exceed_every_limit(&user);
 
-        let full = run("dd if=/dev/zero of=/root/fill bs=1M count=3000 2>&1; rm /root/fill");
-        assert!(full.contains("No space left"), "{full}");
-        let files = run("cd /root; seq 300000 | xargs touch 2>&1 | grep -m 1 'No space'; ls | xargs rm");
-        assert!(files.contains("No space left"), "{files}");
-
-        // Exceed the memory limit by filling a tmpfs that the node mounts itself.
-        let memory = run(
-            "mkdir /m; mount -t tmpfs -o size=8g none /m; dd if=/dev/zero of=/m/fill bs=1M count=4000; echo so far",
-        );
-        assert!(!memory.contains("4000+0 records out"), "{memory}");
-
-        // This container writes log output endlessly, so its log files have to be rotated.
-        run("docker run -d swarmlab/tools:1.0 yes flood");
-        // This fork bomb runs into the process limit.
-        run("f() { f | f & }; f; sleep 3");
-
-        assert_eq!(other.ok("manager1 node ls --format {{.Status}}"), "Ready");
+        assert_eq!(bystander.ok("manager1 node ls --format {{.Status}}"), "Ready");
         user.ok(&["cluster", "down", "strict"]);
         assert_eq!(user.traces(), [] as [String; 0]);
     }
+}
+
+/// Uses up the disk, memory and processes of the cluster `strict`.
+fn exceed_every_limit(user: &User) {
+    let run = |script: &str| {
+        let done = user.run(&["cluster", "exec", "strict", "manager1", "sh", "-c", script]);
+        String::from_utf8_lossy(&done.stdout).into_owned() + &String::from_utf8_lossy(&done.stderr)
+    };
+
+    // The disk limits both bytes and the number of files.
+    let full = run("dd if=/dev/zero of=/root/fill bs=1M count=3000 2>&1; rm /root/fill");
+    assert!(full.contains("No space left"), "{full}");
+    let files = run("cd /root; seq 300000 | xargs touch 2>&1 | grep -m 1 'No space'; ls | xargs rm");
+    assert!(files.contains("No space left"), "{files}");
+
+    // Exceed the memory limit by filling a tmpfs that the node mounts itself.
+    let memory =
+        run("mkdir /m; mount -t tmpfs -o size=8g none /m; dd if=/dev/zero of=/m/fill bs=1M count=4000; echo so far");
+    assert!(!memory.contains("4000+0 records out"), "{memory}");
+
+    // This container writes log output endlessly, so its log files have to be rotated.
+    run("docker run -d swarmlab/tools:1.0 yes flood");
+    // This fork bomb runs into the process limit.
+    run("f() { f | f & }; f; sleep 3");
 }
 
 #[test]

@@ -48,6 +48,7 @@ fn accepts_requests_as_sdks_send_them() {
     stream.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
 
+    // The bind mount replaces the volume at `/data`, so there is one mount.
     let shown = c.ok("manager1 inspect --format '{{json .Config.Env}}{{len .Mounts}}' plain");
     assert!(shown.starts_with(r#"["BARE","COLOUR=red and blue""#) && shown.ends_with("]1"), "{shown}");
 
@@ -64,25 +65,14 @@ fn exec_output_waits_until_the_response_headers_are_read() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name plain swarmlab/tools:1.0 sleep 1000");
 
-    let ask = |path: &str, more: &str, body: &str| {
-        let mut stream = connect(&c);
-        let length = body.len();
-        write!(
-            stream,
-            "POST {path} HTTP/1.1\r\nHost: d\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n{more}\r\n{body}"
-        )
-        .unwrap();
-        stream
-    };
-
     for _ in 0..10 {
         let mut answer = String::new();
         let exec = r#"{"AttachStdout": true, "Cmd": ["echo", "word"]}"#;
-        ask("/containers/plain/exec", "Connection: close\r\n", exec).read_to_string(&mut answer).unwrap();
+        post(&c, "/containers/plain/exec", "Connection: close\r\n", exec).read_to_string(&mut answer).unwrap();
         let id: String = answer.split_once("\"Id\":\"").unwrap().1.chars().take_while(|c| *c != '"').collect();
 
-        let mut stream = ask(&format!("/exec/{id}/start"), "Connection: Upgrade\r\nUpgrade: tcp\r\n", "{}");
-        // Wait longer than `echo` takes to run.
+        let mut stream = post(&c, &format!("/exec/{id}/start"), "Connection: Upgrade\r\nUpgrade: tcp\r\n", "{}");
+        // Wait longer than `echo` takes to run. The first read must still return only the headers.
         std::thread::sleep(Duration::from_millis(60));
         let mut bytes = [0; 4096];
         let length = stream.read(&mut bytes).unwrap();
@@ -92,4 +82,16 @@ fn exec_output_waits_until_the_response_headers_are_read() {
         stream.read_to_end(&mut rest).unwrap();
         assert!(rest.ends_with(b"word\n"), "{rest:?}");
     }
+}
+
+/// Sends a JSON request, and returns the connection with the response unread. Each of `headers` ends with CRLF.
+fn post(c: &Cluster, path: &str, headers: &str, body: &str) -> UnixStream {
+    let mut stream = connect(c);
+    let length = body.len();
+    write!(
+        stream,
+        "POST {path} HTTP/1.1\r\nHost: d\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n{headers}\r\n{body}"
+    )
+    .unwrap();
+    stream
 }

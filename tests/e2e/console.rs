@@ -74,6 +74,7 @@ fn pages_receive_updates_and_changes_need_permission() {
     cluster.ok("manager1 service create -d --name shop --replicas 2 swarmlab/web:1.0");
     page.awaits("service:", &json!({ "name": "shop", "wanted": 2 }));
     page.awaits("task:", &json!({ "slot": 2, "state": "running" }));
+
     // Docker emits no event when a node loses power, but the page must still be updated.
     cluster.power("worker1", "kill");
     page.awaits("node:", &json!({ "name": "worker1", "state": "down" }));
@@ -85,6 +86,8 @@ fn pages_receive_updates_and_changes_need_permission() {
         "HTTP/1.1 403 Forbidden",
         "the console is read-only"
     );
+
+    // A request needs both the access key in its path and the console's own host name.
     let path = console.address.split_once(console.host()).unwrap().1;
     for (path, host) in [("/", console.host()), (path, "example.org"), ("/live", console.host())] {
         assert_eq!(console.get(path, host).0, "HTTP/1.1 404 Not Found", "{path} of {host}");
@@ -96,10 +99,13 @@ fn pages_receive_updates_and_changes_need_permission() {
         "HTTP/1.1 403 Forbidden",
         "cross-origin request"
     );
+
+    // A change that is based on an old version of the service is rejected.
     let stale = json!({ "do": "scale", "service": id, "version": 1, "replicas": 5 });
-    let (status, printed) = post_action(&console, &origin_of(&console), &stale);
+    let (status, body) = post_action(&console, &origin_of(&console), &stale);
     assert_eq!(status, "HTTP/1.1 502 Bad Gateway");
-    assert!(printed["trouble"].as_str().unwrap().contains("out of sequence"), "{printed}");
+    assert!(body["trouble"].as_str().unwrap().contains("out of sequence"), "{body}");
+
     assert_eq!(post_action(&console, &origin_of(&console), &remove).0, "HTTP/1.1 200 OK");
     assert_eq!(cluster.ok("manager1 service ls -q"), "");
 }

@@ -8,61 +8,87 @@ use crate::support::Cluster;
 
 const TOOLS: &str = "swarmlab/tools:1.0";
 
+/// Returns a command line for `manager1`, with the placeholder `TOOLS` expanded.
+fn line(text: &str) -> String {
+    format!("manager1 {}", text.replace("TOOLS", TOOLS))
+}
+
 #[test]
 fn container_lifecycle_matches_docker() {
     needs!(Namespaces);
     for c in Cluster::each(1, 0) {
-        let d = |line: &str| format!("manager1 {}", line.replace("TOOLS", TOOLS));
-        assert_eq!(c.ok(&d("run --rm TOOLS echo hi")), "hi");
-        assert_eq!(c.feed(&d("run -i --rm TOOLS cat"), b"fed\n").out, "fed\n");
-        let done = c.docker(&d("run --rm TOOLS sh -c 'echo out; echo err >&2; exit 7'"));
-        assert_eq!((done.code, done.out.as_str(), done.err.as_str()), (Some(7), "out\n", "err\n"));
-        c.refused(&d("run --rm TOOLS nosuch"), 127, "exec: \"nosuch\": executable file not found in $PATH");
-        c.refused(&d("run --rm TOOLS /etc"), 126, "is a directory");
-        c.refused(&d("run --rm nosuch:1"), 125, "nosuch:1");
-        c.refused(&d("run --nosuch TOOLS"), 125, "unknown flag: --nosuch");
-        c.refused(&d("run --rm --network nowhere TOOLS true"), 125, "network nowhere not found");
-        assert_eq!(c.ok(&d("ps -aq")), "", "--rm leaves nothing, even after a failed start");
+        run_passes_on_streams_and_exit_codes(&c);
 
         // Use names that can't be mistaken for the prefix of an id.
-        c.ok(&d("run -d --name cup1 TOOLS sh -c 'echo one; echo two; exec sleep 1000'"));
-        c.until(&d("logs cup1"), |out| out == "one\ntwo");
-        assert_eq!(c.ok(&d("logs --tail 1 cup1")), "two");
-        let stamped = c.ok(&d("logs -t --tail 1 cup1"));
-        assert!(stamped.ends_with("Z two") && stamped.starts_with("20"), "{stamped}");
-        assert_eq!(c.ok(&d("logs --since 2100-01-01T00:00:00Z cup1")), "");
-        assert_eq!(c.ok(&d("logs --until 2001-01-01T00:00:00Z cup1")), "");
-        assert_eq!(c.ok(&d("exec -e A=b -w /tmp cup1 sh -c 'echo $A; pwd; id -u'")), "b\n/tmp\n0");
-        assert_eq!(c.docker(&d("exec cup1 sh -c 'exit 5'")).code, Some(5));
-        let missing = c.docker(&d("exec cup1 nosuch"));
-        assert_eq!(missing.code, Some(127), "{missing:?}");
-        assert!(missing.out.contains("executable file not found in $PATH: unknown"), "{missing:?}");
-        assert!(c.ok(&d("top cup1")).contains("sleep 1000"));
-        c.refused(&d("run --name cup1 TOOLS"), 125, "The container name \"/cup1\" is already in use");
-        c.refused(&d("rm cup1"), 1, "container is running");
-        assert_eq!(c.ok(&d("stop -t 0 cup1")), "cup1");
-        assert_eq!(c.ok(&d("inspect -f '{{.State.Status}} {{.State.ExitCode}}' cup1")), "exited 137");
-        let output = c.ok(&d("events --since 1h --until 0s -f event=kill -f event=die -f event=disconnect -f event=stop --format {{.Action}}"));
-        assert!(output.ends_with("kill\nkill\ndie\ndisconnect\nstop"), "not in Docker's order: {output}");
-        assert_eq!(c.ok(&d("wait cup1")), "137");
-        c.refused(&d("exec cup1 true"), 1, "is not running");
-        c.refused(&d("kill cup1"), 1, "is not running");
-        c.ok(&d("start cup1"));
-        c.ok(&d("kill -s KILL cup1"));
-        c.ok(&d("rename cup1 cup2"));
-        c.refused(&d("logs cup1"), 1, "No such container: cup1");
-        c.ok(&d("rm cup2"));
-        c.refused(&d("rm cup2"), 1, "No such container: cup2");
+        c.ok(&line("run -d --name cup1 TOOLS sh -c 'echo one; echo two; exec sleep 1000'"));
+        logs_and_exec_work_while_it_runs(&c);
+        stop_rename_and_remove_it(&c);
 
-        // `docker stop` sends the configured stop signal and waits for the grace period.
-        let trap = "trap \"echo bye; exit 42\" INT; while :; do sleep 0.05; done";
-        c.ok(&d(&format!("run -d --name trap --stop-signal INT TOOLS sh -c '{trap}; echo ready'")));
-        c.until(&d("inspect -f {{.State.Running}} trap"), |out| out == "true");
-        c.until(&d("top trap"), |out| out.contains("sleep 0.05"));
-        c.ok(&d("stop trap"));
-        assert_eq!(c.ok(&d("inspect -f {{.State.ExitCode}} trap")), "42");
-        assert_eq!(c.ok(&d("logs trap")), "bye");
+        stop_is_graceful(&c);
     }
+}
+
+fn run_passes_on_streams_and_exit_codes(c: &Cluster) {
+    assert_eq!(c.ok(&line("run --rm TOOLS echo hi")), "hi");
+    assert_eq!(c.feed(&line("run -i --rm TOOLS cat"), b"fed\n").out, "fed\n");
+    let done = c.docker(&line("run --rm TOOLS sh -c 'echo out; echo err >&2; exit 7'"));
+    assert_eq!((done.code, done.out.as_str(), done.err.as_str()), (Some(7), "out\n", "err\n"));
+
+    c.refused(&line("run --rm TOOLS nosuch"), 127, "exec: \"nosuch\": executable file not found in $PATH");
+    c.refused(&line("run --rm TOOLS /etc"), 126, "is a directory");
+    c.refused(&line("run --rm nosuch:1"), 125, "nosuch:1");
+    c.refused(&line("run --nosuch TOOLS"), 125, "unknown flag: --nosuch");
+    c.refused(&line("run --rm --network nowhere TOOLS true"), 125, "network nowhere not found");
+    assert_eq!(c.ok(&line("ps -aq")), "", "--rm leaves nothing, even after a failed start");
+}
+
+fn logs_and_exec_work_while_it_runs(c: &Cluster) {
+    c.until(&line("logs cup1"), |out| out == "one\ntwo");
+    assert_eq!(c.ok(&line("logs --tail 1 cup1")), "two");
+    let stamped = c.ok(&line("logs -t --tail 1 cup1"));
+    assert!(stamped.ends_with("Z two") && stamped.starts_with("20"), "{stamped}");
+    assert_eq!(c.ok(&line("logs --since 2100-01-01T00:00:00Z cup1")), "");
+    assert_eq!(c.ok(&line("logs --until 2001-01-01T00:00:00Z cup1")), "");
+
+    assert_eq!(c.ok(&line("exec -e A=b -w /tmp cup1 sh -c 'echo $A; pwd; id -u'")), "b\n/tmp\n0");
+    assert_eq!(c.docker(&line("exec cup1 sh -c 'exit 5'")).code, Some(5));
+    let missing = c.docker(&line("exec cup1 nosuch"));
+    assert_eq!(missing.code, Some(127), "{missing:?}");
+    assert!(missing.out.contains("executable file not found in $PATH: unknown"), "{missing:?}");
+    assert!(c.ok(&line("top cup1")).contains("sleep 1000"));
+}
+
+fn stop_rename_and_remove_it(c: &Cluster) {
+    c.refused(&line("run --name cup1 TOOLS"), 125, "The container name \"/cup1\" is already in use");
+    c.refused(&line("rm cup1"), 1, "container is running");
+
+    // `sleep` is PID 1 and ignores SIGTERM, so a second `kill` event follows for SIGKILL (exit code 137).
+    assert_eq!(c.ok(&line("stop -t 0 cup1")), "cup1");
+    assert_eq!(c.ok(&line("inspect -f '{{.State.Status}} {{.State.ExitCode}}' cup1")), "exited 137");
+    let output = c.ok(&line("events --since 1h --until 0s -f event=kill -f event=die -f event=disconnect -f event=stop --format {{.Action}}"));
+    assert!(output.ends_with("kill\nkill\ndie\ndisconnect\nstop"), "not in Docker's order: {output}");
+
+    assert_eq!(c.ok(&line("wait cup1")), "137");
+    c.refused(&line("exec cup1 true"), 1, "is not running");
+    c.refused(&line("kill cup1"), 1, "is not running");
+
+    c.ok(&line("start cup1"));
+    c.ok(&line("kill -s KILL cup1"));
+    c.ok(&line("rename cup1 cup2"));
+    c.refused(&line("logs cup1"), 1, "No such container: cup1");
+    c.ok(&line("rm cup2"));
+    c.refused(&line("rm cup2"), 1, "No such container: cup2");
+}
+
+fn stop_is_graceful(c: &Cluster) {
+    // `docker stop` sends the configured stop signal and waits for the grace period.
+    let trap = "trap \"echo bye; exit 42\" INT; while :; do sleep 0.05; done";
+    c.ok(&line(&format!("run -d --name trap --stop-signal INT TOOLS sh -c '{trap}; echo ready'")));
+    c.until(&line("inspect -f {{.State.Running}} trap"), |out| out == "true");
+    c.until(&line("top trap"), |out| out.contains("sleep 0.05"));
+    c.ok(&line("stop trap"));
+    assert_eq!(c.ok(&line("inspect -f {{.State.ExitCode}} trap")), "42");
+    assert_eq!(c.ok(&line("logs trap")), "bye");
 }
 
 #[test]
@@ -94,6 +120,8 @@ fn cp_diff_export_pause_and_update_work() {
     for c in Cluster::each(1, 0) {
         c.ok("manager1 run -d --name one -v data:/data swarmlab/tools:1.0 sh -c 'echo x > /srv/x; rm /etc/group; echo done; exec sleep 1000'");
         c.until("manager1 logs one", |out| out == "done");
+
+        // `cp` to `-` writes a tar archive, which starts with the file's name.
         let archive = c.docker("manager1 cp one:/srv/x -").out;
         assert!(archive.starts_with("x\0") && archive.contains("x\n"), "{archive:?}");
         assert_eq!(c.feed("manager1 cp - one:/data", archive.as_bytes()).code, Some(0));
@@ -107,13 +135,17 @@ fn cp_diff_export_pause_and_update_work() {
         assert_eq!(c.ok("manager1 inspect -f '{{.State.Status}} {{.State.Running}}' one"), "paused true");
         c.refused("manager1 exec one true", 1, "is paused, unpause the container before exec");
         c.refused("manager1 rm one", 1, "container is paused and must be unpaused first");
+
         c.ok("manager1 update --restart on-failure:3 --memory 64m one");
         assert_eq!(
             c.ok("manager1 inspect -f '{{.HostConfig.RestartPolicy.Name}} {{.HostConfig.Memory}}' one"),
             "on-failure 67108864"
         );
+
         c.ok("manager1 unpause one");
         assert_eq!(c.ok("manager1 exec one echo on"), "on");
+
+        // `rm -f` also removes a paused container.
         c.ok("manager1 pause one");
         c.ok("manager1 rm -f one");
     }

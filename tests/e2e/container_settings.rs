@@ -27,13 +27,17 @@ fn a_container_can_watch_its_node() {
                       --mount type=bind,src=/srv,dst=/private --mount type=bind,src=/var/lib/docker/volumes,dst=/volumes";
         let id = service(&c, "monitor", mounts, "sleep 1001");
         assert_eq!(c.ok(&format!("manager1 exec {id} cat /volumes/data/_data/file")), "tea");
+
+        // A later mount on the node appears under the `rslave` mount, but not under the private one.
         c.user.sh("manager1", "mount -t tmpfs none /srv/later && touch /srv/later/new");
         assert_eq!(c.ok(&format!("manager1 exec {id} find /host/srv /private -name new")), "/host/srv/later/new");
 
+        // Only `--pid host` shows the monitor's `sleep 1001`, and even that hides the daemon.
         let commands = "sh -c 'cat /proc/[0-9]*/cmdline 2>/dev/null; true'";
         let seen = c.ok(&format!("manager1 run --rm --pid host {TOOLS} {commands}"));
         assert!(seen.contains("1001") && !seen.contains("node-daemon"), "{seen:?}");
         assert!(!c.ok(&format!("manager1 run --rm {TOOLS} {commands}")).contains("1001"));
+
         // Without a PID namespace of its own, a container still takes its children with it.
         c.ok(&format!("manager1 run --rm --pid host {TOOLS} sh -c 'sleep 1002 >/dev/null 2>&1 &'"));
         assert!(!c.ok(&format!("manager1 run --rm --pid host {TOOLS} {commands}")).contains("1002"));
@@ -53,6 +57,7 @@ fn an_exec_gets_the_containers_groups_and_a_health_probe_is_an_exec() {
     for action in ["exec_create: /bin/sh -c true", "exec_start: /bin/sh -c true", "exec_die"] {
         assert!(events.lines().any(|line| line == action), "{action} in {events}");
     }
+
     // An ordinary user without subordinate IDs has only one group.
     let c = Cluster::each(1, 0).next().unwrap();
     if c.user.sh("manager1", "cat /proc/self/gid_map").contains("65536") {
@@ -157,31 +162,50 @@ fn missing_programs_say_what_to_use_instead() {
     assert!(!c.ok("manager1 images --format {{.Size}}").lines().any(|size| size == "0B"));
 }
 
+/// A stack with many settings that two clients could order or normalize differently.
+const STACK: &str = "\
+services:
+  web:
+    image: swarmlab/web:1.0
+    ports: ['8080:80', '53:53/udp']
+    environment: {B: 1, B1: 2, A: ''}
+    labels: [tier=front]
+    networks: {front: {aliases: [shop]}, back: }
+    volumes: ['data:/data', '/tmp:/node:ro']
+    extra_hosts: {b: 10.0.0.2, a: 10.0.0.1}
+    dns: 10.0.0.3
+    cap_drop: [net_raw, CHOWN]
+    ulimits: {nofile: 1000}
+    stop_grace_period: 1s
+    logging: {driver: local}
+    healthcheck: {test: 'true', interval: 200ms}
+    deploy: {restart_policy: {delay: 1s}}
+  plain: {image: 'swarmlab/web:2.0'}
+networks: {front: , back: }
+volumes: {data: }
+";
+
 #[test]
 fn redeploying_with_the_other_client_restarts_nothing() {
     needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 0);
     let file = c.user.folder("stack").join("stack.yml");
-    let stack = "services:\n  web:\n    image: swarmlab/web:1.0\n    ports: ['8080:80', '53:53/udp']\n    \
-        environment: {B: 1, B1: 2, A: ''}\n    labels: [tier=front]\n    networks: {front: {aliases: [shop]}, back: }\n    \
-        volumes: ['data:/data', '/tmp:/node:ro']\n    extra_hosts: {b: 10.0.0.2, a: 10.0.0.1}\n    dns: 10.0.0.3\n    \
-        cap_drop: [net_raw, CHOWN]\n    ulimits: {nofile: 1000}\n    stop_grace_period: 1s\n    logging: {driver: local}\n    \
-        healthcheck: {test: 'true', interval: 200ms}\n    deploy: {restart_policy: {delay: 1s}}\n  \
-        plain: {image: 'swarmlab/web:2.0'}\nnetworks: {front: , back: }\nvolumes: {data: }\n";
-    fs::write(&file, stack).unwrap();
+    fs::write(&file, STACK).unwrap();
 
     let deploy = format!("stack deploy --detach=true -c {} shop", file.display());
-    let template = || c.ok("manager1 service inspect -f '{{json .Spec}}' shop_web shop_plain");
+    let specs = || c.ok("manager1 service inspect -f '{{json .Spec}}' shop_web shop_plain");
     c.ok(&format!("manager1 {deploy}"));
     c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1\n1/1");
-    let before = (template(), c.ok("manager1 stack ps -q shop"));
+    let specs_before = specs();
+    let tasks_before = c.ok("manager1 stack ps -q shop");
 
     let theirs = docker_client(&c, &deploy);
     assert_eq!(theirs.code, Some(0), "{theirs:?}");
-    assert_eq!(template(), before.0);
+    assert_eq!(specs(), specs_before);
 
     c.ok(&format!("manager1 {deploy}"));
-    assert_eq!((template(), c.ok("manager1 stack ps -q shop")), before);
+    assert_eq!(specs(), specs_before);
+    assert_eq!(c.ok("manager1 stack ps -q shop"), tasks_before);
 }
 
 #[test]
@@ -196,21 +220,14 @@ fn a_link_gives_its_target_another_name_in_one_container() {
         c.ok(&format!("{run} --name db-{network} {TOOLS} sleep 1000"));
         c.ok(&format!("{run} --name app-{network} --link db-{network}:store {TOOLS} sleep 1000"));
 
-        let resolves_to_target = || {
-            let address = c
-                .ok(&format!("manager1 inspect -f {{{{.NetworkSettings.Networks.{network}.IPAddress}}}} db-{network}"));
-            c.until(&format!("manager1 exec app-{network} sh -c 'getent hosts store; true'"), |out| {
-                out.split_whitespace().next() == Some(&address)
-            });
-        };
-        resolves_to_target();
+        await_link(&c, network);
         c.refused(&format!("manager1 exec db-{network} getent hosts store"), 2, "");
 
         // Another container takes the target's address.
         c.ok(&format!("manager1 kill db-{network}"));
         c.ok(&format!("{run} {TOOLS} sleep 1000"));
         c.ok(&format!("manager1 start db-{network}"));
-        resolves_to_target();
+        await_link(&c, network);
     }
 
     assert_eq!(c.ok("manager1 inspect -f {{.HostConfig.Links}} app-bridge"), "[/db-bridge:/app-bridge/store]");
@@ -227,6 +244,15 @@ fn a_link_gives_its_target_another_name_in_one_container() {
     );
     c.refused(&format!("manager1 run --rm --link nobody {TOOLS} true"), 125, "could not get container for nobody");
     c.refused(&format!("manager1 run --rm --link db-local:a,b {TOOLS} true"), 125, "invalid link alias");
+}
+
+/// Waits until the app on `network` resolves `store` to its database's current address.
+fn await_link(c: &Cluster, network: &str) {
+    let address =
+        c.ok(&format!("manager1 inspect -f {{{{.NetworkSettings.Networks.{network}.IPAddress}}}} db-{network}"));
+    c.until(&format!("manager1 exec app-{network} sh -c 'getent hosts store; true'"), |out| {
+        out.split_whitespace().next() == Some(&address)
+    });
 }
 
 #[test]
@@ -254,12 +280,9 @@ fn driver_options_name_and_configure_an_interface() {
         assert!(configured(&id), "{network}");
     }
 
-    assert!(configured(&service(
-        &c,
-        "web",
-        &format!("--network name=wide,driver-opt={name},driver-opt={sysctl}"),
-        "sleep 1000"
-    )));
+    let flag = format!("--network name=wide,driver-opt={name},driver-opt={sysctl}");
+    let id = service(&c, "web", &flag, "sleep 1000");
+    assert!(configured(&id));
 
     for (option, why) in
         [("sysctls=net.ipv4.ip_forward=1", "unrecognised network interface sysctl"), ("ifname=../all", "at most 15")]
@@ -274,28 +297,39 @@ fn the_options_of_builds_and_updates_take_effect_or_are_refused() {
     needs!(Namespaces, DockerCli);
     let c = Cluster { user: users().remove(0) };
     c.user.ok(&["cluster", "up", "c", "--workers", "0"]);
+    build_options_apply_or_are_refused(&c);
+    update_options_apply_or_are_refused(&c);
+}
+
+fn build_options_apply_or_are_refused(c: &Cluster) {
     let context = c.user.folder("context");
     let dockerfile = format!("FROM {TOOLS}\nRUN grep 192.0.2.7.*mirror /etc/hosts && ! grep eth0 /proc/net/dev\n");
     fs::write(context.join("Dockerfile"), dockerfile).unwrap();
-    let build = |flags: &str| docker_client(&c, &format!("build --no-cache {flags} {}", context.display()));
+    let build = |flags: &str| docker_client(c, &format!("build --no-cache {flags} {}", context.display()));
+
+    // The `RUN` step needs both flags: it looks for the extra host and for the absence of `eth0`.
     for (flags, code) in
         [("--network none --add-host mirror:192.0.2.7", 0), ("--network none", 1), ("--add-host mirror:192.0.2.7", 1)]
     {
         let built = build(flags);
         assert_eq!(built.code, Some(code), "{flags}: {built:?}");
     }
+
     for (flag, name) in
         [("--memory 64m", "memory"), ("--ulimit nofile=9", "ulimits"), ("--platform linux/s390x", "s390x")]
     {
         let refused = build(flag);
         assert!(refused.err.contains(name) && refused.err.contains("not supported"), "{refused:?}");
     }
+}
 
+fn update_options_apply_or_are_refused(c: &Cluster) {
     c.ok(&format!("manager1 run -d --name one -m 64m --memory-swap 80m {TOOLS} sleep 1000"));
-    let update = |flags: &str| docker_client(&c, &format!("update {flags} one"));
+    let update = |flags: &str| docker_client(c, &format!("update {flags} one"));
     assert!(update("--blkio-weight 300").err.contains("BlkioWeight"));
     assert!(update("-m 128m").err.contains("update the memoryswap at the same time"));
     assert_eq!(update("-m 128m --memory-swap 160m").code, Some(0));
+
     // Without swap accounting, neither file exists.
     let read = "cat /sys/fs/cgroup/memory.swap.max /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes 2>/dev/null; true";
     let limit = c.ok(&format!("manager1 exec one sh -c '{read}'"));
@@ -328,14 +362,20 @@ fn a_container_finds_what_public_images_expect() {
             "COPY a /file\nCOPY b /file\nCOPY a /file\nRUN mkdir /data && touch -d @1000 /data/old /data\nVOLUME /data";
         c.user.sh("manager1", &format!("mkdir /tmp/i && cd /tmp/i && echo a >a && echo b >b && echo 'FROM {TOOLS}\n{steps}' >Dockerfile && docker build -t own ."));
         let layers = c.ok("manager1 inspect -f '{{range .RootFS.Layers}}{{.}} {{end}}' own");
-        let layers: Vec<&str> = layers.split_whitespace().rev().collect();
-        assert_eq!(layers[1], layers[3]);
+        let newest_first: Vec<&str> = layers.split_whitespace().rev().collect();
+        assert_eq!(newest_first[1], newest_first[3]);
+
+        // The last `COPY` wins. `/.dockerenv` exists, is empty, and doesn't count as a change.
         assert_eq!(c.ok("manager1 run --name one own cat /file /.dockerenv"), "a");
         assert!(!c.ok("manager1 diff one").contains("dockerenv"));
+
+        // A new volume keeps the modification times from the image.
         assert_eq!(c.ok("manager1 run --rm own stat -c %Y /data /data/old"), "1000\n1000");
+
         c.ok("manager1 run --rm -v /var/run:/host/run own test -S /host/run/docker.sock");
         c.refused("manager1 run --rm --ulimit nofile=-1 own true", 125, "lower or remove this ulimit");
 
+        // The seccomp filter (mode 2) applies even if new privileges are allowed.
         let status = "grep -E ^(NoNewPrivs|Seccomp): /proc/self/status";
         let allowed = c.ok(&format!("manager1 run --rm --security-opt no-new-privileges=false own {status}"));
         assert_eq!(allowed, "NoNewPrivs:\t0\nSeccomp:\t2");

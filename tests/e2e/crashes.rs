@@ -55,7 +55,7 @@ fn client(manager: &str, socket: &Path, acknowledged: &AtomicUsize, end: &Receiv
 }
 
 /// Returns all configs on a manager, each with the Raft log index at which it was created.
-fn known(socket: &Path) -> BTreeMap<String, u64> {
+fn stored_configs(socket: &Path) -> BTreeMap<String, u64> {
     let answer = ask(socket, "GET /configs", "").unwrap_or_default();
     let Some(start) = answer.find("\r\n\r\n[") else { return BTreeMap::new() };
     let all: Vec<serde_json::Value> = serde_json::from_str(answer[start..].trim()).unwrap();
@@ -80,12 +80,11 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
         }
 
         let index = log[&write.name];
+        let (earlier_index, earlier_name) = last_in_log;
         assert!(
-            index > last_in_log.0,
-            "{} (index {index}) started after {} (index {}) had finished",
-            write.name,
-            last_in_log.1,
-            last_in_log.0
+            index > earlier_index,
+            "{} (index {index}) started after {earlier_name} (index {earlier_index}) had finished",
+            write.name
         );
     }
 }
@@ -114,56 +113,33 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
     let sockets = MANAGERS.map(|manager| c.socket(manager));
     let acknowledged = MANAGERS.map(|_| AtomicUsize::new(0));
 
-    let await_writes_by = |managers: &[usize]| {
-        let before: Vec<usize> = managers.iter().map(|at| acknowledged[*at].load(Relaxed)).collect();
-        // Wait for two more writes each, because the first may already have been in flight.
-        let done = || managers.iter().zip(&before).all(|(at, before)| acknowledged[*at].load(Relaxed) > before + 1);
-        poll(&format!("writes by {managers:?}"), done, |done| *done);
-    };
-
     let history = std::thread::scope(|scope| {
-        let (stop_senders, clients): (Vec<_>, Vec<_>) = (0..3)
-            .map(|at| {
-                let (end, ended) = channel::<()>();
-                let socket = &sockets[at];
-                let count = &acknowledged[at];
-                (end, scope.spawn(move || client(MANAGERS[at], socket, count, &ended)))
-            })
-            .unzip();
+        // Each manager has a client that writes until its sender is dropped.
+        let mut stop_senders = Vec::new();
+        let mut clients = Vec::new();
+        for (at, manager) in MANAGERS.into_iter().enumerate() {
+            let (sender, stop) = channel::<()>();
+            let socket = &sockets[at];
+            let count = &acknowledged[at];
+            stop_senders.push(sender);
+            clients.push(scope.spawn(move || client(manager, socket, count, &stop)));
+        }
 
-        await_writes_by(&[0, 1, 2]);
+        await_writes(&acknowledged, &[0, 1, 2]);
         for round in 0..rounds {
             let victim = random.usize(..3);
-            let others = [(victim + 1) % 3, (victim + 2) % 3];
             let fault = random.choice([Fault::Power, Fault::Daemon, Fault::Partition, Fault::PowerOfTwo]).unwrap();
             println!("round {round}: {} {fault:?}", MANAGERS[victim]);
 
-            match fault {
-                Fault::Power => {
-                    c.power(MANAGERS[victim], "kill");
-                    await_writes_by(&others);
-                    c.power(MANAGERS[victim], "start");
-                }
-                Fault::Daemon => c.restart_daemon(MANAGERS[victim]),
-                Fault::Partition => {
-                    c.fault(&format!("partition {}", MANAGERS[victim]));
-                    await_writes_by(&others);
-                    c.fault("heal");
-                }
-                Fault::PowerOfTwo => {
-                    let two = [victim, others[0]].map(|at| MANAGERS[at]);
-                    two.iter().for_each(|manager| c.power(manager, "kill"));
-                    two.iter().for_each(|manager| c.power(manager, "start"));
-                }
-            }
-            await_writes_by(&[0, 1, 2]);
+            inject_and_repair(&c, fault, victim, &acknowledged);
+            await_writes(&acknowledged, &[0, 1, 2]);
         }
 
         drop(stop_senders);
         clients.into_iter().flat_map(|client| client.join().unwrap()).collect::<Vec<Written>>()
     });
 
-    let logs = || sockets.each_ref().map(|socket| known(socket));
+    let logs = || sockets.each_ref().map(|socket| stored_configs(socket));
     let [log, ..] = poll("all managers have the same configs", logs, |[one, two, three]| {
         !one.is_empty() && one == two && two == three
     });
@@ -173,4 +149,35 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
     }
     check_order(&history, &log);
     println!("{} writes acknowledged, {} stored", history.len(), log.len());
+}
+
+/// Applies a fault to the manager at index `victim`, and then repairs it.
+fn inject_and_repair(c: &Cluster, fault: Fault, victim: usize, acknowledged: &[AtomicUsize]) {
+    let others = [(victim + 1) % 3, (victim + 2) % 3];
+    match fault {
+        Fault::Power => {
+            c.power(MANAGERS[victim], "kill");
+            await_writes(acknowledged, &others);
+            c.power(MANAGERS[victim], "start");
+        }
+        Fault::Daemon => c.restart_daemon(MANAGERS[victim]),
+        Fault::Partition => {
+            c.fault(&format!("partition {}", MANAGERS[victim]));
+            await_writes(acknowledged, &others);
+            c.fault("heal");
+        }
+        Fault::PowerOfTwo => {
+            let two = [victim, others[0]].map(|at| MANAGERS[at]);
+            two.iter().for_each(|manager| c.power(manager, "kill"));
+            two.iter().for_each(|manager| c.power(manager, "start"));
+        }
+    }
+}
+
+/// Waits until the managers at these indexes have each acknowledged a new write.
+fn await_writes(acknowledged: &[AtomicUsize], managers: &[usize]) {
+    let before: Vec<usize> = managers.iter().map(|at| acknowledged[*at].load(Relaxed)).collect();
+    // Wait for two more writes each, because the first may already have been in flight.
+    let done = || managers.iter().zip(&before).all(|(at, before)| acknowledged[*at].load(Relaxed) > before + 1);
+    poll(&format!("writes by {managers:?}"), done, |done| *done);
 }

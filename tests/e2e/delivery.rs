@@ -18,24 +18,28 @@ fn service_follows_its_tag_but_skips_rolled_back_images() {
     let cluster = Cluster::one(1, 1);
     cluster.ok("manager1 service create -q --name registry -p 5000:5000 swarmlab/registry:1.0");
     release(&cluster, "1.0");
+
     // This test later deploys an image that crashes after two seconds. Monitor updates for 6 s, so that even a busy
     // machine detects the crash in time to roll back.
     let create =
         "manager1 service create -q --name shop --replicas 2 --update-monitor 6s --update-failure-action rollback";
     cluster.ok(&format!("{create} --label swarmpit.service.deployment.autoredeploy=true {SHOP}"));
+
+    // The redeploy service polls the tags of services that have that label.
     let socket = "type=bind,src=/var/run/docker.sock,dst=/var/run/docker.sock";
     let redeploy = format!("--mount {socket} --constraint node.role==manager swarmlab/redeploy:1.0 --interval 1");
     cluster.ok(&format!("manager1 service create -q --name redeploy {redeploy}"));
-    let says = |words: &str| cluster.until("manager1 service logs --raw redeploy", |printed| printed.contains(words));
-    says("shop: runs");
+    let await_log =
+        |words: &str| cluster.until("manager1 service logs --raw redeploy", |printed| printed.contains(words));
+    await_log("shop: runs");
 
     release(&cluster, "2.0");
-    says("has moved");
+    await_log("has moved");
     let state = "manager1 service inspect shop --format {{.UpdateStatus.State}}";
     cluster.until(state, |state| state.trim() == "completed");
 
     release(&cluster, "crash");
-    says("shop: was rolled back from");
+    await_log("shop: was rolled back from");
     // With `--once`, the redeploy tool exits with 1 if the tag still points to the image that was rolled back. It
     // doesn't deploy that image again.
     let once = format!("manager1 run --rm --mount {socket} swarmlab/redeploy:1.0 --once");

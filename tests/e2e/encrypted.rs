@@ -45,6 +45,7 @@ fn overlay_traffic_is_readable_unless_encrypted() {
         c.restart_daemon("worker1");
         capture(&c, "manager1", 1, &format!("esp and src {}", address(&c, "worker1")));
 
+        // The MTU leaves room for ESP, so it's below a plain overlay's 1450.
         let container = c.container_of("manager1", "till-sealed");
         assert_eq!(c.ok(&format!("manager1 exec {container} cat /sys/class/net/eth0/mtu")), "1416");
     }

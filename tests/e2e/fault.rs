@@ -19,7 +19,7 @@ fn up(user: &User) {
 
 fn serve(user: &User) {
     user.sh("node1", &format!("swarmlab lab-image web --port {PORT} >/dev/null 2>&1 &"));
-    eventually("the server answers", || match probe(user, "node1") {
+    eventually("the server answers", || match reaches_node1(user, "node1") {
         true => Ok(()),
         false => Err("not yet".into()),
     });
@@ -27,7 +27,7 @@ fn serve(user: &User) {
 
 /// Returns whether a node can connect to node1's web server within a second. The timeout is short, so that a blocked
 /// connection fails long before TCP's second SYN retransmission.
-fn probe(user: &User, from: &str) -> bool {
+fn reaches_node1(user: &User, from: &str) -> bool {
     let line = format!("timeout 1 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
     user.sh(from, &line) == "reached\n"
 }
@@ -51,34 +51,59 @@ fn partitions_blocks_and_losses_apply_until_healed() {
     needs!(Namespaces);
     for user in users() {
         up(&user);
-        assert_eq!(fault(&user, "partition node1 --from node2"), "node1 is cut off from node2\n");
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (false, true));
-        fault(&user, "partition node3 --from node1,node2");
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (false, false));
-        assert_eq!(
-            fault(&user, "heal node2"),
-            "healed: node1 is cut off from node2\nhealed: node3 is cut off from node1, node2\nstill active: node3 is cut off from node1\n"
-        );
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (true, false));
-        fault(&user, "heal");
-        assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
-        assert!(probe(&user, "node3"));
-
-        fault(&user, "block node1 --port 8000/udp");
-        assert!(probe(&user, "node2"), "another protocol");
-        fault(&user, "block node1 --port 8000/tcp --peer node3");
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (true, false));
-        fault(&user, "block node2 --port 7946,8000 --out");
-        assert_eq!((probe(&user, "node2"), probe(&user, "node1")), (false, true));
-        fault(&user, "heal");
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (true, true));
-
-        assert_eq!(fault(&user, "loss node3 100"), "node3: 100 % of the packets are lost\n");
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (true, false));
-        fault(&user, "heal node3");
-        assert!(probe(&user, "node3"));
+        partition_and_heal(&user);
+        block_ports_and_heal(&user);
+        lose_packets_and_heal(&user);
         user.ok(&["cluster", "down", "c"]);
     }
+}
+
+fn partition_and_heal(user: &User) {
+    assert_eq!(fault(user, "partition node1 --from node2"), "node1 is cut off from node2\n");
+    assert!(!reaches_node1(user, "node2"));
+    assert!(reaches_node1(user, "node3"));
+
+    fault(user, "partition node3 --from node1,node2");
+    assert!(!reaches_node1(user, "node2"));
+    assert!(!reaches_node1(user, "node3"));
+
+    // Healing a node removes only that node from each partition.
+    assert_eq!(
+        fault(user, "heal node2"),
+        "healed: node1 is cut off from node2\nhealed: node3 is cut off from node1, node2\nstill active: node3 is cut off from node1\n"
+    );
+    assert!(reaches_node1(user, "node2"));
+    assert!(!reaches_node1(user, "node3"));
+
+    fault(user, "heal");
+    assert_eq!(fault(user, "ls"), "Nothing is broken.\n");
+    assert!(reaches_node1(user, "node3"));
+}
+
+fn block_ports_and_heal(user: &User) {
+    fault(user, "block node1 --port 8000/udp");
+    assert!(reaches_node1(user, "node2"), "another protocol");
+
+    fault(user, "block node1 --port 8000/tcp --peer node3");
+    assert!(reaches_node1(user, "node2"));
+    assert!(!reaches_node1(user, "node3"));
+
+    // An outgoing block on node2 doesn't affect the server itself.
+    fault(user, "block node2 --port 7946,8000 --out");
+    assert!(!reaches_node1(user, "node2"));
+    assert!(reaches_node1(user, "node1"));
+
+    fault(user, "heal");
+    assert!(reaches_node1(user, "node2"));
+    assert!(reaches_node1(user, "node3"));
+}
+
+fn lose_packets_and_heal(user: &User) {
+    assert_eq!(fault(user, "loss node3 100"), "node3: 100 % of the packets are lost\n");
+    assert!(reaches_node1(user, "node2"));
+    assert!(!reaches_node1(user, "node3"));
+    fault(user, "heal node3");
+    assert!(reaches_node1(user, "node3"));
 }
 
 #[test]
@@ -96,12 +121,13 @@ fn network_faults_survive_a_node_restart() {
 
         assert_eq!(fault(&user, "start node1"), "node1: running\n");
         serve(&user);
-        assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (false, true));
+        assert!(!reaches_node1(&user, "node2"));
+        assert!(reaches_node1(&user, "node3"));
 
         fault(&user, "pause node1");
         assert!(fault(&user, "heal").contains("node1: frozen; start it with `swarmlab fault start node1`"));
         fault(&user, "start node1");
-        assert!(probe(&user, "node2"), "a paused node's network is healed too");
+        assert!(reaches_node1(&user, "node2"), "a paused node's network is healed too");
         user.ok(&["cluster", "down", "c"]);
     }
 }
@@ -123,7 +149,7 @@ fn invalid_faults_are_rejected_and_change_nothing() {
 }
 
 /// Connects to node1 three times and returns the shortest time taken.
-fn connecting(user: &User) -> Duration {
+fn connect_time(user: &User) -> Duration {
     let once = || {
         let began = Instant::now();
         user.sh("node2", &format!("bash -c ': </dev/tcp/node1/{PORT}'"));
@@ -133,7 +159,7 @@ fn connecting(user: &User) -> Duration {
 }
 
 /// Returns whether this machine can delay packets, with netem or with a relay between two tap devices.
-fn delays(user: &User) -> bool {
+fn can_delay(user: &User) -> bool {
     let output: Value = serde_json::from_str(&user.ok(&["doctor", "--format", "json"])).unwrap();
     let found = output["findings"].as_array().unwrap();
     ["netem", "tap"].iter().any(|way| found.iter().any(|one| one["id"] == *way && one["severity"] == "ok"))
@@ -146,18 +172,21 @@ fn delay_applies_until_healed_with_or_without_netem() {
     test_skip::Capability::Tun.probe();
     for user in users() {
         up(&user);
-        if !delays(&user) {
+        if !can_delay(&user) {
             refused(&user, "delay node1 400", "Enable one of the two. For netem, run: ");
             assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
             test_skip::skip("netem-or-tap");
             user.ok(&["cluster", "down", "c"]);
             continue;
         }
+
         assert_eq!(fault(&user, "delay node1 400"), "node1: outgoing packets are delayed by 400 ms\n");
-        assert!(connecting(&user) >= Duration::from_millis(400));
+        assert!(connect_time(&user) >= Duration::from_millis(400));
+
+        // A new delay replaces the old one. With the jitter, it's at least 600 ms.
         let changed = "node1: outgoing packets are delayed by 700 ms, with 100 ms of jitter\n";
         assert_eq!(fault(&user, "delay node1 700 --jitter 100"), changed);
-        assert!(connecting(&user) >= Duration::from_millis(600));
+        assert!(connect_time(&user) >= Duration::from_millis(600));
 
         assert_eq!(fault(&user, "kill node1"), "node1: power cut\n");
         assert_eq!(fault(&user, "start node1"), "node1: running\n");
@@ -166,12 +195,12 @@ fn delay_applies_until_healed_with_or_without_netem() {
             let line = format!("timeout 5 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
             if user.sh("node2", &line) == "reached\n" { Ok(()) } else { Err("not yet".into()) }
         });
-        assert!(connecting(&user) >= Duration::from_millis(600), "the delay survives a restart");
+        assert!(connect_time(&user) >= Duration::from_millis(600), "the delay survives a restart");
         assert!(fault(&user, "ls").ends_with(changed));
 
         fault(&user, "heal");
         assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
-        eventually("packets are no longer delayed", || match connecting(&user) {
+        eventually("packets are no longer delayed", || match connect_time(&user) {
             short if short < Duration::from_millis(300) => Ok(()),
             long => Err(format!("{long:?}")),
         });

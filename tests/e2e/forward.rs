@@ -125,12 +125,16 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
         let port = free_port();
         web(&user, "node1", port);
         api.set(json!([published("web", "tcp", port)]), json!([]));
+
         eventually("the port is reachable", || get((Ipv4Addr::LOCALHOST, port)).map(drop));
         let answer = get((Ipv4Addr::LOCALHOST, port)).unwrap();
         assert!(answer.contains("hostname: node1") && answer.contains("client: 10.77.0.1"), "{answer}");
+
+        // IPv6 works too, if this machine has it.
         if UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() {
             get((Ipv6Addr::LOCALHOST, port)).unwrap();
         }
+
         let output = user.ok(&["cluster", "ports", "c"]);
         assert_eq!(output, format!("web  http://localhost:{port}  (published port {port})\n"));
         assert_eq!(ports(&user)[0]["url"], format!("http://localhost:{port}"));
@@ -143,6 +147,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             if answer.contains("hostname: node2") { Ok(()) } else { Err(answer) }
         });
 
+        // Removing the service closes the port.
         api.set(json!([]), json!([]));
         eventually("the port is closed", || match TcpStream::connect((Ipv4Addr::LOCALHOST, port)) {
             Ok(_) => Err("open".into()),
@@ -153,6 +158,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             let listed = user.ok(&["cluster", "ports", "c"]);
             if listed == "No ports are published.\n" { Ok(()) } else { Err(listed) }
         });
+
         user.ok(&["cluster", "down", "c"]);
         eventually("the forwarder has exited", || match user.processes() {
             left if left.is_empty() => Ok(()),
@@ -172,29 +178,33 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
         web(&user, "node1", port);
         web(&user, "node2", 80);
 
-        let own = json!([{"Names": ["/own"], "Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": 80, "Type": "tcp"}]}]);
+        // A standalone container called `own` publishes the privileged port 80 on node2.
+        let containers = json!([{"Names": ["/own"], "Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": 80, "Type": "tcp"}]}]);
         // Both managers belong to one swarm, so they report the same services.
         let services = json!([published("web", "tcp", port)]);
         api.set(services.clone(), json!([]));
-        fake_api(&user, "node2").set(services, own);
+        fake_api(&user, "node2").set(services, containers);
         eventually("both are forwarded", || {
             if ports(&user).len() == 2 { Ok(()) } else { Err(format!("{:?}", ports(&user))) }
         });
 
         let all = ports(&user);
+        let service = &all[0];
+        let container = &all[1];
         let local_port = |entry: &Value| u16::try_from(entry["port"].as_u64().unwrap()).unwrap();
-        assert_ne!(local_port(&all[0]), port);
-        assert!(get((Ipv4Addr::LOCALHOST, local_port(&all[0]))).unwrap().contains("hostname: node1"));
+        assert_ne!(local_port(service), port);
+        assert!(get((Ipv4Addr::LOCALHOST, local_port(service))).unwrap().contains("hostname: node1"));
 
-        assert_eq!((&all[1]["node"], &all[1]["published"]), (&json!("node2"), &json!(80)));
+        assert_eq!(container["node"], "node2");
+        assert_eq!(container["published"], 80);
         if user.uid().is_some() {
-            assert_ne!(local_port(&all[1]), 80, "an ordinary user may not listen there");
+            assert_ne!(local_port(container), 80, "an ordinary user may not listen there");
         }
-        assert!(get((Ipv4Addr::LOCALHOST, local_port(&all[1]))).unwrap().contains("hostname: node2"));
+        assert!(get((Ipv4Addr::LOCALHOST, local_port(container))).unwrap().contains("hostname: node2"));
 
         let output = user.ok(&["cluster", "ports", "c"]);
         assert!(
-            output.contains(&format!("own  http://localhost:{}  (port 80 of node2)", local_port(&all[1]))),
+            output.contains(&format!("own  http://localhost:{}  (port 80 of node2)", local_port(container))),
             "{output}"
         );
         user.ok(&["cluster", "down", "c"]);
@@ -240,11 +250,13 @@ fn udp_is_forwarded_in_both_directions() {
 
 /// Runs `act` in a node's network namespace.
 fn in_node<T: Send>(user: &User, node: &str, act: impl FnOnce() -> T + Send) -> T {
+    // Start a process on the node that the host can find by its unique argument.
     let marker = format!("8{}", free_port());
     user.sh(node, &format!("sleep {marker} >/dev/null 2>&1 &"));
     let found = || processes(&format!("sleep {marker}")).first().map(|process| process.0);
     eventually("it runs", || found().map(drop).ok_or_else(|| "not yet".to_owned()));
     let pid = found().unwrap();
+
     std::thread::scope(|scope| {
         let inside = scope.spawn(|| {
             let file = File::open(format!("/proc/{pid}/ns/net")).unwrap();

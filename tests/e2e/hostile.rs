@@ -51,6 +51,7 @@ fn bad_requests_get_docker_status_codes_and_change_nothing() {
         ),
         ("POST", create, "{\"Name\":\"\u{0}\"}", "400", "invalid JSON"),
         ("POST", create, deep.as_str(), "400", "invalid JSON"),
+        // Any 4xx status with an error message will do.
         ("POST", create, huge.as_str(), "4", "message"),
         ("POST", "/v1.50/containers/create", "{\"Cmd\":{\"a\":1}}", "400", "cannot unmarshal object"),
         ("GET", "/v1.50/containers/json?filters=no", "", "400", "invalid filter"),
@@ -76,6 +77,8 @@ fn bad_requests_get_docker_status_codes_and_change_nothing() {
 fn daemon_survives_partial_requests_connection_floods_and_garbage() {
     needs!(Namespaces);
     let c = Cluster::one(1, 1);
+
+    // Hold connections that stop in the request line, in the body, and before the first byte.
     let mut held: Vec<UnixStream> = Vec::new();
     for part in [
         &b"GET /v1.50/in"[..],
@@ -86,6 +89,7 @@ fn daemon_survives_partial_requests_connection_floods_and_garbage() {
         stream.write_all(part).unwrap();
         held.push(stream);
     }
+
     for _ in 0..1000 {
         // A refused connection is fine: it shows that the connection limit works.
         match UnixStream::connect(c.socket("manager1")) {
@@ -99,6 +103,7 @@ fn daemon_survives_partial_requests_connection_floods_and_garbage() {
     drop(held);
     c.until("manager1 node ls -q", |out| out.lines().count() == 2);
 
+    // Send random bytes and plain HTTP to the manager's swarm port, which expects TLS.
     let garbage = "for i in 1 2 3; do head -c 100000 /dev/urandom >/dev/tcp/10.77.0.11/2377; done 2>/dev/null; \
                    exec 3<>/dev/tcp/10.77.0.11/2377; printf 'GET / HTTP/1.1\\r\\n\\r\\n' >&3; head -c 20 <&3 >/dev/null; true";
     c.user.ok(&["cluster", "exec", "c", "worker1", "bash", "-c", garbage]);

@@ -87,6 +87,7 @@ fn images_are_listed_named_loaded_and_removed_and_bad_archives_change_nothing() 
         let list = "manager1 images --format '{{.Repository}}:{{.Tag}} {{.ID}}'";
         let before = c.ok(list);
         assert!(before.contains("swarmlab/tools:1.0") && before.contains("swarmlab/web:3.0"), "{before}");
+
         c.ok("manager1 tag swarmlab/tools:1.0 mine:2");
         assert!(c.ok(list).contains("mine:2"));
         assert_eq!(c.ok("manager1 rmi mine:2"), "Untagged: mine:2");
@@ -106,9 +107,12 @@ fn images_are_listed_named_loaded_and_removed_and_bad_archives_change_nothing() 
             assert!(done.code == Some(1) && !done.err.is_empty(), "{done:?}");
             assert_eq!(c.ok(list), before, "nothing changed");
         }
+
         let done = c.feed("manager1 load", &good);
         assert_eq!((done.code, done.out.trim()), (Some(0), "Loaded image: made:1"), "{done:?}");
         assert_eq!(c.ok("manager1 inspect -f '{{index .Config.Cmd 0}} {{index .Config.Env 0}}' made:1"), "/hello A=b");
+
+        // An image that is in use can't be removed, and the error names the container.
         let id = c.ok("manager1 create --name user made:1");
         c.refused("manager1 rmi made:1", 1, &id[..12]);
         c.ok("manager1 rm user");

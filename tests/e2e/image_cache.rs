@@ -79,6 +79,12 @@ impl Machine {
         found.unwrap().stdout.iter().filter(|byte| **byte == b'\n').count()
     }
 
+    /// Returns whether the nodes have a full range of user IDs, instead of only root.
+    fn has_subordinate_ids(&self) -> bool {
+        self.c.user.sh("worker1", "cat /proc/self/uid_map").contains("65536")
+    }
+
+    /// Counts the temporary files in the cache.
     fn leftovers(&self) -> usize {
         fs::read_dir(self.home.join("swarmlab/images/tmp")).unwrap().count()
     }
@@ -110,31 +116,38 @@ fn five_nodes_cost_one_download_and_one_copy_and_then_work_offline() {
         let (hub, digest) = hub_with_nginx();
         let m = Machine::new(user, &hub);
         m.says("cluster up c --workers 4", 0, "");
+
         let created = m.c.docker("manager1 service create -d --name web --replicas 5 nginx");
         assert_eq!((created.code, &*created.err), (Some(0), ""));
         m.c.until("manager1 service ls --format {{.Replicas}}", |out| out == "5/5");
         let image = m.c.ok("manager1 service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} web");
         assert_eq!(image, format!("nginx:latest@{digest}"));
+
         let requests = hub.take_requests();
         let count = |start: &str| requests.iter().filter(|line| line.starts_with(start)).count();
-        let downloads = ["blobs", "manifests"].map(|kind| count(&format!("GET /v2/library/nginx/{kind}/")));
-        assert_eq!(downloads, [3, 2], "two layers and the configuration; the index and the manifest: {requests:?}");
+        assert_eq!(count("GET /v2/library/nginx/blobs/"), 3, "two layers and the configuration: {requests:?}");
+        assert_eq!(count("GET /v2/library/nginx/manifests/"), 2, "the index and the manifest: {requests:?}");
         assert_eq!((m.copies_of("page"), m.names()), (1, vec!["nginx:latest".to_owned()]));
 
+        // A new cluster gets the image from the cache while the registry is down.
         hub.set_fault(Some(Fault::Down));
         m.says("cluster down c", 0, "");
         m.says("cluster up c --workers 1", 0, "");
         assert!(m.c.ok("worker1 pull nginx").contains(&format!("Digest: {digest}")));
         m.c.ok("worker1 run -d --name one nginx");
-        // A shared layer is as good as the node's own: it keeps its owners, and can be saved and built on.
-        let copied = m.c.command("worker1", &["cp", "one:/page", "-"]).output().unwrap().stdout;
-        let owner = tar::Archive::new(&copied[..]).entries().unwrap().next().unwrap().unwrap().header().uid().unwrap();
-        let has_users = m.c.user.sh("worker1", "cat /proc/self/uid_map").contains("65536");
-        assert_eq!(owner, if has_users { 101 } else { 0 }, "as {}", m.c.user.name());
-        m.c.user.sh("worker1", "docker save nginx >/tmp/saved && printf 'FROM nginx\nENV A=b' | docker build -q -");
-        m.c.user.sh("worker1", "docker rm -f one && docker image prune -af && docker load </tmp/saved");
-        assert_eq!(m.copies_of("page"), 2, "the node's removal left the cache alone, and its load made a copy");
+        shared_layers_work_like_the_nodes_own(&m);
     }
+}
+
+fn shared_layers_work_like_the_nodes_own(m: &Machine) {
+    // A shared layer is as good as the node's own: it keeps its owners, and can be saved and built on.
+    let copied = m.c.command("worker1", &["cp", "one:/page", "-"]).output().unwrap().stdout;
+    let owner = tar::Archive::new(&copied[..]).entries().unwrap().next().unwrap().unwrap().header().uid().unwrap();
+    assert_eq!(owner, if m.has_subordinate_ids() { 101 } else { 0 }, "as {}", m.c.user.name());
+
+    m.c.user.sh("worker1", "docker save nginx >/tmp/saved && printf 'FROM nginx\nENV A=b' | docker build -q -");
+    m.c.user.sh("worker1", "docker rm -f one && docker image prune -af && docker load </tmp/saved");
+    assert_eq!(m.copies_of("page"), 2, "the node's removal left the cache alone, and its load made a copy");
 }
 
 #[test]
@@ -155,6 +168,7 @@ fn without_a_network_every_command_names_the_way_to_get_an_image() {
     m.c.ok("manager1 tag swarmlab/web:1.0 mine");
     assert!(!m.c.docker("manager1 service create -d mine").err.contains("swarmlab image"));
 
+    // The stack's service starts once the registry is back.
     hub.set_fault(None);
     m.c.until("manager1 service ls --filter name=shop --format {{.Replicas}}", |out| out == "1/1");
 }
@@ -220,6 +234,7 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
     hub.publish("library/pi:1", "arm64", &[&data("pi", 1)]);
     hub.publish("library/junk:1", "amd64", &[&[1; 2000]]);
     let m = Machine::one(&hub);
+
     for (fault, image, words) in [
         (None, "nginx:nosuch", "manifest for nginx:nosuch not found"),
         (None, "ann/app", "pull access denied for ann/app, repository does not exist or may require 'docker login'"),
@@ -233,11 +248,14 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
         m.says(&format!("image pull {image}"), 2, words);
         assert_eq!((m.names().len(), m.leftovers(), m.copies_of("layer.json")), (0, 0, 0), "{words}");
     }
+
+    // Three concurrent pulls download each missing blob only once.
     hub.set_fault(None);
     hub.take_requests();
     std::thread::scope(|scope| (0..3).for_each(|_| drop(scope.spawn(|| m.says("image pull nginx", 0, "Cached")))));
     assert_eq!(hub.take_requests().iter().filter(|line| line.contains("/blobs/")).count(), 2, "three pulls at once");
 
+    // Pruning repairs a damaged index.
     m.write("swarmlab/images/index.json", "{");
     m.says("image ls", 2, "run `swarmlab image prune --all`");
     m.says("image prune --all", 0, "Freed 5.13kB");
@@ -255,21 +273,26 @@ fn a_private_image_needs_the_nodes_or_the_users_credentials() {
     m.says("cluster exec c manager1 docker login -u ann -p secret", 0, "Login Succeeded");
     m.says("cluster exec c manager1 docker pull ann/one", 0, "Downloaded newer image");
 
+    // The user's configuration names a credential helper that isn't installed yet.
     m.write("config.json", r#"{"credsStore": "test"}"#);
     m.says(
         "image pull ann/two",
         2,
         "Pulling without credentials: error getting credentials from docker-credential-test",
     );
+
+    // With the helper, the password goes into its file `kept` instead of the configuration.
     let helper = "#!/bin/sh\ncd ~; case $1 in store) cat >kept ;; get) cat kept ;; erase) rm kept ;; esac";
     m.write("docker-credential-test", helper);
     m.c.ok(&format!("manager1 --config {} login -u ann -p secret", m.home.display()));
     assert!(!fs::read_to_string(m.home.join("config.json")).unwrap().contains("\"auth\""));
+
     // The user's own credentials are never used on a node's behalf.
     m.says("cluster exec c manager1 docker logout", 0, "");
     m.says("cluster exec c manager1 docker pull ann/two", 1, "pull access denied");
     m.says("image pull ann/two", 0, "Cached");
     m.says("cluster exec c manager1 docker pull ann/two", 0, "Downloaded newer image");
+
     m.c.ok(&format!("manager1 --config {} logout", m.home.display()));
     assert!(!m.home.join("kept").exists());
 }
@@ -309,6 +332,7 @@ fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
         assert_eq!(m.names(), ["a:latest", "c:latest"], "evicting c wouldn't have made room");
     }
 
+    // A node can still run an image that was removed from the cache.
     m.says("image rm a nosuch", 2, "nosuch:latest isn't in the image cache");
     m.says("image rm a", 0, "Labs still use another 400kB");
     m.c.ok("manager1 run -d a");
@@ -404,6 +428,7 @@ fn one_file_takes_images_and_their_digests_to_a_machine_without_a_network() {
     student.c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1");
     assert_eq!(hub.take_requests(), [] as [&str; 0], "a loaded image is never looked up");
 
+    // Plain `docker load` accepts the same file.
     assert!(student.c.feed("manager1 load", &file).out.contains("Loaded image: nginx:latest"));
 }
 
@@ -415,6 +440,8 @@ fn images_are_imported_from_the_users_own_docker() {
     let m = Machine::one(&hub);
     m.says("cluster up c --workers 1", 0, "");
     assert_eq!(m.c.feed("manager1 load", &archive(&layer, &sha256(&layer))).code, Some(0));
+
+    // A script on the PATH makes manager1 stand in for the user's own Docker.
     m.write(
         "docker",
         format!("#!/bin/sh\nexec ../swarmlab docker -H unix://{} \"$@\"", m.c.socket("manager1").display()),
@@ -425,7 +452,7 @@ fn images_are_imported_from_the_users_own_docker() {
     m.says("image load --from docker made:1", 0, "Loaded made:1");
 
     // With a single user ID, an outside image's failure names the package that provides more.
-    let expects_advice = !m.c.user.sh("worker1", "cat /proc/self/uid_map").contains("65536");
+    let expects_advice = !m.has_subordinate_ids();
     let run = m.c.docker("worker1 run made:1");
     assert_eq!((run.code, run.err.contains("Install the package uidmap")), (Some(1), expects_advice), "{run:?}");
     m.c.ok("manager1 service create -d --name fails --restart-condition none made:1");
@@ -433,41 +460,35 @@ fn images_are_imported_from_the_users_own_docker() {
     assert_eq!(error.contains("Install the package uidmap"), expects_advice, "{error}");
 }
 
+const WEB_LAB: &str = r#"format_version = 1
+title = "Own"
+[cluster]
+managers = 1
+[[step]]
+id = "web"
+title = "Web"
+kind = "exercise"
+node = "manager1"
+hints = ["docker run"]
+solution = ["manager1$ docker run -d --name web nginx"]
+reset = ["manager1$ docker rm -f web"]
+[[step.check]]
+kind = "api"
+path = "/containers/web/json"
+select = "/State/Status"
+expect = "running"
+words = "It runs."
+"#;
+
 #[test]
 fn grading_uses_exactly_the_images_that_the_assignment_lists() {
     needs!(Namespaces);
     let (hub, digest) = hub_with_nginx();
     hub.publish("library/redis:latest", "amd64", &[&layer(&program(WAIT))]);
     let m = Machine::one(&hub);
-    for folder in ["class", "class/exercises", "class/exercises/own", "class/submissions"] {
-        m.c.user.folder(&format!("home/{folder}"));
-    }
+    write_class(&m);
 
-    let assignment = |image: &str| {
-        format!(
-            "format_version = 1\nid = \"week\"\ntitle = \"Week\"\ndue = \"2999-01-01\"\ntime_zone = \"UTC\"\nimages = [\"{image}\"]\n\
-             [[exercise]]\nid = \"web\"\nfrom = \"own/web\"\npoints = 1\n"
-        )
-    };
-    m.write("class/roster.csv", "id,name\nada,Ada\nbob,Bob\n");
-    m.write("class/secret.txt", "0123456789abcdef0123456789abcdef\n");
-    m.write("class/exercises/own/chapter.md", "# Own\n\n```exercise {step=web}\nRun a web server.\n```\n");
-    m.write(
-        "class/exercises/own/lab.toml",
-        "format_version = 1\ntitle = \"Own\"\n[cluster]\nmanagers = 1\n[[step]]\nid = \"web\"\ntitle = \"Web\"\nkind = \"exercise\"\n\
-         node = \"manager1\"\nhints = [\"docker run\"]\nsolution = [\"manager1$ docker run -d --name web nginx\"]\n\
-         reset = [\"manager1$ docker rm -f web\"]\n[[step.check]]\nkind = \"api\"\npath = \"/containers/web/json\"\n\
-         select = \"/State/Status\"\nexpect = \"running\"\nwords = \"It runs.\"\n",
-    );
-
-    for (student, image) in [("ada", "nginx"), ("bob", "redis")] {
-        let sheet = format!(
-            "- Assignment: `week`\n- Student: `{student}`\n\n```console {{step=web}}\n\
-             manager1$ docker run -d --name web {image}\n```\n"
-        );
-        m.write(&format!("class/submissions/{student}.md"), sheet);
-    }
-
+    // A listed image must have a digest, and must be in the cache.
     let grade = "grade class/submissions --trusted --format json";
     m.write("class/assignment.toml", assignment("nginx"));
     m.says(grade, 2, "NAME:TAG@sha256:DIGEST");
@@ -482,12 +503,38 @@ fn grading_uses_exactly_the_images_that_the_assignment_lists() {
 
     let grades: serde_json::Value =
         serde_json::from_slice(&fs::read(m.home.join("class/grades/grades.json")).unwrap()).unwrap();
-    assert_eq!(
-        [0, 1].map(|student| grades["grades"][student]["points"].as_f64()),
-        [Some(1.0), Some(0.0)],
-        "{grades:#}"
-    );
+    let [ada, bob] = [0, 1].map(|student| grades["grades"][student]["points"].as_f64());
+    assert_eq!(ada, Some(1.0), "the pinned nginx still runs: {grades:#}");
+    assert_eq!(bob, Some(0.0), "redis is cached but not listed: {grades:#}");
     assert_eq!(hub.take_requests(), [] as [&str; 0]);
+}
+
+/// Returns an `assignment.toml` that lists one image.
+fn assignment(image: &str) -> String {
+    format!(
+        "format_version = 1\nid = \"week\"\ntitle = \"Week\"\ndue = \"2999-01-01\"\ntime_zone = \"UTC\"\nimages = [\"{image}\"]\n\
+         [[exercise]]\nid = \"web\"\nfrom = \"own/web\"\npoints = 1\n"
+    )
+}
+
+/// Writes an exercise that asks for a running container. Ada answers with nginx, and Bob with redis.
+fn write_class(m: &Machine) {
+    for folder in ["class", "class/exercises", "class/exercises/own", "class/submissions"] {
+        m.c.user.folder(&format!("home/{folder}"));
+    }
+
+    m.write("class/roster.csv", "id,name\nada,Ada\nbob,Bob\n");
+    m.write("class/secret.txt", "0123456789abcdef0123456789abcdef\n");
+    m.write("class/exercises/own/chapter.md", "# Own\n\n```exercise {step=web}\nRun a web server.\n```\n");
+    m.write("class/exercises/own/lab.toml", WEB_LAB);
+
+    for (student, image) in [("ada", "nginx"), ("bob", "redis")] {
+        let sheet = format!(
+            "- Assignment: `week`\n- Student: `{student}`\n\n```console {{step=web}}\n\
+                 manager1$ docker run -d --name web {image}\n```\n"
+        );
+        m.write(&format!("class/submissions/{student}.md"), sheet);
+    }
 }
 
 #[test]
@@ -530,6 +577,7 @@ fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
 
     let done = CommandResult::of(command.output().unwrap());
     assert!(done.code == Some(0) && done.err.contains("No space left on device"), "{done:?}");
+    // The output starts with the header of `image ls`, so `ls` found no temporary files.
     assert!(
         done.out.starts_with("IMAGE") && done.out.contains("nginx:latest") && !done.out.contains("big"),
         "{done:?}"
@@ -552,6 +600,8 @@ fn a_cache_that_cannot_be_id_mapped_is_copied_to_the_nodes() {
     command.args(["--mount", "sh", "-ec", script]).current_dir(&m.home);
     command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let done = CommandResult::of(command.output().unwrap());
+
+    // The file keeps its owner, and exists twice: in the cache and on the node.
     assert!(
         done.code == Some(0) && done.out.contains(" 101/101 ") && done.out.trim_end().ends_with("page\n2"),
         "{done:?}"

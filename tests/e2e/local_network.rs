@@ -21,26 +21,28 @@ fn reach(c: &Cluster, text: &str) {
 fn containers_on_a_user_defined_network_reach_each_other() {
     needs!(Namespaces);
     for c in Cluster::each(1, 0) {
-        let d = |text: &str| c.ok(&line(text));
-        let id = d("network create --subnet 10.77.0.0/24 --label tier=front own");
-        d("network create other");
-        assert!(d("network ls --filter label=tier=front").contains("own"));
-        d("run -d --name web --network own --network-alias shop --ip 10.77.0.9 WEB");
-        assert_eq!(d("inspect -f '{{.NetworkSettings.Networks.own.IPAddress}}' web"), "10.77.0.9");
+        let docker = |text: &str| c.ok(&line(text));
+        let id = docker("network create --subnet 10.77.0.0/24 --label tier=front own");
+        docker("network create other");
+        assert!(docker("network ls --filter label=tier=front").contains("own"));
+
+        docker("run -d --name web --network own --network-alias shop --ip 10.77.0.9 WEB");
+        assert_eq!(docker("inspect -f '{{.NetworkSettings.Networks.own.IPAddress}}' web"), "10.77.0.9");
         for name in ["web", "shop", "web.own", "10.77.0.9"] {
             reach(&c, &format!("run --rm --network own TOOLS FETCH http://{name}/"));
         }
-        assert!(d("run --rm --network own TOOLS nslookup 10.77.0.9").contains("web.own"));
-        assert!(d("exec web cat /etc/hosts").contains("10.77.0.9"));
-        assert!(d("exec web cat /etc/resolv.conf").contains("nameserver 127.0.0.11"));
+        assert!(docker("run --rm --network own TOOLS nslookup 10.77.0.9").contains("web.own"));
+        assert!(docker("exec web cat /etc/hosts").contains("10.77.0.9"));
+        assert!(docker("exec web cat /etc/resolv.conf").contains("nameserver 127.0.0.11"));
+
         // The container is unreachable from the default network, both by name and by address. The lookup may fail
         // immediately, or only after the host's DNS server times out.
         assert_ne!(c.docker(&line("run --rm TOOLS FETCH http://web/")).code, Some(0));
         assert_ne!(c.docker(&line("run --rm TOOLS FETCH http://10.77.0.9/")).code, Some(0));
 
         // Connect the running container to a second network.
-        d("network connect --alias late other web");
-        assert!(d("exec web ls /sys/class/net").contains("eth1"));
+        docker("network connect --alias late other web");
+        assert!(docker("exec web ls /sys/class/net").contains("eth1"));
         reach(&c, "run --rm --network other TOOLS FETCH http://late/");
         c.refused(&line("network connect other web"), 1, "endpoint with name web already exists in network other");
         c.refused(
@@ -48,14 +50,14 @@ fn containers_on_a_user_defined_network_reach_each_other() {
             1,
             "error while removing network: network other has active endpoints (name:\"web\"",
         );
-        d("network disconnect other web");
-        assert!(!d("exec web ls /sys/class/net").contains("eth1"));
+        docker("network disconnect other web");
+        assert!(!docker("exec web ls /sys/class/net").contains("eth1"));
         reach(&c, "run --rm --network own TOOLS FETCH http://web/"); // The first network is still connected.
-        assert_eq!(d("network rm other"), "other");
+        assert_eq!(docker("network rm other"), "other");
 
         // A second container shares the network namespace of `web`.
         reach(&c, "run --rm --network container:web TOOLS FETCH http://127.0.0.1/");
-        assert_eq!(d("run --rm --network container:web TOOLS hostname"), d("exec web hostname"));
+        assert_eq!(docker("run --rm --network container:web TOOLS hostname"), docker("exec web hostname"));
         c.refused(
             &line("run --rm --network container:web -p 80:80 TOOLS true"),
             125,
@@ -63,9 +65,9 @@ fn containers_on_a_user_defined_network_reach_each_other() {
         );
 
         // Removing the container removes its endpoint.
-        d("rm -f web");
-        assert_eq!(d("network inspect -f '{{len .Containers}}' own"), "0");
-        assert_eq!(d("network rm own"), "own");
+        docker("rm -f web");
+        assert_eq!(docker("network inspect -f '{{len .Containers}}' own"), "0");
+        assert_eq!(docker("network rm own"), "own");
         c.refused(&line(&format!("network inspect {id}")), 1, "not found");
     }
 }
@@ -74,44 +76,49 @@ fn containers_on_a_user_defined_network_reach_each_other() {
 fn published_ports_reach_only_their_containers() {
     needs!(Namespaces);
     for c in Cluster::each(1, 0) {
-        let d = |text: &str| c.ok(&line(text));
-        d("run -d --name web -p 8080:80 WEB");
-        let ports = d("port web");
+        let docker = |text: &str| c.ok(&line(text));
+        docker("run -d --name web -p 8080:80 WEB");
+        let ports = docker("port web");
         assert!(ports.starts_with("80/tcp -> 0.0.0.0:8080"), "{ports}");
-        assert!(d("ps --format {{.Ports}}").starts_with("0.0.0.0:8080->80/tcp"));
-        let address = d("inspect -f '{{.NetworkSettings.IPAddress}}' web");
+        assert!(docker("ps --format {{.Ports}}").starts_with("0.0.0.0:8080->80/tcp"));
+        let address = docker("inspect -f '{{.NetworkSettings.IPAddress}}' web");
+
         for host in ["127.0.0.1", "localhost", "manager1", "172.17.0.1", "[::1]"] {
             if host == "[::1]" && !ports.contains("[::]") {
                 continue;
             }
             reach(&c, &format!("run --rm --network host TOOLS FETCH http://{host}:8080/"));
         }
+
         // Containers can reach the published port at the node's address. That includes the container that publishes the
         // port.
         reach(&c, "run --rm TOOLS FETCH http://172.17.0.1:8080/");
         reach(&c, "exec web curl -s -m 3 http://172.17.0.1:8080/");
         reach(&c, &format!("run --rm TOOLS FETCH http://{address}/"));
 
+        // A second container can't take the port, so it's created but never starts.
         let taken = "Bind for 0.0.0.0:8080 failed: port is already allocated";
         c.refused(&line("run --name late -p 8080:80 WEB"), 125, taken);
-        assert_eq!(d("inspect -f {{.State.Status}} late"), "created");
-        d("rm late");
-        d("run -d --name any -p 127.0.0.1::80 -p 9000-9010:81/udp WEB");
-        let ports = d("port any");
+        assert_eq!(docker("inspect -f {{.State.Status}} late"), "created");
+        docker("rm late");
+
+        // Without a host port, the engine picks an ephemeral one (32768 or above). From a range, it picks the first.
+        docker("run -d --name any -p 127.0.0.1::80 -p 9000-9010:81/udp WEB");
+        let ports = docker("port any");
         assert!(ports.contains("80/tcp -> 127.0.0.1:") && ports.contains("81/udp -> 0.0.0.0:9000"), "{ports}");
-        let port = d("port any 80").rsplit(':').next().unwrap().to_owned();
+        let port = docker("port any 80").rsplit(':').next().unwrap().to_owned();
         assert!(port.parse::<u16>().unwrap() >= 32768, "{port}");
         reach(&c, &format!("run --rm --network host TOOLS FETCH http://127.0.0.1:{port}/"));
 
         // A port is released when its container stops, and allocated again when it starts.
-        d("stop -t 0 web");
-        assert_eq!(d("port web"), "");
-        d("run -d --rm --name next -p 8080:80 WEB");
+        docker("stop -t 0 web");
+        assert_eq!(docker("port web"), "");
+        docker("run -d --rm --name next -p 8080:80 WEB");
         c.refused(&line("start web"), 1, taken);
-        d("rm -f next");
-        d("start web");
+        docker("rm -f next");
+        docker("start web");
         reach(&c, "run --rm --network host TOOLS FETCH http://127.0.0.1:8080/");
-        d("rm -f web any");
+        docker("rm -f web any");
     }
 }
 
@@ -119,26 +126,29 @@ fn published_ports_reach_only_their_containers() {
 fn networks_names_and_ports_outlive_the_daemon() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
-    let d = |text: &str| c.ok(&line(text));
-    d("network create own");
-    d("run -d --name web --network own -p 8080:80 WEB");
-    d("run -d --name client --network own TOOLS sleep infinity");
+    let docker = |text: &str| c.ok(&line(text));
+    docker("network create own");
+    docker("run -d --name web --network own -p 8080:80 WEB");
+    docker("run -d --name client --network own TOOLS sleep infinity");
     let shown = "inspect -f '{{.NetworkSettings.Networks.own.IPAddress}} {{.NetworkSettings.Ports}}' web";
-    let before = d(shown);
+    let before = docker(shown);
+
     c.restart_daemon("manager1");
     assert_eq!(c.until(&line(shown), |out| !out.is_empty()), before);
     reach(&c, "exec client curl -s -m 3 http://web/"); // DNS works again.
     reach(&c, "run --rm --network host TOOLS FETCH http://127.0.0.1:8080/");
+
+    // The new daemon knows which ports and addresses are taken.
     c.refused(&line("run --rm -p 8080:80 WEB"), 125, "port is already allocated");
-    d("run -d --name third --network own TOOLS sleep infinity");
-    let third = d("inspect -f '{{.NetworkSettings.Networks.own.IPAddress}}' third");
+    docker("run -d --name third --network own TOOLS sleep infinity");
+    let third = docker("inspect -f '{{.NetworkSettings.Networks.own.IPAddress}}' third");
     assert!(!before.starts_with(&third), "an address is not allocated twice");
-    d("rm -f web client third");
-    d("network rm own");
+    docker("rm -f web client third");
+    docker("network rm own");
 
     // Networks and restart policies survive a power cut.
-    d("network create --subnet 10.77.0.0/24 kept");
-    d("run -d --name always --restart always --network kept --ip 10.77.0.7 WEB");
+    docker("network create --subnet 10.77.0.0/24 kept");
+    docker("run -d --name always --restart always --network kept --ip 10.77.0.7 WEB");
     c.power("manager1", "kill");
     c.power("manager1", "start");
     c.until(&line("inspect -f {{.State.Running}} always"), |out| out == "true");
@@ -149,32 +159,46 @@ fn networks_names_and_ports_outlive_the_daemon() {
 fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
     needs!(Namespaces);
     let c = Cluster::one(1, 1);
-    let d = |text: &str| c.ok(&line(text));
-    d("network create -d overlay --attachable --subnet 10.88.0.0/24 att");
-    d("network create own");
-    d("run -d --name both --network own WEB");
-    d("network connect --alias late att both");
-    let seen =
-        d("inspect -f '{{range $name, $one := .NetworkSettings.Networks}}{{$name}}={{$one.IPAddress}} {{end}}' both");
+    containers_attach_to_an_overlay(&c);
+    tasks_publish_host_mode_ports(&c);
+}
+
+fn containers_attach_to_an_overlay(c: &Cluster) {
+    let docker = |text: &str| c.ok(&line(text));
+    docker("network create -d overlay --attachable --subnet 10.88.0.0/24 att");
+    docker("network create own");
+    docker("run -d --name both --network own WEB");
+    docker("network connect --alias late att both");
+    let seen = docker(
+        "inspect -f '{{range $name, $one := .NetworkSettings.Networks}}{{$name}}={{$one.IPAddress}} {{end}}' both",
+    );
     assert!(seen.starts_with("att=10.88.0.") && seen.contains(" own=172."), "{seen}");
-    assert!(d("network inspect -f '{{range .Containers}}{{.Name}} {{end}}' att").contains("both"));
+    assert!(docker("network inspect -f '{{range .Containers}}{{.Name}} {{end}}' att").contains("both"));
+
     let on_worker = |text: &str| c.docker(&format!("worker1 {}", text.replace("TOOLS", "swarmlab/tools:1.0")));
     assert_eq!(on_worker("run -d --name far --network att TOOLS sleep infinity").code, Some(0));
     for name in ["both", "late"] {
         let page = c.until(&format!("worker1 exec far curl -s -m 3 http://{name}/"), |out| !out.is_empty());
         assert!(page.contains("hostname"), "{page}");
     }
+
+    // The kernel lists each route's destination and gateway in hexadecimal.
     let routes = on_worker("exec far cat /proc/net/route").out;
     let default_route = format!("\t00000000\t{:08X}\t", u32::from_ne_bytes([172, 18, 0, 1]));
     assert!(routes.contains(&default_route), "the default route uses docker_gwbridge: {routes}");
+
+    // The overlay can be removed only after both containers have left it.
     c.refused(&line("network rm att"), 1, "");
-    d("network disconnect att both");
-    assert!(!d("exec both ls /sys/class/net").contains("eth1"));
-    reach(&c, "run --rm --network own TOOLS FETCH http://both/"); // The local network is still connected.
+    docker("network disconnect att both");
+    assert!(!docker("exec both ls /sys/class/net").contains("eth1"));
+    reach(c, "run --rm --network own TOOLS FETCH http://both/"); // The local network is still connected.
     assert_eq!(on_worker("rm -f far").code, Some(0));
     c.until(&line("network rm att"), |out| out == "att");
+}
 
-    d("service create -d --name web --mode global --publish mode=host,published=8090,target=80 WEB");
+fn tasks_publish_host_mode_ports(c: &Cluster) {
+    let docker = |text: &str| c.ok(&line(text));
+    docker("service create -d --name web --mode global --publish mode=host,published=8090,target=80 WEB");
     c.until(&line("service ls --format {{.Replicas}}"), |out| out == "2/2");
     for node in ["manager1", "worker1"] {
         let page = format!("{node} run --rm --network host swarmlab/tools:1.0 curl -s -m 3 http://127.0.0.1:8090/");
@@ -185,22 +209,22 @@ fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
             "Bind for 0.0.0.0:8090 failed: port is already allocated",
         );
     }
-    assert!(d("service ps --format {{.Ports}} web").contains("*:8090->80/tcp"));
+    assert!(docker("service ps --format {{.Ports}} web").contains("*:8090->80/tcp"));
 }
 
 #[test]
 fn prune_keeps_docker_gwbridge_while_in_a_swarm() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
-    let d = |text: &str| c.ok(&line(text));
+    let docker = |text: &str| c.ok(&line(text));
     let page = line("run --rm --network host TOOLS curl -s -m 3 http://127.0.0.1:8080/");
     for _ in 0..2 {
-        d("service create --name web --publish 8080:80 WEB");
+        docker("service create --name web --publish 8080:80 WEB");
         c.until(&page, |out| out.contains("hostname"));
-        d("service rm web");
-        assert!(!d("system prune -f").contains("docker_gwbridge"));
+        docker("service rm web");
+        assert!(!docker("system prune -f").contains("docker_gwbridge"));
         c.refused(&line("network rm docker_gwbridge"), 1, "has active endpoints");
     }
-    d("swarm leave --force");
-    assert!(d("network prune -f").contains("docker_gwbridge"), "outside of a swarm nothing needs it");
+    docker("swarm leave --force");
+    assert!(docker("network prune -f").contains("docker_gwbridge"), "outside of a swarm nothing needs it");
 }

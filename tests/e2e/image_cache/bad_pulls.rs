@@ -56,11 +56,14 @@ fn an_irregular_layer_is_extracted_and_saved_but_a_truncated_file_is_refused() {
     let file = EntryType::Regular.as_byte();
     let layer = [
         header(EntryType::XGlobalHeader.as_byte(), "unwanted/header", 0),
+        // Old archives mark a directory only by its trailing slash.
         header(0, "old/", 0),
+        // This directory and the link below declare a size, but have no content.
         header(EntryType::Directory.as_byte(), "sized", 4096),
         header(file, "unwanted/../old/note", 3),
         vec![7; 512],
         header(EntryType::Link.as_byte(), "sized/note", 3),
+        // The last file has no padding, and the archive has no end marker.
         header(file, "note", 3),
         b"tea".to_vec(),
     ]
