@@ -62,6 +62,9 @@ fn tasks_follow_constraints_and_restart_policies() {
         "manager1 service create -d --name once --restart-condition none swarmlab/tools:1.0 sh -c 'echo gone; exit 3'",
     );
     c.until(&states("once"), |out| out.starts_with("Failed") && out.contains("task: non-zero exit (3)"));
+
+    // Wait for the orchestrator to shut the failed task down. It would create a replacement in the same proposal.
+    c.until("manager1 service ps -q -f desired-state=shutdown once", |out| !out.is_empty());
     assert_eq!(c.ok("manager1 service ps -q once").lines().count(), 1, "it is not tried again");
 
     c.ok("manager1 service create -d --name crash --restart-delay 0s --restart-max-attempts 2 swarmlab/web:crash");
