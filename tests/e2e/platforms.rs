@@ -5,6 +5,7 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::Command;
 
 use nix::sys::stat::{Mode, umask};
@@ -12,9 +13,20 @@ use serde_json::Value;
 
 use crate::support::{CommandResult, Learner, users};
 
-/// The start of a `lab.toml` for one manager and one worker.
-const HEAD: &str = "format_version = 1\ntitle = \"A lab\"\nslug = \"sample\"\n[cluster]\nmanagers = 1\nworkers = 1\n";
+/// Returns a `lab.toml` with these steps, for one manager and one worker.
+fn lab_file(steps: &str) -> String {
+    format!(
+        r#"format_version = 1
+title = "A lab"
+slug = "sample"
+[cluster]
+managers = 1
+workers = 1
+{steps}"#
+    )
+}
 
+/// Runs a command that must exit with `code`, and returns all its output.
 fn run(mut command: Command, code: i32) -> String {
     let done = CommandResult::of(command.output().unwrap());
     assert_eq!(done.code, Some(code), "{command:?}:\n{}{}", done.out, done.err);
@@ -42,30 +54,28 @@ fn doctor_runs_a_service_and_leaves_nothing() {
 #[test]
 fn labs_run_with_unusual_mounts_and_doctor_says_whether_limits_apply() {
     needs!(Root);
-    let read_only = "grep ' cgroup2\\? ' /proc/mounts | cut -d ' ' -f 2 | xargs -n 1 mount -o remount,bind,ro";
-    for (mounts, limits) in [
+    let read_only_cgroups = "grep ' cgroup2\\? ' /proc/mounts | cut -d ' ' -f 2 | xargs -n 1 mount -o remount,bind,ro";
+    for (mounts, cgroups_severity) in [
         ("mount -o remount,bind,noatime /proc; mount -o remount,bind,noatime /sys", "ok"),
         ("mount -o remount,bind,strictatime,nodiratime /proc", "ok"),
         ("mount -t tmpfs -o noexec cache \"$XDG_CACHE_HOME\"", "ok"),
         ("mount -t tmpfs empty /sys/fs/cgroup", "note"),
-        (read_only, "note"),
+        (read_only_cgroups, "note"),
     ] {
+        // Change the mounts in a private namespace, and run `doctor` there.
         let user = users().remove(0);
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-ec", &format!("{mounts}; exec \"$0\" \"$@\"")]);
         command.arg(user.command(&[]).get_program());
         command.env("SWARMLAB_STATE_DIR", user.state()).env("XDG_CACHE_HOME", user.folder("cache"));
-        assert_eq!(doctor(command, ["published-port", "cgroups"]), ["ok", limits], "{mounts}");
+        assert_eq!(doctor(command, ["published-port", "cgroups"]), ["ok", cgroups_severity], "{mounts}");
     }
 }
 
-#[test]
-fn connections_take_turns_on_a_kernel_without_fib_and_numgen() {
-    needs!(Namespaces);
-    // `listing`: netview shows the round-robin rule and says that the kernel has no numgen.
-    // `turns`: at each of three addresses, six requests reach each of the three replicas twice.
-    // `no-fib`: a set of local addresses replaces the fib expression.
-    let chapter = r"# A lab
+/// - `listing`: netview shows the round-robin rule and says that the kernel has no numgen.
+/// - `turns`: at each of three addresses, six requests reach each of the three replicas twice.
+/// - `no-fib`: a set of local addresses replaces the fib expression.
+const ROUND_ROBIN_CHAPTER: &str = r"# A lab
 
 ```console {step=create}
 manager1$ docker service create --quiet --name web --replicas 3 --publish 8080:80 swarmlab/web:1.0 >/dev/null
@@ -89,64 +99,125 @@ ip daddr @local-addresses jump published
 ```
 ";
 
-    let settle = "settle = { timeout = \"30s\" }";
-    let steps = ["listing", "turns", "no-fib"].map(|id| format!("[[step]]\nid = \"{id}\"\n{settle}\n")).concat();
-    let lab = format!("{HEAD}[[step]]\nid = \"create\"\n{steps}");
+const ROUND_ROBIN_STEPS: &str = r#"
+[[step]]
+id = "create"
 
-    for learner in Learner::all(chapter, &lab) {
+[[step]]
+id = "listing"
+settle = { timeout = "30s" }
+
+[[step]]
+id = "turns"
+settle = { timeout = "30s" }
+
+[[step]]
+id = "no-fib"
+settle = { timeout = "30s" }
+"#;
+
+#[test]
+fn connections_take_turns_on_a_kernel_without_fib_and_numgen() {
+    needs!(Namespaces);
+    for learner in Learner::all(ROUND_ROBIN_CHAPTER, &lab_file(ROUND_ROBIN_STEPS)) {
         let without_fib_and_numgen = |args: &[&str]| {
             let mut command = learner.command(args);
             command.env("SWARMLAB_NFT_WITHOUT", "fib,numgen");
             command
         };
         assert!(run(without_fib_and_numgen(&["run", "7", "--format", "plain"]), 0).contains("4 of 4 steps passed"));
+
         // The missing features are only notes, because their replacements work.
         let findings = doctor(without_fib_and_numgen(&[]), ["nft-fib", "nft-numgen", "xt-statistic", "published-port"]);
         assert_eq!(findings, ["note", "note", "ok", "ok"]);
     }
 }
 
+/// The script prints a greeting and the node's umask, which must be 0022 whatever the user's is.
+const SCRIPT_CHAPTER: &str = r"# A lab
+
+```console {step=script}
+manager1$ sh /lab/hello.sh \
+> again
+hello again
+0022
+```
+
+```exercise {step=file}
+Make a file.
+```
+";
+
+const SCRIPT_STEPS: &str = r#"
+[[step]]
+id = "script"
+
+[[step]]
+id = "file"
+kind = "exercise"
+hints = ["Use `touch`."]
+solution = ["manager1$ touch here"]
+reset = ["manager1$ rm here"]
+[[step.check]]
+kind = "command"
+run = '''
+cd /root
+ls
+'''
+expect = { contains = "here" }
+words = "It's there."
+"#;
+
 #[test]
 fn a_private_lab_from_windows_runs_under_any_umask() {
     needs!(Namespaces);
-    let chapter = "\u{feff}# A lab\n\n```console {step=script}\nmanager1$ sh /lab/hello.sh \\\n> again\nhello again\n0022\n```\n\n\
-                   ```exercise {step=file}\nMake a file.\n```\n";
-    let lab = format!(
-        "\u{feff}{HEAD}[[step]]\nid = \"script\"\n[[step]]\nid = \"file\"\nkind = \"exercise\"\nhints = [\"Use `touch`.\"]\n\
-         solution = [\"manager1$ touch here\"]\nreset = [\"manager1$ rm here\"]\n\
-         [[step.check]]\nkind = \"command\"\nrun = '''\ncd /root\nls\n'''\nexpect = {{ contains = \"here\" }}\nwords = \"It's there.\"\n"
-    );
+    let chapter = as_saved_on_windows(SCRIPT_CHAPTER);
+    let lab = as_saved_on_windows(&lab_file(SCRIPT_STEPS));
 
-    for learner in Learner::all(&chapter.replace('\n', "\r\n"), &lab.replace('\n', "\r\n")) {
-        let script = learner.home.join("labs/chapter-7/fixtures/hello.sh");
-        fs::create_dir(script.parent().unwrap()).unwrap();
-        fs::write(&script, "if true; then\r\n  echo hello \"$1\"\r\nfi\r\numask\r\n").unwrap();
-        fs::set_permissions(&script, fs::Permissions::from_mode(0o600)).unwrap();
-        chown(&script, learner.user.uid(), learner.user.uid()).unwrap();
+    for learner in Learner::all(&chapter, &lab) {
+        let script = write_private_windows_script(&learner);
+        assert!(run_with_umask_077(&learner, "run 7 --format plain").contains("2 of 2 steps passed"));
 
-        let private = |line: &str| {
-            let mut command = learner.command(&Vec::from_iter(line.split(' ')));
-            // SAFETY: `umask` is async-signal-safe.
-            unsafe {
-                command.pre_exec(|| {
-                    umask(Mode::from_bits_truncate(0o077));
-                    Ok(())
-                })
-            };
-            run(command, 0)
-        };
-
-        assert!(private("run 7 --format plain").contains("2 of 2 steps passed"));
+        // `record` rewrites the chapter, which belongs to the user who runs the tests.
         if learner.user.uid().is_none() {
-            private("record 7");
+            run_with_umask_077(&learner, "record 7");
             assert!(script.exists(), "converting the fixtures must leave the author's files alone");
         }
 
-        private("start 7");
-        let output = private("shell worker1 -- sh /lab/hello.sh there");
-        private("stop --discard");
+        // The script also runs in a learner's lab.
+        run_with_umask_077(&learner, "start 7");
+        let output = run_with_umask_077(&learner, "shell worker1 -- sh /lab/hello.sh there");
+        run_with_umask_077(&learner, "stop --discard");
         assert!(output.contains("hello there"), "{output}");
     }
+}
+
+/// Adds a byte order mark and CRLF line endings.
+fn as_saved_on_windows(text: &str) -> String {
+    format!("\u{feff}{}", text.replace('\n', "\r\n"))
+}
+
+/// Writes the fixture `hello.sh`, which only the learner can read. `sh` can't parse it until its CRLFs are converted.
+fn write_private_windows_script(learner: &Learner) -> PathBuf {
+    let script = learner.home.join("labs/chapter-7/fixtures/hello.sh");
+    fs::create_dir(script.parent().unwrap()).unwrap();
+    fs::write(&script, "if true; then\r\n  echo hello \"$1\"\r\nfi\r\numask\r\n").unwrap();
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o600)).unwrap();
+    chown(&script, learner.user.uid(), learner.user.uid()).unwrap();
+    script
+}
+
+/// Runs `swarmlab LINE`, which must succeed, and returns its output.
+fn run_with_umask_077(learner: &Learner, line: &str) -> String {
+    let mut command = learner.command(&Vec::from_iter(line.split(' ')));
+    // SAFETY: `umask` is async-signal-safe.
+    unsafe {
+        command.pre_exec(|| {
+            umask(Mode::from_bits_truncate(0o077));
+            Ok(())
+        })
+    };
+    run(command, 0)
 }
 
 #[test]
@@ -164,45 +235,106 @@ fn run_all_reports_a_machine_problem_once() {
     assert!(chapters.len() > 1 && chapters.iter().all(|chapter| chapter["status"] == "error"), "{report:#}");
 }
 
+const SLOW_CHAPTER: &str = "# A lab
+
+```console {step=command}
+manager1$ sleep 2
+```
+
+```console {step=check}
+manager1$ setsid sh -c 'sleep 2; touch /root/late' >/dev/null 2>&1 & sleep 0.3
+```
+
+```console {step=endless}
+manager1$ sleep 600
+```
+
+```console {step=wrong}
+manager1$ false
+```
+";
+
+const SLOW_STEPS: &str = r#"
+[[step]]
+id = "command"
+timeout = "1s"
+
+[[step]]
+id = "check"
+needs = []
+[[step.check]]
+kind = "command"
+run = "ls /root"
+expect = { contains = "late" }
+eventually = { timeout = "1s" }
+words = "It's there."
+
+[[step]]
+id = "endless"
+needs = []
+timeout = "1s"
+
+[[step]]
+id = "wrong"
+needs = []
+"#;
+
 #[test]
 fn a_slow_machine_gets_longer_and_is_never_the_learners_fault() {
     needs!(Namespaces);
-    let chapter = "# A lab\n\n```console {step=command}\nmanager1$ sleep 2\n```\n\n\
-                   ```console {step=check}\nmanager1$ setsid sh -c 'sleep 2; touch /root/late' >/dev/null 2>&1 & sleep 0.3\n```\n\n\
-                   ```console {step=endless}\nmanager1$ sleep 600\n```\n\n```console {step=wrong}\nmanager1$ false\n```\n";
-    let lab = format!(
-        "{HEAD}[[step]]\nid = \"command\"\ntimeout = \"1s\"\n[[step]]\nid = \"check\"\nneeds = []\n\
-         [[step.check]]\nkind = \"command\"\nrun = \"ls /root\"\nexpect = {{ contains = \"late\" }}\n\
-         eventually = {{ timeout = \"1s\" }}\nwords = \"It's there.\"\n\
-         [[step]]\nid = \"endless\"\nneeds = []\ntimeout = \"1s\"\n[[step]]\nid = \"wrong\"\nneeds = []\n"
-    );
+    const PASSED: i32 = 0;
+    const STEP_FAILED: i32 = 1;
+    const MACHINE_FAILED: i32 = 2;
+    let learner = Learner::all(SLOW_CHAPTER, &lab_file(SLOW_STEPS)).next().unwrap();
 
-    let learner = Learner::all(chapter, &lab).next().unwrap();
-    let step = |slowdown: &str, id: &str, code| {
-        let mut command = learner.command(&["run", "7", "--step", id, "--format", "plain"]);
-        command.env("SWARMLAB_SLOWDOWN", slowdown);
-        run(command, code)
-    };
+    // These steps take 2 s, so they pass only if the slowdown stretches their 1 s timeouts.
+    run(step_with_slowdown(&learner, "command", 1), STEP_FAILED);
+    run(step_with_slowdown(&learner, "command", 10), PASSED);
+    run(step_with_slowdown(&learner, "check", 10), PASSED);
 
-    // The slowdown stretches the 1 s timeouts. Exit code 1 blames the step, and 2 blames the machine.
-    step("1", "command", 1);
-    step("10", "command", 0);
-    step("10", "check", 0);
-    assert!(step("11", "endless", 2).contains("11 times slower than labs need"));
-    step("11", "wrong", 1);
+    // An even slower machine is blamed for a timeout, but not for a command that fails.
+    let output = run(step_with_slowdown(&learner, "endless", 11), MACHINE_FAILED);
+    assert!(output.contains("11 times slower than labs need"));
+    run(step_with_slowdown(&learner, "wrong", 11), STEP_FAILED);
 }
+
+/// Builds the command that runs one step as if the machine were `slowdown` times too slow.
+fn step_with_slowdown(learner: &Learner, id: &str, slowdown: u32) -> Command {
+    let mut command = learner.command(&["run", "7", "--step", id, "--format", "plain"]);
+    command.env("SWARMLAB_SLOWDOWN", slowdown.to_string());
+    command
+}
+
+const UPDATE_CHAPTER: &str = "# A lab
+
+```console {step=update}
+manager1$ docker service create --quiet --name web --replicas 2 swarmlab/web:1.0 >/dev/null
+manager1$ docker service update --detach --force --update-delay 2s web
+web
+manager1$ until docker service inspect web | grep -q UpdateStatus; do sleep 0.1; done
+```
+
+```console {step=look}
+manager1$ docker service inspect --format '{{.UpdateStatus.State}}' web
+completed
+manager1$ echo last
+last
+```
+";
+
+const UPDATE_STEPS: &str = r#"
+[[step]]
+id = "update"
+
+[[step]]
+id = "look"
+settle = { timeout = "60s" }
+"#;
 
 #[test]
 fn every_command_of_a_settling_step_sees_a_finished_update() {
     needs!(Namespaces);
-    let chapter = "# A lab\n\n```console {step=update}\n\
-        manager1$ docker service create --quiet --name web --replicas 2 swarmlab/web:1.0 >/dev/null\n\
-        manager1$ docker service update --detach --force --update-delay 2s web\nweb\n\
-        manager1$ until docker service inspect web | grep -q UpdateStatus; do sleep 0.1; done\n```\n\n\
-        ```console {step=look}\nmanager1$ docker service inspect --format '{{.UpdateStatus.State}}' web\ncompleted\n\
-        manager1$ echo last\nlast\n```\n";
-    let lab = format!("{HEAD}[[step]]\nid = \"update\"\n[[step]]\nid = \"look\"\nsettle = {{ timeout = \"60s\" }}\n");
-    Learner::all(chapter, &lab).next().unwrap().says("run 7 --format plain", 0);
+    Learner::all(UPDATE_CHAPTER, &lab_file(UPDATE_STEPS)).next().unwrap().says("run 7 --format plain", 0);
 }
 
 #[test]
@@ -210,6 +342,7 @@ fn a_large_cluster_learns_no_arp_entries_for_its_nodes() {
     needs!(Namespaces);
     let user = users().pop().unwrap();
     user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "11"]);
+
     // The third column has the flags: 0x2 for a learned entry, and 0x6 for a permanent one.
     let entries =
         || user.sh("worker1", "awk '/^10.77.0.[0-9][0-9]/ { print $3 }' /proc/net/arp | sort | uniq -c | xargs");
@@ -219,6 +352,8 @@ fn a_large_cluster_learns_no_arp_entries_for_its_nodes() {
     user.ok(&["cluster", "node", "c", "worker2", "start"]);
     let restarted = entries();
     user.ok(&["cluster", "down", "c"]);
+
+    // worker1 has a permanent entry for each other node that is running.
     assert_eq!([at_boot.trim(), restarted.trim()], ["11 0x6"; 2]);
     assert!(without_one.contains("10 0x6"), "{without_one}");
 }
