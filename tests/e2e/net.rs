@@ -12,13 +12,11 @@ fn bare_node_shows_its_interfaces_and_faults() {
         user.ok(&["cluster", "up", "c", "--plain", "2", "--engine", "bare"]);
         let page = user.sh("node1", "netview");
         assert!(page.starts_with("node node1\n\ninterfaces\n"), "{page}");
-        let has = |page: &str, words: &[&str]| {
-            page.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().starts_with(words))
-        };
-        assert!(has(&page, &["eth0", "veth", "up", "mtu", "1500", "02:42:0a:4d:00:0b", "10.77.0.11/24"]), "{page}");
-        assert!(has(&page, &["default", "eth0", "via", "10.77.0.1"]), "{page}");
+        assert!(has_row(&page, &["eth0", "veth", "up", "mtu", "1500", "02:42:0a:4d:00:0b", "10.77.0.11/24"]), "{page}");
+        assert!(has_row(&page, &["default", "eth0", "via", "10.77.0.1"]), "{page}");
         assert!(!page.contains("table "), "{page}");
 
+        // A fault appears as an nftables table.
         user.ok(&["fault", "--cluster", "c", "block", "node1", "--port", "4789/udp", "--peer", "node2"]);
         let page = user.ok(&["net", "--cluster", "c", "node1"]);
         assert!(page.contains("table inet swarmlab-fault {") && page.contains("udp dport 4789"), "{page}");
@@ -39,47 +37,57 @@ fn bare_node_shows_its_interfaces_and_faults() {
     }
 }
 
+/// Returns whether a line of `page` starts with these columns.
+fn has_row(page: &str, columns: &[&str]) -> bool {
+    page.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().starts_with(columns))
+}
+
 #[test]
 fn overlay_kernel_state_is_shown_by_network_name() {
     needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         c.ok("manager1 network create -d overlay --attachable inside");
         c.ok("manager1 service create -q --name web --network inside --replicas 2 --detach=false swarmlab/web:1.0");
-        let look = |node: &str, what: &[&str]| {
-            let mut args = vec!["net", "--cluster", "c", node];
-            args.extend(what);
-            c.user.ok(&args)
-        };
 
-        let own = look("manager1", &[]);
-        assert!(own.contains("docker_gwbridge") && own.contains("network inside\n"), "{own}");
+        let overview = net(&c, "manager1", &[]);
+        assert!(overview.contains("docker_gwbridge") && overview.contains("network inside\n"), "{overview}");
 
-        let vip = c.ok("manager1 service inspect web --format '{{(index .Endpoint.VirtualIPs 0).Addr}}'");
-        let vip = vip.split('/').next().unwrap();
-        for node in ["manager1", "worker1"] {
-            c.until("manager1 service ps web --format {{.CurrentState}}", |out| out.matches("Running").count() == 2);
-            crate::support::eventually("the node knows the other's task", || {
-                let page = look(node, &["inside"]);
-                let other = if node == "manager1" { "to node 10.77.0.12" } else { "to node 10.77.0.11" };
-                let whole = page.starts_with("overlay network inside (/var/run/docker/netns/1-")
-                    && page.contains("vni ")
-                    && page.contains(other)
-                    && page.contains(&format!("{vip} : goto service-web"))
-                    && page.contains("numgen inc mod 2 map");
-                if whole { Ok(()) } else { Err(page) }
-            });
-        }
+        each_node_shows_its_peer_and_balances_over_both_tasks(&c);
 
-        let json: Value = serde_json::from_str(&look("manager1", &["inside", "--format", "json"])).unwrap();
+        let json: Value = serde_json::from_str(&net(&c, "manager1", &["inside", "--format", "json"])).unwrap();
         let links = json["view"]["links"].as_array().unwrap();
         let vxlan = links.iter().find(|link| link["kind"] == "vxlan").unwrap();
-        assert_eq!((&vxlan["vxlan"]["port"], &vxlan["vxlan"]["local"]), (&4789.into(), &"10.77.0.11".into()));
+        assert_eq!(vxlan["vxlan"]["port"], 4789);
+        assert_eq!(vxlan["vxlan"]["local"], "10.77.0.11");
 
         let task = c.ok("manager1 ps -q -f name=web");
-        let page = look("manager1", &["--container", &task]);
+        let page = net(&c, "manager1", &["--container", &task]);
         assert!(page.starts_with("container web.") && page.contains("eth0  veth"), "{page}");
 
         let missing = c.user.run(&["net", "--cluster", "c", "manager1", "insid"]);
         assert!(String::from_utf8_lossy(&missing.stderr).contains("did you mean `inside`"), "{missing:?}");
     }
+}
+
+fn each_node_shows_its_peer_and_balances_over_both_tasks(c: &Cluster) {
+    let vip = c.ok("manager1 service inspect web --format '{{(index .Endpoint.VirtualIPs 0).Addr}}'");
+    let vip = vip.split('/').next().unwrap();
+    for node in ["manager1", "worker1"] {
+        c.until("manager1 service ps web --format {{.CurrentState}}", |out| out.matches("Running").count() == 2);
+        crate::support::eventually("the node knows the other's task", || {
+            let page = net(c, node, &["inside"]);
+            let other = if node == "manager1" { "to node 10.77.0.12" } else { "to node 10.77.0.11" };
+            let is_complete = page.starts_with("overlay network inside (/var/run/docker/netns/1-")
+                && page.contains("vni ")
+                && page.contains(other)
+                && page.contains(&format!("{vip} : goto service-web"))
+                && page.contains("numgen inc mod 2 map");
+            if is_complete { Ok(()) } else { Err(page) }
+        });
+    }
+}
+
+/// Returns the output of `swarmlab net NODE ARGS`.
+fn net(c: &Cluster, node: &str, args: &[&str]) -> String {
+    c.user.ok(&[&["net", "--cluster", "c", node], args].concat())
 }

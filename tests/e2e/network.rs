@@ -25,6 +25,7 @@ fn shares(c: &Cluster, node: &str, container: &str, url: &str, tasks: usize, cou
         }
         assert!(Instant::now() < deadline, "{url} from {node}: not {tasks} tasks: {seen:?}");
     }
+
     let mut shares = BTreeMap::new();
     for _ in 0..count {
         let host = answering(c, node, container, url).unwrap_or_else(|| panic!("{url} does not answer"));
@@ -43,35 +44,47 @@ fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
         c.running("web", "4/4");
         c.running("client", "3/3");
 
-        for node in ["manager1", "worker1", "worker2"] {
-            let client = c.container_of(node, "client");
-            let shares = shares(&c, node, &client, "http://web/", 4, 8);
-            assert_eq!(shares.values().copied().collect::<Vec<_>>(), [2, 2, 2, 2], "an even spread from {node}");
-            assert!(c.fetch(node, &client, "http://store/").is_some(), "by its alias");
-            let tasks = c.ok(&format!("{node} exec {client} nslookup tasks.web"));
-            assert_eq!(tasks.matches("10.5.0.").count(), 4, "{tasks}");
-            let vip = c.ok(&format!("{node} exec {client} nslookup web"));
-            assert_eq!(vip.matches("10.5.0.").count(), 1, "{vip}");
-        }
-
-        // Scaling down removes the stopped tasks from DNS and the load balancer.
-        c.ok("manager1 service scale -d web=1");
-        let client = c.container_of("worker1", "client");
-        c.until(&format!("worker1 exec {client} nslookup tasks.web"), |out| out.matches("10.5.0.").count() == 1);
-        assert_eq!(shares(&c, "worker1", &client, "http://web/", 1, 3).len(), 1);
-
-        // Names and addresses on other networks are neither resolvable nor reachable.
-        c.ok("manager1 network create -d overlay other");
-        c.ok("manager1 service create -d --name lonely --network other --constraint node.hostname==worker1 swarmlab/tools:1.0 sleep infinity");
-        c.running("lonely", "1/1");
-        let lonely = c.container_of("worker1", "lonely");
-        assert_ne!(c.docker(&format!("worker1 exec {lonely} nslookup web")).code, Some(0), "as {}", c.user.name());
-        assert!(c.fetch("worker1", &lonely, "http://10.5.0.2/").is_none());
+        every_client_reaches_all_four_tasks(&c);
+        scale_down_to_one_task(&c);
+        other_networks_are_isolated(&c);
 
         c.refused("manager1 network rm shop", 1, "is in use by service");
         c.ok("manager1 service rm web client lonely");
         c.until("manager1 network rm shop other", |out| out == "shop\nother");
     }
+}
+
+fn every_client_reaches_all_four_tasks(c: &Cluster) {
+    for node in ["manager1", "worker1", "worker2"] {
+        let client = c.container_of(node, "client");
+        let shares = shares(c, node, &client, "http://web/", 4, 8);
+        assert_eq!(shares.values().copied().collect::<Vec<_>>(), [2, 2, 2, 2], "an even spread from {node}");
+        assert!(c.fetch(node, &client, "http://store/").is_some(), "by its alias");
+
+        // `tasks.web` resolves to each task, and `web` to the service's one virtual IP.
+        let tasks = c.ok(&format!("{node} exec {client} nslookup tasks.web"));
+        assert_eq!(tasks.matches("10.5.0.").count(), 4, "{tasks}");
+        let vip = c.ok(&format!("{node} exec {client} nslookup web"));
+        assert_eq!(vip.matches("10.5.0.").count(), 1, "{vip}");
+    }
+}
+
+/// Scaling down removes the stopped tasks from DNS and the load balancer.
+fn scale_down_to_one_task(c: &Cluster) {
+    c.ok("manager1 service scale -d web=1");
+    let client = c.container_of("worker1", "client");
+    c.until(&format!("worker1 exec {client} nslookup tasks.web"), |out| out.matches("10.5.0.").count() == 1);
+    assert_eq!(shares(c, "worker1", &client, "http://web/", 1, 3).len(), 1);
+}
+
+/// Names and addresses on other networks are neither resolvable nor reachable.
+fn other_networks_are_isolated(c: &Cluster) {
+    c.ok("manager1 network create -d overlay other");
+    c.ok("manager1 service create -d --name lonely --network other --constraint node.hostname==worker1 swarmlab/tools:1.0 sleep infinity");
+    c.running("lonely", "1/1");
+    let lonely = c.container_of("worker1", "lonely");
+    assert_ne!(c.docker(&format!("worker1 exec {lonely} nslookup web")).code, Some(0), "as {}", c.user.name());
+    assert!(c.fetch("worker1", &lonely, "http://10.5.0.2/").is_none());
 }
 
 #[test]
@@ -87,49 +100,72 @@ fn every_node_of_a_network_shows_its_services_tasks_and_nodes() {
         );
         c.refused("worker1 network inspect shop", 1, "network shop not found");
 
-        // A manager has swarm-scoped `host` and `bridge` networks in addition to its local ones.
-        c.refused("manager1 network create host", 1, "network with name host already exists");
-        c.refused("manager1 network create -d overlay bridge", 1, "network with name bridge already exists");
-        c.refused("manager1 network create none", 1, "operation is not permitted on predefined none network");
-        c.refused("worker1 network create host", 1, "operation is not permitted on predefined host network");
+        predefined_names_are_refused(&c);
 
         c.ok("manager1 service create -d --name web --network shop --replicas 2 --placement-pref spread=node.id --publish 8080:80 swarmlab/web:1.0");
         c.running("web", "2/2");
-        let vip = c.ok("manager1 service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}' web");
-        let vip = vip.split(' ').find_map(|vip| vip.strip_suffix("/24").filter(|ip| ip.starts_with("10.5."))).unwrap();
-        let tasks = "{{with index .Services \"web\"}}{{.VIP}}{{range .Tasks}} {{.Name}}={{.EndpointIP}}{{end}}{{end}}";
-        let names = c.ok("manager1 service ps --no-trunc --format '{{.Name}}.{{.ID}}' web");
+        every_node_shows_the_whole_service(&c);
 
-        for node in ["manager1", "worker1"] {
-            let inspect = format!("{node} network inspect");
-            let all = |out: &str| out.starts_with(&format!("{vip} ")) && names.lines().all(|name| out.contains(name));
-            let shown = c.until(&format!("{inspect} -v -f '{tasks}' shop"), all);
-            assert_eq!(shown.matches("=10.5.0.").count(), 2, "{shown}");
-            c.until(&format!("{inspect} -f '{{{{len .Peers}}}}' shop"), |out| out == "2");
-
-            let own = c.container_of(node, "web");
-            let row = "{{.Name}} {{.MacAddress}} {{.IPv4Address}},{{end}}";
-            let containers = c.ok(&format!("{inspect} -f '{{{{range .Containers}}}}{row}' shop"));
-            assert!(containers.contains("shop-endpoint 02:42:0a:05:00:"), "as {}: {containers}", c.user.name());
-            assert_eq!(containers.matches("/24,").count(), 2, "{containers}");
-
-            assert!(c.ok(&format!("{inspect} shop")).contains(&format!("\"{own}")), "the container by its id");
-            assert!(!c.ok(&format!("{inspect} shop")).contains("Services"), "only with --verbose");
-            let ports = "{{with index .Services \"web\"}}{{.Ports}}{{end}}";
-            assert_eq!(c.ok(&format!("{inspect} -v -f '{ports}' ingress")), "[Target: 80, Publish: 8080]");
-        }
-
-        let swarm = |node: &str| c.ok(&format!("{node} network ls -f scope=swarm --format '{{{{.Name}}}}'"));
-        assert_eq!(swarm("manager1"), "idle\ningress\nshop");
-        assert_eq!(swarm("worker1"), "ingress\nshop", "a worker lists only the networks that it's attached to");
+        let swarm_networks = |node: &str| c.ok(&format!("{node} network ls -f scope=swarm --format '{{{{.Name}}}}'"));
+        assert_eq!(swarm_networks("manager1"), "idle\ningress\nshop");
+        assert_eq!(
+            swarm_networks("worker1"),
+            "ingress\nshop",
+            "a worker lists only the networks that it's attached to"
+        );
 
         c.refused("worker1 network rm shop", 1, "This node is not a swarm manager");
         c.refused("manager1 network rm shop", 1, "is in use by service");
 
+        // Both nodes detach from the network once its last task is gone.
         c.ok("manager1 service rm web");
         c.until("worker1 network ls -f scope=swarm --format '{{.Name}}'", |out| out == "ingress");
         c.until("manager1 network inspect -f '{{json .Containers}}' shop", |out| out == "null");
     }
+}
+
+/// A manager has swarm-scoped `host` and `bridge` networks in addition to its local ones.
+fn predefined_names_are_refused(c: &Cluster) {
+    c.refused("manager1 network create host", 1, "network with name host already exists");
+    c.refused("manager1 network create -d overlay bridge", 1, "network with name bridge already exists");
+    c.refused("manager1 network create none", 1, "operation is not permitted on predefined none network");
+    c.refused("worker1 network create host", 1, "operation is not permitted on predefined host network");
+}
+
+fn every_node_shows_the_whole_service(c: &Cluster) {
+    // `web` has one virtual IP on `ingress` and one on `shop`.
+    let vips = c.ok("manager1 service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}' web");
+    let vip = vips.split(' ').find_map(|vip| vip.strip_suffix("/24").filter(|ip| ip.starts_with("10.5."))).unwrap();
+    let task_names = c.ok("manager1 service ps --no-trunc --format '{{.Name}}.{{.ID}}' web");
+
+    let vip_and_tasks =
+        r#"{{with index .Services "web"}}{{.VIP}}{{range .Tasks}} {{.Name}}={{.EndpointIP}}{{end}}{{end}}"#;
+    let ports = r#"{{with index .Services "web"}}{{.Ports}}{{end}}"#;
+    for node in ["manager1", "worker1"] {
+        let inspect = format!("{node} network inspect");
+        let shown = c.until(&format!("{inspect} -v -f '{vip_and_tasks}' shop"), |out| {
+            out.starts_with(&format!("{vip} ")) && task_names.lines().all(|name| out.contains(name))
+        });
+        assert_eq!(shown.matches("=10.5.0.").count(), 2, "{shown}");
+        c.until(&format!("{inspect} -f '{{{{len .Peers}}}}' shop"), |out| out == "2");
+
+        plain_inspect_shows_only_local_endpoints(c, node);
+        assert_eq!(c.ok(&format!("{inspect} -v -f '{ports}' ingress")), "[Target: 80, Publish: 8080]");
+    }
+}
+
+/// A node has two endpoints on `shop`: its own task, and its load balancer `shop-endpoint`.
+fn plain_inspect_shows_only_local_endpoints(c: &Cluster, node: &str) {
+    let inspect = format!("{node} network inspect");
+    let container = c.container_of(node, "web");
+
+    let rows = "{{range .Containers}}{{.Name}} {{.MacAddress}} {{.IPv4Address}},{{end}}";
+    let endpoints = c.ok(&format!("{inspect} -f '{rows}' shop"));
+    assert!(endpoints.contains("shop-endpoint 02:42:0a:05:00:"), "as {}: {endpoints}", c.user.name());
+    assert_eq!(endpoints.matches("/24,").count(), 2, "{endpoints}");
+
+    assert!(c.ok(&format!("{inspect} shop")).contains(&format!("\"{container}")), "the container by its id");
+    assert!(!c.ok(&format!("{inspect} shop")).contains("Services"), "only with --verbose");
 }
 
 #[test]
@@ -172,6 +208,7 @@ fn services_keep_running_without_a_manager() {
     c.running("client", "2/2");
     let client = c.container_of("worker1", "client");
     assert_eq!(shares(&c, "worker1", &client, "http://web/", 2, 4).len(), 2);
+
     c.power("manager1", "kill");
     let deadline = Instant::now() + Duration::from_secs(12);
     while Instant::now() < deadline {

@@ -32,12 +32,17 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
     let digest = pushed.split(' ').find(|word| word.starts_with("sha256:")).unwrap();
     c.ok("manager1 service create -d --name all --mode global 127.0.0.1:5000/team/made:1");
     c.until("manager1 service ls --filter name=all --format {{.Replicas}}", |out| out == "3/3");
+
     // The service pins the image by digest, so moving the tag doesn't affect it.
     let image = c.ok("manager1 service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' all");
     assert_eq!(image, format!("127.0.0.1:5000/team/made:1@{digest}"));
 
     let pulled = c.ok("worker1 pull 127.0.0.1:5000/team/made:1");
     assert!(pulled.contains(&format!("Digest: {digest}")), "{pulled}");
+    missing_images_and_registries_are_reported(&c);
+}
+
+fn missing_images_and_registries_are_reported(c: &Cluster) {
     c.refused("worker1 pull 127.0.0.1:5000/team/made:2", 1, "manifest for 127.0.0.1:5000/team/made:2 not found");
     c.refused("worker1 pull 127.0.0.1:5999/x", 1, "dial tcp 127.0.0.1:5999: connect: connection refused");
     c.refused("worker1 pull nosuch", 1, "nosuch:latest can't be downloaded: swarmlab is offline");
@@ -65,7 +70,8 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
     let layer = pulled.lines().find_map(|line| line.strip_suffix(": Pulling fs layer")).unwrap();
     let before = c.ok("worker2 images -a --digests");
 
-    for (damage, words) in [
+    // Change one byte of the stored layer, and then truncate it. Any error will do for the truncated layer.
+    for (damage, message) in [
         ("printf x | dd of=$f bs=1 seek=20 conv=notrunc", "filesystem layer verification failed for digest sha256:"),
         ("truncate -s 30 $f", ""),
     ] {
@@ -78,7 +84,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
             .unwrap();
         assert!(done.status.success(), "{done:?}");
 
-        c.refused("worker2 pull 127.0.0.1:5000/team/made:1", 1, words);
+        c.refused("worker2 pull 127.0.0.1:5000/team/made:1", 1, message);
         assert_eq!(c.ok("worker2 images -a --digests"), before);
     }
 }
@@ -123,31 +129,49 @@ fn nodes_use_registry_credentials_without_exposing_them() {
         "--secret users -e REGISTRY_AUTH=htpasswd -e REGISTRY_AUTH_HTPASSWD_REALM=lab -e REGISTRY_AUTH_HTPASSWD_PATH=/run/secrets/users",
     );
     let folder = c.user.folder("login");
-    let own = format!("manager1 --config {}", folder.display());
-    c.refused(&format!("{own} push 127.0.0.1:5000/team/made:1"), 1, "no basic auth credentials");
-    c.refused(&format!("{own} login -u ann -p wrong 127.0.0.1:5000"), 1, "401 Unauthorized");
-    let done = c.feed(&format!("{own} login -u ann --password-stdin 127.0.0.1:5000"), b"secret\n");
+    let as_ann = format!("manager1 --config {}", folder.display());
+
+    pushing_and_pulling_need_a_login(&c, &as_ann);
+    service_keeps_the_credentials_after_logout(&c, &as_ann);
+    credentials_are_not_exposed(&c);
+}
+
+fn pushing_and_pulling_need_a_login(c: &Cluster, as_ann: &str) {
+    c.refused(&format!("{as_ann} push 127.0.0.1:5000/team/made:1"), 1, "no basic auth credentials");
+    c.refused(&format!("{as_ann} login -u ann -p wrong 127.0.0.1:5000"), 1, "401 Unauthorized");
+
+    let done = c.feed(&format!("{as_ann} login -u ann --password-stdin 127.0.0.1:5000"), b"secret\n");
     assert!(
         done.code == Some(0) && done.out == "Login Succeeded\n" && done.err.contains("stored unencrypted"),
         "{done:?}"
     );
-    c.ok(&format!("{own} push 127.0.0.1:5000/team/made:1"));
+    c.ok(&format!("{as_ann} push 127.0.0.1:5000/team/made:1"));
     c.refused("worker1 pull 127.0.0.1:5000/team/made:1", 1, "no basic auth credentials");
+}
 
-    c.ok(&format!("{own} service create -d --name all --mode global --with-registry-auth 127.0.0.1:5000/team/made:1"));
-    c.ok(&format!("{own} logout 127.0.0.1:5000"));
-    let all = "manager1 service ls --filter name=all --format {{.Replicas}}";
-    c.until(all, |out| out == "3/3");
+fn service_keeps_the_credentials_after_logout(c: &Cluster, as_ann: &str) {
+    c.ok(&format!(
+        "{as_ann} service create -d --name all --mode global --with-registry-auth 127.0.0.1:5000/team/made:1"
+    ));
+    c.ok(&format!("{as_ann} logout 127.0.0.1:5000"));
+    let replicas = "manager1 service ls --filter name=all --format {{.Replicas}}";
+    c.until(replicas, |out| out == "3/3");
+
     // The service keeps its registry credentials when it is updated by a user who isn't logged in.
     c.ok("manager1 service update -d --env-add A=b all");
     c.until("manager1 service inspect --format '{{.UpdateStatus.State}}' all", |out| out == "completed");
-    c.until(all, |out| out == "3/3");
+    c.until(replicas, |out| out == "3/3");
+}
+
+fn credentials_are_not_exposed(c: &Cluster) {
     // The credentials aren't on any disk in plain text: Raft logs are encrypted, and agents store tasks without them.
     // This is how the encoded credentials start: `{"username":"ann"` in Base64.
-    let login = "eyJ1c2VybmFtZSI6ImFubiI";
-    let found = std::process::Command::new("grep").args(["-rlaF", login]).arg(c.user.state()).output().unwrap();
+    let encoded_login = "eyJ1c2VybmFtZSI6ImFubiI";
+    let found = std::process::Command::new("grep").args(["-rlaF", encoded_login]).arg(c.user.state()).output().unwrap();
     // `grep` may exit with 2, because an ordinary user can't read all of the containers' files.
     assert!(found.stdout.is_empty() && found.status.code() != Some(0), "{found:?}");
+
+    // The API doesn't return them either.
     let shown = c.user.sh("manager1", "docker service inspect all; docker inspect $(docker ps -q)");
     assert!(
         shown.contains("team/made") && !shown.contains("PullOptions") && !shown.contains("registry_login"),

@@ -18,17 +18,7 @@ fn service_is_created_scaled_updated_rolled_back_and_removed() {
         c.ok("manager1 service scale -d web=1");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1");
 
-        c.ok("manager1 service update -q --image swarmlab/web:2.0 web");
-        let images = "manager1 service ps web --format {{.Image}} -f desired-state=running";
-        c.until(images, |out| out == "swarmlab/web:2.0");
-        let history = c.ok("manager1 service ps web --format {{.Image}}");
-        assert!(history.contains("swarmlab/web:1.0"), "{history}");
-
-        // Until the update is marked as completed, another change can fail with "out of sequence", as with Docker
-        // Engine.
-        c.until("manager1 service inspect --format {{.UpdateStatus.State}} web", |state| state == "completed");
-        c.ok("manager1 service rollback -q web");
-        c.until(images, |out| out == "swarmlab/web:1.0");
+        update_and_roll_back(&c);
 
         c.until("manager1 service logs web", |out| out.contains("web.1."));
         c.refused(
@@ -45,42 +35,80 @@ fn service_is_created_scaled_updated_rolled_back_and_removed() {
     }
 }
 
+fn update_and_roll_back(c: &Cluster) {
+    c.ok("manager1 service update -q --image swarmlab/web:2.0 web");
+    let images = "manager1 service ps web --format {{.Image}} -f desired-state=running";
+    c.until(images, |out| out == "swarmlab/web:2.0");
+    let history = c.ok("manager1 service ps web --format {{.Image}}");
+    assert!(history.contains("swarmlab/web:1.0"), "{history}");
+
+    // Until the update is marked as completed, another change can fail with "out of sequence", as with Docker
+    // Engine.
+    c.until("manager1 service inspect --format {{.UpdateStatus.State}} web", |state| state == "completed");
+    c.ok("manager1 service rollback -q web");
+    c.until(images, |out| out == "swarmlab/web:1.0");
+}
+
 #[test]
 fn tasks_follow_constraints_and_restart_policies() {
     needs!(Namespaces);
     let c = Cluster::one(1, 1);
-    let states =
-        |name: &str| format!("manager1 service ps {name} --no-trunc --format '{{{{.CurrentState}}}} {{{{.Error}}}}'");
+    task_is_pending_until_a_node_meets_its_constraint(&c);
+    restart_condition_none_prevents_a_restart(&c);
+    crashing_task_uses_its_restart_attempts(&c);
+    task_without_an_image_is_rejected(&c);
+    global_task_is_replaced_on_its_node(&c);
+}
+
+fn task_is_pending_until_a_node_meets_its_constraint(c: &Cluster) {
     c.ok("manager1 service create -d --name pending --constraint node.labels.disk==ssd swarmlab/web:1.0");
-    c.until(&states("pending"), |out| out.starts_with("Pending") && out.contains("no suitable node"));
+    c.until(&list_task_states("pending"), |out| out.starts_with("Pending") && out.contains("no suitable node"));
+
     c.ok("manager1 node update --label-add disk=ssd worker1");
     c.until("manager1 service ps pending --format '{{.Node}} {{.CurrentState}}'", |out| {
         out.starts_with("worker1 Running")
     });
+}
 
+fn restart_condition_none_prevents_a_restart(c: &Cluster) {
     c.ok(
         "manager1 service create -d --name once --restart-condition none swarmlab/tools:1.0 sh -c 'echo gone; exit 3'",
     );
-    c.until(&states("once"), |out| out.starts_with("Failed") && out.contains("task: non-zero exit (3)"));
+    c.until(&list_task_states("once"), |out| out.starts_with("Failed") && out.contains("task: non-zero exit (3)"));
 
     // Wait for the orchestrator to shut the failed task down. It would create a replacement in the same proposal.
     c.until("manager1 service ps -q -f desired-state=shutdown once", |out| !out.is_empty());
     assert_eq!(c.ok("manager1 service ps -q once").lines().count(), 1, "it is not tried again");
+}
 
+/// The first task and two restarts make three failures.
+fn crashing_task_uses_its_restart_attempts(c: &Cluster) {
     c.ok("manager1 service create -d --name crash --restart-delay 0s --restart-max-attempts 2 swarmlab/web:crash");
     c.until("manager1 service ps crash --format {{.CurrentState}}", |out| out.matches("Failed").count() == 3);
+}
 
+fn task_without_an_image_is_rejected(c: &Cluster) {
     c.ok("manager1 service create -d --name absent --restart-delay 1s swarmlab/nosuch:1");
-    c.until(&states("absent"), |out| out.contains("Rejected") && out.contains("swarmlab/nosuch:1"));
+    c.until(&list_task_states("absent"), |out| out.contains("Rejected") && out.contains("swarmlab/nosuch:1"));
+}
 
+fn global_task_is_replaced_on_its_node(c: &Cluster) {
     c.ok("manager1 service create -d --name everywhere --mode global swarmlab/tools:1.0 sleep 1000");
     c.until("manager1 service ls -f name=everywhere --format {{.Replicas}}", |out| out == "2/2");
+
     let container = c.until("worker1 ps -q -f name=everywhere", |out| !out.is_empty());
     c.ok(&format!("worker1 kill {container}"));
     c.until("manager1 service ps everywhere --format '{{.Node}} {{.CurrentState}}'", |out| {
         out.contains("worker1 Failed") && out.contains("worker1 Running")
     });
+
     c.refused("manager1 service scale everywhere=3", 1, "scale can only be used with replicated");
+}
+
+/// Returns the command line that prints the state and error of each task of a service.
+fn list_task_states(service: &str) -> String {
+    let columns = "{{.CurrentState}} {{.Error}}";
+    format!("manager1 service ps {service} --no-trunc --format '{columns}'")
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use crate::support::Cluster;
 
+const MANAGER_ADDRESS: &str = "10.77.0.11:2377";
 const NO_MANAGER: &str = "This node is not a swarm manager.";
 
 #[test]
@@ -11,57 +12,77 @@ fn swarm_is_created_joined_and_left() {
     let c = Cluster::plain(3);
     c.refused("node1 node ls", 1, NO_MANAGER);
     c.refused("node1 swarm leave", 1, "This node is not part of a swarm");
+
     let made = c.ok("node1 swarm init --advertise-addr 10.77.0.11");
     assert!(made.contains("docker swarm join --token SWMTKN-1-") && made.contains(" 10.77.0.11:2377"), "{made}");
     c.refused("node1 swarm init", 1, "This node is already part of a swarm.");
-    let worker = c.ok("node1 swarm join-token -q worker");
-    let manager = c.ok("node1 swarm join-token -q manager");
-    assert_ne!(worker, manager);
 
-    let join = |token: &str, address: &str| format!("node2 swarm join --token {token} {address}");
-    c.refused(&join("garbage", "10.77.0.11:2377"), 1, "invalid join token");
-    c.refused(&join("SWMTKN-1-aa-bb", "10.77.0.11:2377"), 1, "invalid join token");
-    c.refused(&join(&worker, "10.77.0.11:9999"), 1, "refused");
+    let worker_token = c.ok("node1 swarm join-token -q worker");
+    let manager_token = c.ok("node1 swarm join-token -q manager");
+    assert_ne!(worker_token, manager_token);
+
+    bad_tokens_and_addresses_are_refused(&c, &worker_token);
+    node2_joins_as_a_worker(&c, &worker_token);
+    node3_joins_with_a_rotated_token(&c, &worker_token, &manager_token);
+    node3_and_the_manager_leave(&c);
+}
+
+fn bad_tokens_and_addresses_are_refused(c: &Cluster, worker_token: &str) {
+    c.refused(&join_line("node2", "garbage", MANAGER_ADDRESS), 1, "invalid join token");
+    c.refused(&join_line("node2", "SWMTKN-1-aa-bb", MANAGER_ADDRESS), 1, "invalid join token");
+    c.refused(&join_line("node2", worker_token, "10.77.0.11:9999"), 1, "refused");
+
     // Use a well-formed token with the wrong secret.
-    let wrong = format!("{}{}", &worker[..worker.len() - 1], if worker.ends_with('x') { 'y' } else { 'x' });
-    c.refused(&join(&wrong, "10.77.0.11:2377"), 1, "A valid join token is necessary");
+    let other_last_char = if worker_token.ends_with('x') { 'y' } else { 'x' };
+    let wrong = format!("{}{other_last_char}", &worker_token[..worker_token.len() - 1]);
+    c.refused(&join_line("node2", &wrong, MANAGER_ADDRESS), 1, "A valid join token is necessary");
     assert_eq!(c.ok("node2 info --format {{.Swarm.LocalNodeState}}"), "inactive");
+}
 
-    let joined = c.ok(&join(&worker, "10.77.0.11:2377"));
+fn node2_joins_as_a_worker(c: &Cluster, worker_token: &str) {
+    let joined = c.ok(&join_line("node2", worker_token, MANAGER_ADDRESS));
     assert_eq!(joined, "This node joined a swarm as a worker.");
-    c.refused(&join(&worker, "10.77.0.11:2377"), 1, "already part of a swarm");
+    c.refused(&join_line("node2", worker_token, MANAGER_ADDRESS), 1, "already part of a swarm");
     c.refused("node2 node ls", 1, NO_MANAGER);
     c.refused("node2 swarm join-token worker", 1, NO_MANAGER);
     c.refused("node2 service ls", 1, NO_MANAGER);
+}
 
+fn node3_joins_with_a_rotated_token(c: &Cluster, worker_token: &str, manager_token: &str) {
     let rotated = c.ok("node1 swarm join-token --rotate -q worker");
-    assert_ne!(rotated, worker);
-    c.refused(&join(&worker, "10.77.0.11:2377").replace("node2", "node3"), 1, "A valid join token is necessary");
-    assert_eq!(c.ok("node1 swarm join-token -q manager"), manager, "the other role's token stays");
-    c.ok(&join(&rotated, "10.77.0.11").replace("node2", "node3"));
-    c.until("node1 node ls --format {{.Status}}", |out| out == "Ready\nReady\nReady");
+    assert_ne!(rotated, worker_token);
+    c.refused(&join_line("node3", worker_token, MANAGER_ADDRESS), 1, "A valid join token is necessary");
+    assert_eq!(c.ok("node1 swarm join-token -q manager"), manager_token, "the other role's token stays");
 
+    // The port is optional.
+    c.ok(&join_line("node3", &rotated, "10.77.0.11"));
+    c.until("node1 node ls --format {{.Status}}", |out| out == "Ready\nReady\nReady");
+}
+
+fn node3_and_the_manager_leave(c: &Cluster) {
     assert_eq!(c.ok("node3 swarm leave"), "Node left the swarm.");
     c.until("node1 node ls --format '{{.Hostname}} {{.Status}}'", |out| out.contains("node3 Down"));
     c.ok("node1 node rm node3");
+
     c.refused("node1 swarm leave", 1, "Use `--force` to ignore this message.");
     c.ok("node1 swarm leave --force");
     assert_eq!(c.ok("node1 info --format {{.Swarm.LocalNodeState}}"), "inactive");
     c.refused("node1 node ls", 1, NO_MANAGER);
 }
 
+fn join_line(node: &str, token: &str, address: &str) -> String {
+    format!("{node} swarm join --token {token} {address}")
+}
+
 #[test]
 fn tokens_and_unlock_keys_of_another_swarm_are_rejected() {
     needs!(Namespaces);
     let c = Cluster::plain(3);
-    let lock = |node: &str, address: &str| {
-        let made = c.ok(&format!("{node} swarm init --autolock --advertise-addr {address}"));
-        assert!(made.contains("SWMKEY-1-"), "{made}");
-        c.ok(&format!("{node} swarm unlock-key -q"))
-    };
-    let key = lock("node1", "10.77.0.11");
-    let foreign = lock("node2", "10.77.0.12");
+    let key = init_with_autolock(&c, "node1", "10.77.0.11");
+    let foreign_key = init_with_autolock(&c, "node2", "10.77.0.12");
     c.ok("node1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
+
+    // A token of node2's swarm doesn't work for node1's.
     let token = c.ok("node2 swarm join-token -q worker");
     c.refused(
         &format!("node3 swarm join --token {token} 10.77.0.11:2377"),
@@ -70,16 +91,24 @@ fn tokens_and_unlock_keys_of_another_swarm_are_rejected() {
     );
     assert_eq!(c.ok("node3 info --format {{.Swarm.LocalNodeState}}"), "inactive");
 
+    // A restart locks node1, and only its own key unlocks it.
     c.restart_daemon("node1");
     c.until("node1 info --format {{.Swarm.LocalNodeState}}", |out| out == "locked");
     c.refused("node1 service ls", 1, "Swarm is encrypted and needs to be unlocked before it can be used.");
-    for wrong in [foreign.as_str(), "SWMKEY-1-", "garbage"] {
+    for wrong in [foreign_key.as_str(), "SWMKEY-1-", "garbage"] {
         let done = c.feed("node1 swarm unlock", format!("{wrong}\n").as_bytes());
         assert!(done.code == Some(1) && done.err.contains("invalid key"), "{wrong}: {done:?}");
     }
     assert_eq!(c.ok("node1 info --format {{.Swarm.LocalNodeState}}"), "locked");
     assert_eq!(c.feed("node1 swarm unlock", format!("{key}\n").as_bytes()).code, Some(0));
     c.until("node1 service ls --format {{.Name}}", |out| out == "kept");
+}
+
+/// Creates a swarm, and returns its unlock key.
+fn init_with_autolock(c: &Cluster, node: &str, address: &str) -> String {
+    let output = c.ok(&format!("{node} swarm init --autolock --advertise-addr {address}"));
+    assert!(output.contains("SWMKEY-1-"), "{output}");
+    c.ok(&format!("{node} swarm unlock-key -q"))
 }
 
 #[test]

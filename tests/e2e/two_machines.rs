@@ -22,7 +22,7 @@ struct Laptops {
 struct Node {
     process: Child,
     /// The process's output up to the point at which the node was ready.
-    words: String,
+    output: String,
 }
 
 impl Laptops {
@@ -72,12 +72,12 @@ impl Laptops {
         let mut process =
             self.command(number, number).envs(env.iter().copied()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let mut words = String::new();
-        while !words.contains("Ctrl-C to stop the node") {
-            words += &lines.next().unwrap_or_else(|| panic!("laptop{number} did not start: {words}")).unwrap();
-            words.push('\n');
+        let mut output = String::new();
+        while !output.contains("Ctrl-C to stop the node") {
+            output += &lines.next().unwrap_or_else(|| panic!("laptop{number} did not start: {output}")).unwrap();
+            output.push('\n');
         }
-        Node { process, words }
+        Node { process, output }
     }
 
     fn docker(&self, number: u8, line: &str) -> Result<String, String> {
@@ -150,12 +150,30 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
     let Some(laptops) = Laptops::new() else { return };
     let manager = laptops.start(1);
     let worker = laptops.start(2);
-    let init_flags = manager.words.lines().find_map(|line| line.trim().strip_prefix("docker swarm init")).unwrap();
-    assert_eq!(init_flags, " --advertise-addr 192.168.77.1", "{}", manager.words);
+
+    // Form the swarm with the command that the node suggests.
+    let init_flags = manager.output.lines().find_map(|line| line.trim().strip_prefix("docker swarm init")).unwrap();
+    assert_eq!(init_flags, " --advertise-addr 192.168.77.1", "{}", manager.output);
     laptops.ok(1, &format!("swarm init{init_flags}"));
     let token = laptops.ok(1, "swarm join-token -q worker");
     laptops.ok(2, &format!("swarm join --token {token} 192.168.77.1:2377"));
 
+    overlay_network_spans_both_machines(&laptops);
+    second_node_is_refused(&laptops);
+
+    // Ctrl-C leaves the machine as it was, and the node rejoins when it starts again.
+    assert_eq!(worker.end(Signal::SIGINT), Some(0));
+    assert_eq!(laptops.processes(2), "");
+    assert_eq!(laptops.interfaces(2), ["lo", "eth0"]);
+    let restarted_worker = laptops.start(2);
+    assert!(restarted_worker.output.contains("still a member of its previous swarm"), "{}", restarted_worker.output);
+    laptops.until(1, "node ls --format {{.Status}}", |out| out == "Ready\nReady");
+    laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
+
+    kill_and_restart_the_manager(&laptops, manager);
+}
+
+fn overlay_network_spans_both_machines(laptops: &Laptops) {
     laptops.ok(1, "network create -d overlay --attachable shop");
     laptops.ok(1, "service create -d --name web --replicas 2 --network shop --limit-memory 64m swarmlab/web:1.0");
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
@@ -165,27 +183,25 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
     for slot in ["slot: 1", "slot: 2"] {
         laptops.until(1, "exec customer curl -s http://web", |out| out.contains(slot));
     }
+}
 
+/// A second node on machine 2 fails, both with the running node's files (2) and with new ones (3).
+fn second_node_is_refused(laptops: &Laptops) {
     for (files, why) in [(2, "choose another --socket"), (3, "this machine is already a node")] {
         let refused = laptops.command(2, files).output().unwrap();
         assert_eq!(refused.status.code(), Some(2));
         assert!(String::from_utf8_lossy(&refused.stderr).contains(why), "{refused:?}");
     }
+}
 
-    assert_eq!(worker.end(Signal::SIGINT), Some(0));
-    assert_eq!(laptops.processes(2), "");
-    assert_eq!(laptops.interfaces(2), ["lo", "eth0"]);
-    let restarted_worker = laptops.start(2);
-    assert!(restarted_worker.words.contains("still a member of its previous swarm"), "{}", restarted_worker.words);
-    laptops.until(1, "node ls --format {{.Status}}", |out| out == "Ready\nReady");
-    laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
-
+fn kill_and_restart_the_manager(laptops: &Laptops, manager: Node) {
     // None of a node's processes outlives `swarmlab node`, even if that command is killed with SIGKILL.
     manager.end(Signal::SIGKILL);
     eventually("the first machine's processes end", || match laptops.processes(1) {
         none if none.is_empty() => Ok(()),
         left => Err(left),
     });
+
     // The next `swarmlab node` cleans up what the killed process left behind.
     let manager = laptops.start(1);
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
@@ -198,6 +214,20 @@ fn a_node_asks_docker_hub_itself_for_an_image() {
     let Some(laptops) = Laptops::new() else { return };
 
     // The machine has no route out. A proxy on its loopback interface records the request, and refuses it.
+    let requests = start_refusing_proxy(&laptops);
+
+    let _node = laptops.start_with(
+        1,
+        &[("HTTPS_PROXY", "http://127.0.0.1:3128"), ("NO_PROXY", ""), ("no_proxy", ""), ("SWARMLAB_OFFLINE", "")],
+    );
+    let error = laptops.docker(1, "pull nginx").unwrap_err();
+    let request_line = requests.try_recv().ok().map(|head| head[0].clone());
+    assert_eq!(request_line.as_deref(), Some("CONNECT registry-1.docker.io:443 HTTP/1.1"), "{error}");
+}
+
+/// Starts a proxy on port 3128 of the first machine. The channel receives the lines of each request's head.
+fn start_refusing_proxy(laptops: &Laptops) -> std::sync::mpsc::Receiver<Vec<String>> {
+    // `setns` moves the calling thread, so bind on a separate one.
     let namespace = std::fs::File::open(format!("/run/netns/{}", laptops.namespace(1))).unwrap();
     let listen = move || {
         nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
@@ -214,15 +244,5 @@ fn a_node_asks_docker_hub_itself_for_an_image() {
             let _ = std::io::Write::write_all(&mut client, b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n");
         }
     });
-
-    let _node = laptops.start_with(
-        1,
-        &[("HTTPS_PROXY", "http://127.0.0.1:3128"), ("NO_PROXY", ""), ("no_proxy", ""), ("SWARMLAB_OFFLINE", "")],
-    );
-    let error = laptops.docker(1, "pull nginx").unwrap_err();
-    assert_eq!(
-        requests.try_recv().ok().map(|head| head[0].clone()).as_deref(),
-        Some("CONNECT registry-1.docker.io:443 HTTP/1.1"),
-        "{error}"
-    );
+    requests
 }

@@ -58,6 +58,7 @@ fn a_container_reads_its_limits_and_cannot_change_them() {
         return test_skip::skip("cgroups");
     }
 
+    // Print each limit that can't be overwritten (cgroup v2 or v1), and then the container's cgroup path.
     let script = "cd /sys/fs/cgroup; for file in memory.max memory/memory.limit_in_bytes pids.max pids/pids.max; do \
                   test -e $file && ! echo 99 | tee $file >/dev/null && cat $file; done; cut -d : -f 3 /proc/self/cgroup | sort -u";
     for network in ["bridge", "host"] {
@@ -74,6 +75,7 @@ fn a_task_reports_its_memory_and_swap_together() {
     needs!(Namespaces, Program("curl"));
     let c = Cluster::one(1, 0);
 
+    // The total is the 32 MiB of memory plus the swap, which is as much again by default. -1 means unlimited.
     for (name, swap, total) in [("default", "null", "67108864"), ("some", "1048576", "34603008"), ("any", "-1", "-1")] {
         let spec = format!(
             r#"{{"Name": "{name}", "TaskTemplate": {{"ContainerSpec": {{"Image": "swarmlab/web:1.0"}},
@@ -95,6 +97,7 @@ fn only_the_exit_of_its_own_container_ends_a_task() {
     c.until("manager1 service ps one --format {{.CurrentState}}", |out| out.starts_with("Running"));
     let task = c.ok("manager1 service ps -q --no-trunc one");
 
+    // Two other containers exit: a copy of the task's container, and one with the task's label.
     c.ok(&format!("manager1 commit {id} copy"));
     c.ok("manager1 run copy true");
     assert_eq!(c.ok("manager1 ps -aq -f label=com.docker.swarm.task.id"), id);
@@ -122,33 +125,48 @@ fn a_service_listens_on_port_53_and_still_resolves_names() {
     }
 }
 
+const SUBNET_PREFIXES: [(&str, &str); 2] = [("manager1", "10.91.0."), ("worker1", "10.92.0.")];
+const INSPECT_NETWORK: &str =
+    "network inspect -f '{{.Driver}} {{.ConfigOnly}} [{{.ConfigFrom.Network}}] {{len .Options}}'";
+
 #[test]
 fn a_network_takes_its_subnet_from_each_nodes_configuration() {
     needs!(Namespaces);
     let c = Cluster::one(1, 1);
-    let subnets = [("manager1", "10.91.0."), ("worker1", "10.92.0.")];
-    for (node, prefix) in subnets {
+    for (node, prefix) in SUBNET_PREFIXES {
         c.ok(&format!("{node} network create --config-only --subnet {prefix}0/24 plan"));
     }
+
+    // The configuration survives a prune and a restart.
     c.ok("manager1 network prune -f");
     c.restart_daemon("worker1");
+    assert_eq!(c.ok(&format!("worker1 {INSPECT_NETWORK} plan")), "null true [] 0");
 
-    let inspect = "network inspect -f '{{.Driver}} {{.ConfigOnly}} [{{.ConfigFrom.Network}}] {{len .Options}}'";
-    assert_eq!(c.ok(&format!("worker1 {inspect} plan")), "null true [] 0");
+    misuse_of_a_configuration_is_refused(&c);
+    local_network_keeps_its_configuration_in_use(&c);
+    swarm_network_has_a_different_subnet_on_each_node(&c);
+}
+
+fn misuse_of_a_configuration_is_refused(c: &Cluster) {
     c.refused(&format!("manager1 run --rm --network plan {TOOLS} true"), 125, "configuration-only network");
     c.refused("manager1 network create --config-from bridge other", 1, "does not exist");
     c.refused("manager1 network create --config-from plan --subnet 10.9.0.0/24 other", 1, "user-specified");
     c.refused("manager1 network create --config-only --internal other", 1, "operator fields");
+}
 
+fn local_network_keeps_its_configuration_in_use(c: &Cluster) {
     c.ok("manager1 network create --config-from plan local");
-    assert_eq!(c.ok(&format!("manager1 {inspect} local")), "bridge false [plan] 0");
+    assert_eq!(c.ok(&format!("manager1 {INSPECT_NETWORK} local")), "bridge false [plan] 0");
     c.refused("manager1 network rm plan", 1, "is in use");
     c.ok("manager1 network rm local");
+}
 
+fn swarm_network_has_a_different_subnet_on_each_node(c: &Cluster) {
     c.ok("manager1 network create --scope swarm --config-from plan wide");
-    assert_eq!(c.ok(&format!("manager1 {inspect} wide")), "bridge false [plan] 0");
+    assert_eq!(c.ok(&format!("manager1 {INSPECT_NETWORK} wide")), "bridge false [plan] 0");
+
     c.ok("manager1 service create -d --name all --mode global --network wide swarmlab/web:1.0");
-    for (node, prefix) in subnets {
+    for (node, prefix) in SUBNET_PREFIXES {
         let id = c.until(&format!("{node} ps -q"), |out| !out.is_empty());
         let address = c.ok(&format!("{node} inspect -f {{{{.NetworkSettings.Networks.wide.IPAddress}}}} {id}"));
         assert!(address.starts_with(prefix), "{node}: {address}");
@@ -164,9 +182,12 @@ fn a_build_accepts_the_common_options_of_buildkit() {
     let c = Cluster::plain(1);
     let platform = c.ok("node1 version -f {{.Server.Os}}/{{.Server.Arch}}");
     let dockerfile = format!(
-        "FROM --platform=$BUILDPLATFORM {TOOLS} AS first\nARG TARGETPLATFORM\n\
-         RUN grep -q shop /etc/hosts && echo $TARGETPLATFORM >/built\n\
-         FROM {TOOLS}\nCOPY --link --from=first /built /srv/\n"
+        "FROM --platform=$BUILDPLATFORM {TOOLS} AS first
+ARG TARGETPLATFORM
+RUN grep -q shop /etc/hosts && echo $TARGETPLATFORM >/built
+FROM {TOOLS}
+COPY --link --from=first /built /srv/
+"
     );
     let build =
         |flags: &str| c.feed(&format!("node1 build -t tea --add-host shop=10.0.0.9 {flags} -"), dockerfile.as_bytes());

@@ -37,6 +37,7 @@ fn compose_builds_and_runs_a_project_in_a_node() {
     assert!(sh("docker compose exec -T web curl -s store").contains("2.0"));
     assert!(sh("docker-compose logs stock").contains("listening on port 80"));
 
+    // A second `up` recreates nothing.
     let containers = c.ok("manager1 ps -q");
     sh("docker compose up -d");
     assert_eq!(c.ok("manager1 ps -q"), containers);
@@ -58,12 +59,14 @@ fn nodes_get_the_compose_plugin_in_the_users_own_directory() {
         let c = Cluster { user };
         c.user.ok(&["cluster", "up", "c", "--plain", "1"]);
 
-        for (line, passed) in
+        // The fake plugin prints `DOCKER_BUILDKIT` and its arguments. Its call back to `docker compose` must fail with
+        // advice instead of looping.
+        for (line, plugin_output) in
             [("docker -c far compose up -d", "0 --context far up -d\n"), ("docker-compose -v", "0 -v\n")]
         {
-            let said = c.user.sh("node1", &format!("! {line} 2>&1"));
-            assert!(said.starts_with(passed), "{said}");
-            assert!(said.contains("docker-compose-plugin") && said.contains("docker stack deploy"), "{said}");
+            let output = c.user.sh("node1", &format!("! {line} 2>&1"));
+            assert!(output.starts_with(plugin_output), "{output}");
+            assert!(output.contains("docker-compose-plugin") && output.contains("docker stack deploy"), "{output}");
         }
         assert!(c.user.sh("node1", "grep docker-compose /proc/mounts").contains(" ro,"));
     }
@@ -82,8 +85,8 @@ fn curl_hands_what_it_lacks_to_the_machines_curl() {
         ("-i http://a:b@localhost:8080", "200 OK"),
         ("-w [%{num_redirects}] localhost:8080", "[0]"),
     ] {
-        let said = c.user.sh("node1", &format!("curl -s {arguments} 2>&1"));
-        assert!(said.contains(expected), "{arguments}: {said}");
+        let output = c.user.sh("node1", &format!("curl -s {arguments} 2>&1"));
+        assert!(output.contains(expected), "{arguments}: {output}");
     }
 }
 
@@ -116,8 +119,8 @@ fn administration_commands_work_or_name_the_labs_equivalent() {
         ("service docker stop", "swarmlab fault kill manager1"),
         ("sudo -i", "already root"),
     ] {
-        let said = c.user.sh("manager1", &format!("! {line} 2>&1"));
-        assert!(said.contains(advice), "{line}: {said}");
+        let output = c.user.sh("manager1", &format!("! {line} 2>&1"));
+        assert!(output.contains(advice), "{line}: {output}");
     }
 }
 
