@@ -54,8 +54,11 @@ id = "elsewhere"
 skip = { embedded = "it reads IPVS rules" }
 "#;
 
-const NOTICE: [&str; 3] = ["is optional", "needs the image tea:1", "swarmlab image pull tea:1"];
-const ENDING: [&str; 2] = ["You earned 1 of 1 points.", "The next chapter is Coffee."];
+const NEEDS_IMAGE: &str = "needs the image tea:1";
+const NOTICE: [&str; 3] = ["is optional", NEEDS_IMAGE, "swarmlab image pull tea:1"];
+const SCORE: &str = "You earned 1 of 1 points.";
+const NEXT_CHAPTER: &str = "The next chapter is Coffee.";
+const ENDING: [&str; 2] = [SCORE, NEXT_CHAPTER];
 
 /// Returns a learner with a book of two chapters and an empty image cache, who pulls from a registry on loopback.
 fn learner() -> Account {
@@ -97,15 +100,17 @@ fn commands_neither_demand_nor_tick_a_step_until_it_can_run() {
     account.expect("status", 0, &NOTICE);
     assert_eq!(status(&account)["current"], "last");
 
+    // Passing `last` ends the chapter, so the second `check` has no step left. `real` and `dependent` stay open.
     account.expect("check", 0, &ENDING);
     account.expect("check", 2, &ENDING);
     account.expect("start", 0, &ENDING);
-    account.expect("status", 0, &["2 of 2 required steps finished", ENDING[0], ENDING[1]]);
+    account.expect("status", 0, &["2 of 2 required steps finished", SCORE, NEXT_CHAPTER]);
     for step in &status(&account)["steps"].as_array().unwrap()[1..3] {
         assert_eq!(step["state"], "open");
         assert_eq!(step["optional"]["images"][0], "tea:1");
     }
 
+    // With the image in the cache, those two steps become required.
     account.expect("image pull tea:1", 0, &[]);
     assert_eq!(status(&account)["current"], "real");
     account.expect("solve", 0, &["touch real", "Step 3"]);
@@ -118,18 +123,24 @@ fn the_workbook_ends_a_chapter_without_its_optional_steps_and_pulls_their_image(
     let account = learner();
     let mut window = Terminal::open(account.command(&["learn", "1"]), (24, 80));
     window.until_shown("Step 2: real (optional)");
+
+    // Run `first`, skip ahead to `last` and run it. `\x07` is Ctrl-G, after which Enter inserts the command, `n` goes
+    // to the next step and `p` to the previous one.
     window.types("\x07\r\r");
     window.until_shown("goes to an optional step");
     window.types("\x07nnn\r\r");
     window.until_shown("1 of 1 points");
-    window.until_shown(ENDING[1]);
+    window.until_shown(NEXT_CHAPTER);
 
+    // Go back to `dependent`, and pull its image.
     window.types("\x07p");
     window.until_shown("Press Ctrl-G P to pull tea:1");
-    assert!(window.shown().contains(NOTICE[1]));
+    assert!(window.shown().contains(NEEDS_IMAGE));
     window.types("\x07P");
     window.until_shown("Cached tea:1");
     window.until_shown("press Enter to return");
+
+    // Go back to `real`, which can now run.
     window.types("\r\x07p");
     window.until_shown("insert the command");
     window.types("\r\r");
@@ -147,7 +158,7 @@ fn the_plain_workbook_explains_an_optional_step_and_pulls_its_image() {
     }
 
     window.types("next\nnext\nnext\n");
-    window.until(ENDING[1]);
+    window.until(NEXT_CHAPTER);
     assert_eq!(status(&account)["steps"][1]["state"], "open");
 
     window.types("step 2\npull\n");
@@ -169,6 +180,7 @@ fn the_page_ends_a_chapter_without_its_optional_steps_and_pulls_their_image() {
         browser.until_text("#step-dependent .wb-optional", part);
     }
 
+    // Running the optional step's command doesn't complete that step.
     for step in ["step-first", "step-real", "step-last"] {
         browser.run(step, 0);
     }

@@ -229,21 +229,31 @@ fn use_cached_image(account: &Account) {
     account.write("made.tar", image_with_protected_files());
     account.expect("image load made.tar", 0, &["made:1"]);
 
+    pulled_image_survives_a_power_cut(account);
+    container_keeps_its_files_after_its_image_leaves_the_cache(account);
+
+    discard(account);
+}
+
+fn pulled_image_survives_a_power_cut(account: &Account) {
     account.expect("cluster up play --engine docker", 0, &[]);
     account.expect("cluster exec play manager1 docker pull made:1", 0, &[]);
     account.expect("fault kill manager1 --cluster play", 0, &[]);
     account.expect("fault start manager1 --cluster play", 0, &[]);
     account.expect("cluster exec play manager1 docker image ls", 0, &["made"]);
     account.expect("cluster down play", 0, &[]);
+}
 
+fn container_keeps_its_files_after_its_image_leaves_the_cache(account: &Account) {
     account.expect("start 7 --engine docker", 0, &[]);
     account.expect("shell manager1 -- docker create --name one made:1", 0, &[]);
     account.expect("stop", 0, &[]);
     account.expect("image rm made:1", 0, &[]);
     account.expect("start", 0, &["Resumed"]);
+
+    // The file still has the owner (101) and mode (0) that the image gave it.
     let inspect = "docker cp one:/locked/key - | tar -x && stat -c '%u %a' key && cat key";
     account.expect_on_manager(inspect, "101 0\nsecret");
-    discard(account);
 }
 
 #[test]

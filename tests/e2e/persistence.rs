@@ -80,6 +80,7 @@ fn a_lab_survives_logout_and_power_loss_whether_stopped_or_running() {
         expect_work(&account);
         account.expect("fault ls", 0, &["9999/tcp"]);
 
+        // After a power loss, the work is still there and the healed fault doesn't return.
         account.expect("fault heal", 0, &[]);
         account.cut_power();
         account.log_out();
@@ -123,6 +124,7 @@ fn a_lab_in_the_runtime_directory_moves_to_another_file_system_with_its_owners()
         let file = "nodes/manager1/data/volumes/mine/_data/file";
         let owner = account.runtime().join(NAME).join(file).metadata().unwrap().uid();
 
+        // The next start moves the disks to the home directory, where they survive a logout.
         account.state_dir = None;
         account.expect("start", 0, &["Moved the disks of lab-chapter-7", RESUMED]);
         assert_eq!(account.labs().join(NAME).join(file).metadata().unwrap().uid(), owner);

@@ -163,25 +163,45 @@ fn verify_explains_an_invalid_picture_file() {
 fn the_picture_shows_replicas_stores_versions_and_the_task_that_answered() {
     needs!(Namespaces);
     let Some(mut page) = Page::open(LAB, Some(PICTURE)) else { return };
+
+    create_services_a_and_b(&page);
+    shows_replicas_and_stores(&mut page);
+    shows_the_task_that_answered(&mut page);
+    shows_both_versions_during_an_update(&mut page);
+
+    page.learner.says("stop --discard", 0);
+    page.awaits("/picture", Value::Null);
+}
+
+fn create_services_a_and_b(page: &Page) {
     let port = page.learner.port;
     page.learner.sh("manager1", "docker network create -d overlay shop && echo tea | docker secret create key -");
+
+    // Only one of `b`'s two replicas can be scheduled.
     page.create(&format!(
         "b --replicas 2 --replicas-max-per-node 1 --constraint node.hostname==worker1 --network shop --secret key \
          --mount source=data,target=/data {WEB}"
     ));
     page.create(&format!("a --replicas 2 --network shop --hostname same --publish {port}:80 {WEB}"));
+}
 
+fn shows_replicas_and_stores(page: &mut Page) {
+    // The newest service comes first, so `a` is at index 0 and `b` at index 1.
     page.awaits("/picture/services/0/actual", 2);
     page.awaits("/picture/services/1/actual", 1);
     page.awaits("/picture/services/1/desired", 2);
     page.until("/picture/services/1/tasks/1/reason", contains("no suitable node"));
     page.awaits("/picture/services/1/networks", json!(["shop"]));
-    let user = json!({ "node": "worker1", "users": ["b"] });
-    page.awaits("/picture/stores/0", json!({ "kind": "volume", "name": "data", "holders": [user] }));
-    page.awaits("/picture/stores/1/holders", json!([{ "node": "manager1", "users": [] }, user]));
 
+    // worker1 holds the volume and the secret for `b`. The manager holds the secret without using it.
+    let worker = json!({ "node": "worker1", "users": ["b"] });
+    page.awaits("/picture/stores/0", json!({ "kind": "volume", "name": "data", "holders": [worker] }));
+    page.awaits("/picture/stores/1/holders", json!([{ "node": "manager1", "users": [] }, worker]));
+}
+
+fn shows_the_task_that_answered(page: &mut Page) {
     // The tasks' own logs confirm who answered, although they have the same hostname.
-    for route in [json!({ "port": port }), json!({ "from": "b", "to": "a" })] {
+    for route in [json!({ "port": page.learner.port }), json!({ "from": "b", "to": "a" })] {
         let trace = page.answered_request("worker1", &route);
         let task = trace["task"].as_str().unwrap();
         eventually("the task logs the request", || {
@@ -189,21 +209,22 @@ fn the_picture_shows_replicas_stores_versions_and_the_task_that_answered() {
             log.contains("GET / 200").then_some(()).ok_or(log)
         });
     }
+
     let refused = page.request("worker1", &json!({ "from": "b", "to": "nothing" }));
     assert_eq!(refused["error"], "the service or port no longer exists");
     assert_eq!(page.learner.sh("worker1", "grep -rl probe /root || true"), "", "the journal has no trace of it");
+}
 
+/// The long delay holds the update after the first task, so an old and a new task run side by side.
+fn shows_both_versions_during_an_update(page: &mut Page) {
     page.learner.docker("service update --detach --update-delay 1h --image swarmlab/web:2.0 a");
     page.awaits("/picture/services/0/update", "updating");
     page.awaits("/picture/services/0/version", "2.0");
     page.until("/picture/services/0/tasks", |tasks| {
         let running = tasks.as_array().unwrap().iter().filter(|task| task["state"] == "running");
-        let old: Vec<bool> = running.map(|task| task["version"] == "1.0" && task["outdated"] == true).collect();
-        old.contains(&true) && old.contains(&false)
+        let outdated: Vec<bool> = running.map(|task| task["version"] == "1.0" && task["outdated"] == true).collect();
+        outdated.contains(&true) && outdated.contains(&false)
     });
-
-    page.learner.says("stop --discard", 0);
-    page.awaits("/picture", Value::Null);
 }
 
 #[test]
@@ -217,6 +238,7 @@ fn a_riddles_answer_reaches_the_page_only_after_it_is_solved() {
         page.awaits("/picture/services/0/tasks/0/state", "pending");
         page.awaits("/picture/riddles", json!(["Find it"]));
 
+        // The server withholds why the task is pending, the wrong target port, and which worker is off.
         page.learner.says("fault kill worker1,worker2 --one", 0);
         page.awaits("/picture/nodes/1/state", "hidden");
         for clue in ["no suitable node", r#""target":81"#, r#""worker","state":"off""#] {
@@ -298,25 +320,29 @@ fn a_published_port_opens_through_the_server_without_its_origin_or_key() {
     let key = book.address.split('/').nth(3).unwrap();
     let token = page.at("/picture:token").as_str().unwrap();
     let label = format!("{port}-manager1-{token}");
-    let own_host = format!("{label}.localhost:7789");
+
+    // The port has an origin of its own under `.localhost`.
+    let port_host = format!("{label}.localhost:7789");
     eventually("the port answers", || {
-        let (_, response) = book.get("/", &own_host);
+        let (_, response) = book.get("/", &port_host);
         response.contains("version: 1.0").then_some(()).ok_or(response)
     });
 
+    // Under the server's own host name, a sandbox policy keeps the response out of the book's origin.
     let (_, sandboxed) = book.get(&format!("/port/{label}/?format=json"), book.host());
     assert!(sandboxed.contains("content-security-policy: sandbox allow-scripts allow-forms\r\n"), "{sandboxed}");
     assert!(sandboxed.contains(r#""version":"1.0""#), "{sandboxed}");
 
-    let (_, own_port) = book.host().split_once(':').unwrap();
+    let (_, server_port) = book.host().split_once(':').unwrap();
     for (what, path, host) in [
         ("the token isn't the key", format!("/{token}/chapter-7.html"), book.host()),
-        ("a port's origin has no book", format!("/{key}/chapter-7.html"), &own_host),
+        ("a port's origin has no book", format!("/{key}/chapter-7.html"), &port_host),
         ("the token is required", format!("/port/{port}-manager1-wrong/"), book.host()),
-        ("the port must be published", format!("/port/{own_port}-mesh-{token}/"), book.host()),
+        ("the port must be published", format!("/port/{server_port}-mesh-{token}/"), book.host()),
         ("the host must be allowed", format!("/port/{label}/"), "other.example"),
     ] {
-        assert!(book.get(&path, host).0.contains("404"), "{what}");
+        let (status, _) = book.get(&path, host);
+        assert!(status.contains("404"), "{what}");
     }
 }
 

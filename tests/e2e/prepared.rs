@@ -93,43 +93,63 @@ fn a_state_that_was_prepared_before_is_restored() {
     for learner in Learner::all(CHAPTER, LAB) {
         assert!(!start(&learner).contains(RESTORED));
         let prepared = state(&learner);
-        learner.sh("manager1", "touch /root/mine; docker service update -d --replicas 3 web");
-        learner.says("check", 0);
-        let printed = learner.says("check three", 0);
-        assert!(
-            printed.contains("you haven't run this step's commands") && learner.state("three") != "done",
-            "{printed}"
-        );
 
-        // The exercise's reset commands can't recreate this file, so `reset` has to restore the snapshot.
-        learner.sh("manager1", "rm /root/run");
-        let printed = prepare(&learner, &["reset", "scale", "--yes"]);
-        assert!(printed.contains(RESTORED), "{printed}");
-        learner.sh("manager1", &format!("curl -sf 127.0.0.1:{}", learner.port));
-        assert_eq!(state(&learner), prepared);
-        assert!(learner.says("fault ls", 0).contains("worker2"));
-        let in_task = |line: &str| learner.sh("worker1", &format!("docker exec $(docker ps -q) sh -c '{line}'"));
-        assert_eq!(in_task("cat /run/secrets/word"), "open\n");
-        eventually("both tasks answer", || {
-            let hosts = in_task("for n in 1 2 3 4; do curl -s web; done | grep ^hostname | sort -u | wc -l");
-            if hosts.trim() == "2" { Ok(()) } else { Err(hosts) }
-        });
-        learner.says("check", 1);
+        solve_the_exercise(&learner);
+        reset_restores_the_snapshot(&learner, &prepared);
+        power_cut_fails_restored_tasks(&learner);
+        damaged_snapshot_is_not_restored(&learner, &prepared);
 
-        // In a restored lab, cutting a node's power makes its tasks fail, as in any other lab.
-        learner.says("fault kill worker1", 0);
-        learner.says("fault start worker1", 0);
-        eventually("its task has failed", || {
-            let tasks = learner.docker("service ps web --filter desired-state=shutdown -q");
-            if tasks.is_empty() { Err(learner.docker("service ps web")) } else { Ok(()) }
-        });
-
-        let entry = fs::read_dir(learner.home.join(".cache/swarmlab/prepared")).unwrap().next().unwrap().unwrap();
-        fs::write(entry.path().join("disks/kept"), "damaged").unwrap();
-        let printed = start(&learner);
-        assert!(printed.contains("Running the steps instead"), "{printed}");
-        assert_ne!(state(&learner), prepared);
         learner.says("stop --discard", 0);
         learner.leaves_nothing();
     }
+}
+
+fn solve_the_exercise(learner: &Learner) {
+    learner.sh("manager1", "touch /root/mine; docker service update -d --replicas 3 web");
+    learner.says("check", 0);
+
+    // The next demo's check now passes too, but that alone doesn't complete the demo.
+    let printed = learner.says("check three", 0);
+    assert!(printed.contains("you haven't run this step's commands") && learner.state("three") != "done", "{printed}");
+}
+
+fn reset_restores_the_snapshot(learner: &Learner, prepared: &str) {
+    // The exercise's reset commands can't recreate this file, so `reset` has to restore the snapshot.
+    learner.sh("manager1", "rm /root/run");
+    let printed = prepare(learner, &["reset", "scale", "--yes"]);
+    assert!(printed.contains(RESTORED), "{printed}");
+
+    // The published port, the tasks and the fault are back.
+    learner.sh("manager1", &format!("curl -sf 127.0.0.1:{}", learner.port));
+    assert_eq!(state(learner), prepared);
+    assert!(learner.says("fault ls", 0).contains("worker2"));
+
+    // So are the secret and the overlay network.
+    let in_task = |line: &str| learner.sh("worker1", &format!("docker exec $(docker ps -q) sh -c '{line}'"));
+    assert_eq!(in_task("cat /run/secrets/word"), "open\n");
+    eventually("both tasks answer", || {
+        let hosts = in_task("for n in 1 2 3 4; do curl -s web; done | grep ^hostname | sort -u | wc -l");
+        if hosts.trim() == "2" { Ok(()) } else { Err(hosts) }
+    });
+
+    // The exercise is unsolved again.
+    learner.says("check", 1);
+}
+
+/// In a restored lab, cutting a node's power makes its tasks fail, as in any other lab.
+fn power_cut_fails_restored_tasks(learner: &Learner) {
+    learner.says("fault kill worker1", 0);
+    learner.says("fault start worker1", 0);
+    eventually("its task has failed", || {
+        let tasks = learner.docker("service ps web --filter desired-state=shutdown -q");
+        if tasks.is_empty() { Err(learner.docker("service ps web")) } else { Ok(()) }
+    });
+}
+
+fn damaged_snapshot_is_not_restored(learner: &Learner, prepared: &str) {
+    let entry = fs::read_dir(learner.home.join(".cache/swarmlab/prepared")).unwrap().next().unwrap().unwrap();
+    fs::write(entry.path().join("disks/kept"), "damaged").unwrap();
+    let printed = start(learner);
+    assert!(printed.contains("Running the steps instead"), "{printed}");
+    assert_ne!(state(learner), prepared);
 }

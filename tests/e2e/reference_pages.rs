@@ -151,6 +151,7 @@ fn first_real_cluster() {
         .replace("192.168.7.11", "10.77.0.11")
         .except("apt-get install", "it upgrades Docker's packages");
 
+    // The page starts from two machines that aren't in a swarm.
     let mut reader = Reader::new();
     reader.use_playground("--workers 1");
     reader.run("swarmlab cluster exec play worker1 docker swarm leave");
@@ -181,6 +182,8 @@ fn own_software() {
     }
     let mut reader = Reader::new();
     reader.account.write(".config/swarmlab/images.toml", format!("docker_hub = \"http://{}\"", hub.address));
+
+    // Clear the tests' defaults, so that the reader may pull and uses the settings and cache in their home directory.
     reader.account.user.env =
         ["SWARMLAB_OFFLINE", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"].map(|name| (name, "".into())).into();
 
@@ -191,6 +194,7 @@ fn own_software() {
     cache_commands.retain(|command| !command.contains("--from docker"));
     reader.follow(cache_commands);
 
+    // The rest of the page assumes that these files exist.
     reader.account.write("stack.yml", "");
     reader.account.write("my-stack/stack.yml", "");
     reader.run("swarmlab cluster exec play manager1 touch backup.sql");
@@ -226,7 +230,8 @@ fn several_machines() {
 
         // The other commands are for a second terminal, as root.
         let mut printed = node.output.lines().filter_map(|line| line.strip_prefix("  "));
-        reader.run(printed.next().unwrap());
+        let export_docker_host = printed.next().unwrap();
+        reader.run(export_docker_host);
         for line in printed.map(str::to_owned).chain(page.rest()).chain(page.inline("docker swarm leave")) {
             reader.run(&format!("sudo {line}"));
         }
@@ -246,13 +251,15 @@ fn grading() {
     let mut page = Page::new(text("grading"));
     let mut teacher = Reader::new();
     let next_steps = teacher.run(&page.take());
-    let printed = |label: &str| next_steps.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
+    let suggested_command = |label: &str| next_steps.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
 
+    // The teacher hands out one exercise.
     keep_only_exercise(&teacher, "week-1", "join-fourth");
     teacher.account.write("week-1/roster.csv", "id,name\nada,Ada Lovelace\nbob,Bob Ng\n");
-    teacher.run(printed("verify it"));
-    teacher.run(printed("hand it out"));
+    teacher.run(suggested_command("verify it"));
+    teacher.run(suggested_command("hand it out"));
 
+    // Ada solves and submits it.
     let mut student = Reader::new();
     student.run(&format!("cp -r {}/week-1/handout/week-1 .", teacher.account.home.display()));
     student.follow(page.until("swarmlab check"));
@@ -260,6 +267,7 @@ fn grading() {
     student.run(&format!("swarmlab shell worker4 -- docker swarm join --token {} manager1:2377", token.trim()));
     student.follow(page.until("mkdir"));
 
+    // The teacher grades her submission.
     teacher.follow(page.until("swarmlab grade"));
     teacher.run(&format!("cp {}/week-1-ada.zip week-1/submissions", student.account.cwd.display()));
     teacher.follow(page.rest());
@@ -272,16 +280,34 @@ fn grading() {
 fn course_systems() {
     needs!(Root);
     let mut reader = Reader::new();
+    write_note_assignment(&reader);
+    write_moodle_downloads(&reader);
+
+    let mut page = Page::new(text("course-systems"));
+    let upload = reader.account.home.join("week-1/grades/moodle.csv");
+    reader.run("cd week-1");
+    reader.run(&page.take());
+    let from_one_run = fs::read_to_string(&upload).unwrap();
+
+    // Grading in shards gives the same file.
+    reader.run("rm -r grades");
+    reader.follow(page.rest());
+    assert_eq!(fs::read_to_string(&upload).unwrap(), from_one_run);
+}
+
+fn write_note_assignment(reader: &Reader) {
     let assignment = "format_version = 1\nid = 'week-1'\ntitle = 'Week 1'\n\
                       exercise = [{ id = 'note', from = 'note/note', points = 1 }]";
     reader.account.write("week-1/assignment.toml", assignment);
     reader.account.write("week-1/exercises/note/chapter.md", NOTE_TEXT);
     reader.account.write("week-1/exercises/note/lab.toml", NOTE_LAB);
+}
 
-    // Moodle's two downloads.
+fn write_moodle_downloads(reader: &Reader) {
     let worksheet = "Identifier,Full name,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\
                      Last modified (grade),Feedback comments\nParticipant 11,Ada Quill,,,5.00,Yes,-,-,\n";
     reader.account.write("week-1/worksheet.csv", worksheet);
+
     let mut download = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
     download
         .start_file("Ada Quill_11_assignsubmission_file/sheet.md", zip::write::SimpleFileOptions::default())
@@ -290,16 +316,6 @@ fn course_systems() {
         .write_all(b"- Assignment: `week-1`\n\n```console {step=note}\nmanager1$ echo hello > note\n```\n")
         .unwrap();
     reader.account.write("week-1/download.zip", download.finish().unwrap().into_inner());
-
-    let mut page = Page::new(text("course-systems"));
-    let upload = reader.account.home.join("week-1/grades/moodle.csv");
-    reader.run("cd week-1");
-    reader.run(&page.take());
-    let from_one_run = fs::read_to_string(&upload).unwrap();
-
-    reader.run("rm -r grades");
-    reader.follow(page.rest());
-    assert_eq!(fs::read_to_string(&upload).unwrap(), from_one_run);
 }
 
 /// Returns the two independent halves of "Exercises of your own".

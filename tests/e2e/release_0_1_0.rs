@@ -50,6 +50,7 @@ const FIXTURES: &[(&str, &[u8])] = fixtures![
 const PROGRESS: &str = ".local/state/swarmlab/progress.json";
 const CLASS: &str = ".local/state/swarmlab/class/class.json";
 const LAB: &str = "lab-chapter-7";
+const LIST_CONFIGS: &str = "docker config ls --format '{{.Name}}' | sort";
 
 fn text(name: &str) -> &'static str {
     std::str::from_utf8(FIXTURES.iter().find(|(path, _)| *path == name).unwrap().1).unwrap()
@@ -103,16 +104,21 @@ fn progress_a_stopped_lab_and_its_backup_are_resumed() {
     needs!(Namespaces);
     let account = learner();
     account.expect("start", 0, &["Moved the disks of lab-chapter-7", "Resumed chapter-7 where you left off"]);
+
     let status = json(&account, &["status", "--format", "json"]);
     let states: Vec<&Value> = status["steps"].as_array().unwrap().iter().map(|step| &step["state"]).collect();
     assert_eq!(states, ["done", "done", "open"]);
+
     let files = "cat /root/notes.txt && docker exec keeper cat /data/file /written";
     account.expect_on_manager(files, "my notes\nin the volume\nin the container");
-    let configs = "docker config ls --format '{{.Name}}' | sort";
-    account.expect_on_manager(configs, "after-backup\nbefore-backup");
+    account.expect_on_manager(LIST_CONFIGS, "after-backup\nbefore-backup");
     account.expect("fault ls", 0, &["9999/tcp"]);
     account.expect("check web", 0, &[]);
 
+    only_an_intact_backup_is_restored(&account);
+}
+
+fn only_an_intact_backup_is_restored(account: &Account) {
     account.expect("fault kill manager1", 0, &[]);
     let backup = account.labs().join(LAB).join("backup.tar");
     let whole = fs::read(&backup).unwrap();
@@ -120,10 +126,12 @@ fn progress_a_stopped_lab_and_its_backup_are_resumed() {
     fs::write(&backup, truncated).unwrap();
     account.expect("backup restore manager1", 2, &[backup.to_str().unwrap(), "is damaged"]);
     assert_eq!(fs::read(&backup).unwrap(), truncated);
+
+    // The intact backup takes the swarm back to before the second config.
     fs::write(&backup, &whole).unwrap();
     account.expect("backup restore manager1", 0, &[]);
     account.expect("fault start manager1", 0, &[]);
-    account.expect_on_manager(configs, "before-backup");
+    account.expect_on_manager(LIST_CONFIGS, "before-backup");
 }
 
 #[test]
@@ -191,27 +199,35 @@ fn an_assignment_gives_its_sheet_and_zip_the_same_grades_without_trusting_the_ol
     needs!(Namespaces);
     let account = account();
     let replays = account.home.join("assignment/grades/replays");
-    let cached = || -> Vec<(PathBuf, String)> {
-        let files = fs::read_dir(&replays).unwrap().map(|entry| entry.unwrap().path());
-        files.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
-    };
-    let old_cache = cached();
+
+    // All three answers are replayed although the old cache has them, and its files stay as they are.
+    let old_cache = read_files(&replays);
     account.expect("grade assignment/submissions --trusted", 0, &["Replaying 3 answers"]);
-    assert!(old_cache.iter().all(|file| cached().contains(file)));
+    assert!(old_cache.iter().all(|file| read_files(&replays).contains(file)));
     assert!(!account.labs().exists());
 
+    // The grades are the same, and the file keeps every key.
     let old: Value = serde_json::from_str(text("assignment/grades/grades.json")).unwrap();
     let new: Value = serde_json::from_slice(&fs::read(replays.with_file_name("grades.json")).unwrap()).unwrap();
-    let marks = |grades: &Value| -> Vec<[Value; 3]> {
-        let mark = |grade: &Value| ["student", "standing", "points"].map(|key| grade[key].clone());
-        grades["grades"].as_array().unwrap().iter().map(mark).collect()
-    };
     assert_eq!(marks(&new), marks(&old));
     let mut missing = Vec::new();
     missing_keys(&old, &new, "", &mut missing);
     assert_eq!(missing, [] as [&str; 0]);
 
+    // A second run uses the new cache.
     assert!(!account.expect("grade assignment/submissions --trusted", 0, &[]).contains("Replaying"));
+}
+
+/// Returns the path and contents of each file in a directory.
+fn read_files(dir: &Path) -> Vec<(PathBuf, String)> {
+    let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    files.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
+}
+
+/// Returns the student, standing and points of each grade in a `grades.json`.
+fn marks(grades: &Value) -> Vec<[Value; 3]> {
+    let mark = |grade: &Value| ["student", "standing", "points"].map(|key| grade[key].clone());
+    grades["grades"].as_array().unwrap().iter().map(mark).collect()
 }
 
 #[test]
@@ -238,24 +254,29 @@ fn an_open_class_continues_with_its_code_and_students() {
 
     let mut teacher = account.command(&line.split(' ').collect::<Vec<_>>()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(teacher.stdout.take().unwrap());
-    let mut look = || -> Result<(Value, String), Box<dyn std::error::Error>> {
-        let mut first = String::new();
-        let mut page = String::new();
-        output.read_line(&mut first)?;
-        let addresses: Value = serde_json::from_str(&first)?;
-        let url = addresses["page"].as_str().unwrap_or_default().trim_start_matches("http://");
-        let (host, key) = url.split_once('/').ok_or("no page")?;
-        let mut stream = TcpStream::connect(host)?;
-        write!(stream, "GET /{key}/class.json HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
-        stream.read_to_string(&mut page)?;
-        Ok((addresses, page))
-    };
-    let seen = look();
+    let seen = fetch_class(&mut output);
     teacher.kill().unwrap();
     teacher.wait().unwrap();
+
     let (addresses, page) = seen.unwrap();
     assert!(addresses["class"].as_str().unwrap().ends_with("/AQP4-XTGQ-W5JD-PYN4-3Q2Q"), "{addresses}");
     assert!(page.contains(r#""Ada""#), "{page}");
+}
+
+/// Reads the addresses that `class open` prints, and returns them with the dashboard's `class.json`. It doesn't panic,
+/// so that the caller can stop the server first.
+fn fetch_class(output: &mut impl BufRead) -> Result<(Value, String), Box<dyn std::error::Error>> {
+    let mut first_line = String::new();
+    output.read_line(&mut first_line)?;
+    let addresses: Value = serde_json::from_str(&first_line)?;
+    let url = addresses["page"].as_str().unwrap_or_default().trim_start_matches("http://");
+    let (host, key) = url.split_once('/').ok_or("no page")?;
+
+    let mut stream = TcpStream::connect(host)?;
+    write!(stream, "GET /{key}/class.json HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
+    let mut page = String::new();
+    stream.read_to_string(&mut page)?;
+    Ok((addresses, page))
 }
 
 #[test]
@@ -278,9 +299,12 @@ fn every_docker_command_and_flag_is_still_offered() {
         );
 
         for flag in flags.split_whitespace() {
-            let is_listed =
-                |line: &str| line.split([' ', ',']).filter(|word| !word.is_empty()).take(2).any(|word| word == flag);
-            assert!(help.lines().any(is_listed), "{command} {flag}");
+            assert!(help.lines().any(|line| declares_flag(line, flag)), "{command} {flag}");
         }
     }
+}
+
+/// Returns whether `flag` is one of the first two words of a help line, as in `-q, --quiet`.
+fn declares_flag(line: &str, flag: &str) -> bool {
+    line.split([' ', ',']).filter(|word| !word.is_empty()).take(2).any(|word| word == flag)
 }

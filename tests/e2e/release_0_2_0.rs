@@ -110,6 +110,7 @@ fn progress_a_stopped_lab_its_cached_image_and_its_backup_are_resumed() {
     account.expect("fault ls", 0, &["9999/tcp"]);
     account.expect("check web", 0, &[]);
 
+    // The backup takes the swarm back to before the second config.
     let configs = "docker config ls --format '{{.Name}}' | sort";
     account.expect_on_manager(configs, "after-backup\nbefore-backup");
     account.expect("fault kill manager1", 0, &[]);
@@ -154,6 +155,7 @@ fn an_assignment_gets_the_same_grades_in_the_same_format() {
         }
     }
 
+    // The old cache's files stay as they are.
     for (path, contents) in FIXTURES.iter().filter(|(path, _)| path.contains("/replays/")) {
         assert_eq!(fs::read(account.home.join(path)).unwrap(), *contents);
     }

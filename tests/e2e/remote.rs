@@ -12,10 +12,10 @@ use nix::unistd::Pid;
 use crate::support::Cluster;
 
 /// A command that prints the name and version of a service that doesn't belong to the lab.
-const OTHERS: &str = "manager1 service inspect kept --format '{{.Spec.Name}} {{.Version.Index}}'";
+const INSPECT_KEPT: &str = "manager1 service inspect kept --format '{{.Spec.Name}} {{.Version.Index}}'";
 
 /// Returns a `swarmlab run --engine remote` command that connects to the test cluster `c`.
-fn run(c: &Cluster, args: &[&str]) -> Command {
+fn chapter_3_command(c: &Cluster, args: &[&str]) -> Command {
     let mut command = c.user.command(&[&["run", "chapter-3", "--engine", "remote"], args].concat());
     command.env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));
     command
@@ -25,7 +25,7 @@ fn text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-fn names(c: &Cluster) -> String {
+fn service_names(c: &Cluster) -> String {
     c.ok("manager1 service ls --format {{.Name}}")
 }
 
@@ -34,19 +34,21 @@ fn remote_run_leaves_the_swarm_unchanged() {
     needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
-        let before = c.ok(OTHERS);
-        let done = run(&c, &["--step", "inspect", "--format", "plain"]).output().unwrap();
+        let before = c.ok(INSPECT_KEPT);
+
+        let done = chapter_3_command(&c, &["--step", "inspect", "--format", "plain"]).output().unwrap();
         assert!(done.status.success(), "as {}: {}", c.user.name(), text(&done));
-        let skipped = run(&c, &["--step", "kill-one", "--format", "plain"]).output().unwrap();
+        let skipped = chapter_3_command(&c, &["--step", "kill-one", "--format", "plain"]).output().unwrap();
         assert!(text(&skipped).contains("the step needs a shell on worker1"), "{}", text(&skipped));
-        assert_eq!((names(&c), c.ok(OTHERS)), ("kept".to_owned(), before));
+        assert_eq!(service_names(&c), "kept");
+        assert_eq!(c.ok(INSPECT_KEPT), before);
 
         // `swarmlab run` refuses to start if the swarm already has an object with a name that the chapter uses.
         c.ok("manager1 service create -d --name web --replicas 0 swarmlab/tools:1.0 sleep 1000");
-        let refused = run(&c, &["--step", "create"]).output().unwrap();
+        let refused = chapter_3_command(&c, &["--step", "create"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
         assert!(text(&refused).contains("already has a service named `web`"), "{}", text(&refused));
-        assert_eq!(names(&c), "kept\nweb");
+        assert_eq!(service_names(&c), "kept\nweb");
     }
 }
 
@@ -54,11 +56,11 @@ fn remote_run_leaves_the_swarm_unchanged() {
 fn interrupted_remote_run_removes_its_objects() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
-    let mut running = run(&c, &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut running = chapter_3_command(&c, &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     c.until("manager1 service ls --format {{.Name}}", |out| out.contains("web"));
     kill(Pid::from_raw(running.id().cast_signed()), Signal::SIGTERM).unwrap();
     assert_eq!(running.wait().unwrap().code(), Some(130));
-    assert_eq!(names(&c), "");
+    assert_eq!(service_names(&c), "");
 }
 
 /// A malicious chapter that disguises its commands with shell variables, so that a text search can't detect them.
@@ -111,5 +113,5 @@ fn untrusted_chapter_can_only_access_its_own_remote_objects() {
     let mut command = c.user.command(&["run", "chapter-7", "--engine", "remote", "--format", "plain", "--labs", &labs]);
     let done = command.env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display())).output().unwrap();
     assert!(done.status.success() && text(&done).contains("1 of 1 step passed"), "{}", text(&done));
-    assert_eq!(names(&c), "kept");
+    assert_eq!(service_names(&c), "kept");
 }

@@ -3,6 +3,7 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
@@ -12,11 +13,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 
 use crate::serve::Book;
-use crate::support::{Cluster, CommandResult};
+use crate::support::{Cluster, CommandResult, User};
 
 /// Creates a CA and certificates for the engine and a client. Writes the client's files, and returns the engine's
 /// configuration.
-fn certificates(client: &Path) -> rustls::ServerConfig {
+fn certificates(client_dir: &Path) -> rustls::ServerConfig {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -31,8 +32,8 @@ fn certificates(client: &Path) -> rustls::ServerConfig {
 
     let (certificate, key) = signed("me");
     for (name, text) in [("ca.pem", &authority.pem()), ("cert.pem", &certificate), ("key.pem", &key)] {
-        std::fs::write(client.join(name), text).unwrap();
-        std::fs::set_permissions(client.join(name), std::fs::Permissions::from_mode(0o644)).unwrap();
+        std::fs::write(client_dir.join(name), text).unwrap();
+        std::fs::set_permissions(client_dir.join(name), std::fs::Permissions::from_mode(0o644)).unwrap();
     }
 
     let mut roots = RootCertStore::empty();
@@ -84,56 +85,85 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
     c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let home = c.user.folder("home");
     let port = listen(certificates(&home), c.socket("manager1"));
+    install_fake_ssh(&c, &home);
 
-    // A fake `ssh` runs the remote command locally.
-    let ssh = home.join("ssh");
+    let tls_address = format!("tcp://localhost:{port}");
+    let tls_host = ("DOCKER_HOST", tls_address.as_str());
+    let verify = ("DOCKER_TLS_VERIFY", "1");
+    let own_ca = ("DOCKER_CERT_PATH", home.to_str().unwrap());
+    let client = Client { user: &c.user, home: &home };
+    client.reaches_the_swarm(&[tls_host, verify, own_ca]);
+    client.reaches_the_swarm(&[("DOCKER_HOST", "ssh://me@far")]);
+
+    let ssh_error = "stderr=who is -o ConnectTimeout=30 -T -- near docker system dial-stdio";
+    client.is_refused(&[("DOCKER_HOST", "ssh://near")], ssh_error);
+    client.is_refused(&[tls_host, verify], ".docker/ca.pem: no such file or directory");
+
+    // With another CA's files, the client rejects the engine. If it doesn't verify, the engine rejects the client.
+    let other_dir = c.user.folder("strange");
+    drop(certificates(&other_dir));
+    let other_ca = ("DOCKER_CERT_PATH", other_dir.to_str().unwrap());
+    client.is_refused(&[tls_host, verify, other_ca], "certificate signed by unknown authority");
+    client.is_refused(&[tls_host, ("DOCKER_TLS", "1"), other_ca], "check your TLS client certification settings");
+}
+
+/// Writes an `ssh` that runs `ssh OPTIONS -- far docker ARGS` locally, against manager1. For any other host, it prints
+/// its arguments and fails.
+fn install_fake_ssh(c: &Cluster, dir: &Path) {
     let binary = c.user.command(&[]).get_program().to_str().unwrap().to_owned();
-    let socket = c.socket("manager1");
+    let socket = c.socket("manager1").display().to_string();
     let script = format!(
-        "#!/bin/sh\nall=$*\nwhile [ \"$1\" != -- ]; do shift; done\n\
-         [ \"$2\" = far ] || {{ echo \"who is $all\" >&2; exit 255; }}\nshift 3\n\
-         DOCKER_HOST=unix://{} exec {binary} docker \"$@\"\n",
-        socket.display()
+        r#"#!/bin/sh
+all=$*
+while [ "$1" != -- ]; do shift; done
+[ "$2" = far ] || {{ echo "who is $all" >&2; exit 255; }}
+shift 3
+DOCKER_HOST=unix://{socket} exec {binary} docker "$@"
+"#
     );
+
+    let ssh = dir.join("ssh");
     std::fs::write(&ssh, script).unwrap();
     std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let path = format!("{}:{}", home.display(), std::env::var("PATH").unwrap());
+}
 
-    let tls_host = format!("tcp://localhost:{port}");
-    let by_certificate =
-        [("DOCKER_HOST", tls_host.as_str()), ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", home.to_str().unwrap())];
-    for environment in [&by_certificate[..], &[("DOCKER_HOST", "ssh://me@far")]] {
-        let run = |args: &[&str]| {
-            let mut command = c.user.command(args);
-            command.env("PATH", &path).env("HOME", &home).envs(environment.iter().copied());
-            command
-        };
-        let services = CommandResult::of(run(&["docker", "service", "ls", "--format", "{{.Name}}"]).output().unwrap());
-        assert_eq!((services.code, services.out.trim()), (Some(0), "kept"), "{environment:?}: {services:?}");
+/// A user who selects an engine with environment variables.
+struct Client<'a> {
+    user: &'a User,
+    /// The home directory. It comes first in `PATH`, because it holds the fake `ssh`.
+    home: &'a Path,
+}
+
+impl Client<'_> {
+    fn reaches_the_swarm(&self, env: &[(&str, &str)]) {
+        let services = self.run(env, &["docker", "service", "ls", "--format", "{{.Name}}"]);
+        assert_eq!((services.code, services.out.trim()), (Some(0), "kept"), "{env:?}: {services:?}");
+
         // `docker run` hijacks the connection for streaming.
-        let printed =
-            CommandResult::of(run(&["docker", "run", "--rm", "swarmlab/tools:1.0", "echo", "hi"]).output().unwrap());
-        assert_eq!((printed.code, printed.out.trim()), (Some(0), "hi"), "{environment:?}: {printed:?}");
+        let printed = self.run(env, &["docker", "run", "--rm", "swarmlab/tools:1.0", "echo", "hi"]);
+        assert_eq!((printed.code, printed.out.trim()), (Some(0), "hi"), "{env:?}: {printed:?}");
 
         let step = ["run", "chapter-3", "--engine", "remote", "--step", "inspect", "--format", "plain"];
-        let chapter = CommandResult::of(run(&step).output().unwrap());
-        assert_eq!(chapter.code, Some(0), "{environment:?}: {chapter:?}");
+        let chapter = self.run(env, &step);
+        assert_eq!(chapter.code, Some(0), "{env:?}: {chapter:?}");
 
-        let console = Book::of(run(&["console", "--port", "0"]));
+        let console = Book::of(self.command(env, &["console", "--port", "0"]));
         crate::console::Page::open(&console).awaits("service:", &serde_json::json!({ "name": "kept" }));
     }
 
-    let refused = |set: &[(&str, &str)], says: &str| {
-        let mut command = c.user.command(&["docker", "ps"]);
-        command.env("PATH", &path).env("HOME", &home).envs(set.iter().copied());
-        let done = CommandResult::of(command.output().unwrap());
-        assert!(done.code == Some(1) && done.err.contains(says), "{set:?}: {done:?}");
-    };
-    refused(&[("DOCKER_HOST", "ssh://near")], "stderr=who is -o ConnectTimeout=30 -T -- near docker system dial-stdio");
-    refused(&[by_certificate[0], ("DOCKER_TLS_VERIFY", "1")], ".docker/ca.pem: no such file or directory");
-    let other_ca = c.user.folder("strange");
-    drop(certificates(&other_ca));
-    let other_ca = ("DOCKER_CERT_PATH", other_ca.to_str().unwrap());
-    refused(&[by_certificate[0], by_certificate[1], other_ca], "certificate signed by unknown authority");
-    refused(&[by_certificate[0], ("DOCKER_TLS", "1"), other_ca], "check your TLS client certification settings");
+    fn is_refused(&self, env: &[(&str, &str)], message: &str) {
+        let done = self.run(env, &["docker", "ps"]);
+        assert!(done.code == Some(1) && done.err.contains(message), "{env:?}: {done:?}");
+    }
+
+    fn run(&self, env: &[(&str, &str)], args: &[&str]) -> CommandResult {
+        CommandResult::of(self.command(env, args).output().unwrap())
+    }
+
+    fn command(&self, env: &[(&str, &str)], args: &[&str]) -> Command {
+        let path = format!("{}:{}", self.home.display(), std::env::var("PATH").unwrap());
+        let mut command = self.user.command(args);
+        command.env("PATH", path).env("HOME", self.home).envs(env.iter().copied());
+        command
+    }
 }

@@ -51,25 +51,20 @@ fn list_uses_the_embedded_book_from_any_directory() {
 #[test]
 fn list_is_the_same_with_a_valid_damaged_or_foreign_cache() {
     let home = tempfile::tempdir().unwrap();
-    let list = || {
-        let mut command = swarmlab(home.path());
-        command
-            .env_remove("XDG_CACHE_HOME")
-            .args(["list", "--format", "json"])
-            .assert()
-            .success()
-            .get_output()
-            .stdout
-            .clone()
-    };
-
-    let uncached = list();
+    let uncached = list_as_json(home.path());
     let cache = home.path().join(".cache/swarmlab/outline.json");
-    assert!(cache.exists() && list() == uncached);
+    assert!(cache.exists() && list_as_json(home.path()) == uncached);
+
     for content in ["[\"cut off", "[\"another build\", []]"] {
         fs::write(&cache, content).unwrap();
-        assert!(list() == uncached, "{content}");
+        assert!(list_as_json(home.path()) == uncached, "{content}");
     }
+}
+
+/// Returns the output of `swarmlab list --format json`, which keeps its cache under `home`.
+fn list_as_json(home: &Path) -> Vec<u8> {
+    let listed = swarmlab(home).env_remove("XDG_CACHE_HOME").args(["list", "--format", "json"]).assert().success();
+    listed.get_output().stdout.clone()
 }
 
 #[test]
@@ -179,6 +174,7 @@ fn the_book_is_built_without_mdbook_and_its_links_are_checked() {
     let page = fs::read_to_string(labs.path().join("out/chapter-7.html")).unwrap();
     assert!(page.contains("id=\"step-look\"") && page.contains("data-copy=\"docker node ls\""));
     swarmlab(labs.path()).args(["book", "check"]).assert().success().stdout(contains("0 broken"));
+
     let chapter = labs.path().join("book/src/chapter-7.md");
     fs::write(&chapter, format!("{CHAPTER}\n[gone](nowhere.md) ![p](p.png) [a](#step-lok)\n")).unwrap();
     swarmlab(labs.path())
@@ -186,6 +182,7 @@ fn the_book_is_built_without_mdbook_and_its_links_are_checked() {
         .assert()
         .code(1)
         .stdout(contains("nowhere").and(contains("p.png")).and(contains("#step-lok")));
+
     fs::write(&chapter, CHAPTER.replace("{step=look}", "{step=lok}")).unwrap();
     swarmlab(labs.path()).args(["book", "build"]).assert().code(2).stderr(contains("chapter-7.md:7: the step `lok`"));
 }
@@ -212,24 +209,26 @@ fn the_preprocessor_answers_mdbook() {
 #[test]
 fn the_preprocessor_speaks_mdbooks_protocol_and_says_what_is_malformed() {
     let labs = labs();
-    let book = |chapter: &str| {
-        let context = serde_json::json!({
-            "root": labs.path(), "config": {"book": {"src": "book/src"}}, "renderer": "html", "mdbook_version": "0.5.4",
-        });
-        let page = serde_json::json!({"Chapter": {
-            "name": "Sample", "content": chapter, "number": null, "sub_items": [], "path": "chapter-7.md",
-            "source_path": "chapter-7.md", "parent_names": [],
-        }});
-        serde_json::json!([context, {"items": [page]}]).to_string()
-    };
-
-    let good = swarmlab(labs.path()).arg("preprocessor").write_stdin(book(CHAPTER)).assert().success();
+    let input = mdbook_input(labs.path(), CHAPTER);
+    let good = swarmlab(labs.path()).arg("preprocessor").write_stdin(input).assert().success();
     let page: serde_json::Value = serde_json::from_slice(&good.get_output().stdout).unwrap();
     assert!(page["items"][0]["Chapter"]["content"].as_str().unwrap().contains("id=\"step-look\""));
 
-    let bad = CHAPTER.replace("manager1$", "manager3$");
+    let bad_input = mdbook_input(labs.path(), &CHAPTER.replace("manager1$", "manager3$"));
     let error = contains("book/src/chapter-7.md:8: unknown node `manager3`");
-    swarmlab(labs.path()).arg("preprocessor").write_stdin(book(&bad)).assert().failure().stdout("").stderr(error);
+    swarmlab(labs.path()).arg("preprocessor").write_stdin(bad_input).assert().failure().stdout("").stderr(error);
+}
+
+/// Returns the JSON that mdBook sends to a preprocessor for a book of one chapter.
+fn mdbook_input(root: &Path, chapter: &str) -> String {
+    let context = serde_json::json!({
+        "root": root, "config": {"book": {"src": "book/src"}}, "renderer": "html", "mdbook_version": "0.5.4",
+    });
+    let page = serde_json::json!({"Chapter": {
+        "name": "Sample", "content": chapter, "number": null, "sub_items": [], "path": "chapter-7.md",
+        "source_path": "chapter-7.md", "parent_names": [],
+    }});
+    serde_json::json!([context, {"items": [page]}]).to_string()
 }
 
 #[test]

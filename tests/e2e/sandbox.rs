@@ -28,15 +28,23 @@ fn kill_hard(pid: i32) {
     kill(Pid::from_raw(pid), Signal::SIGKILL).unwrap();
 }
 
-/// Searches the process tree, and returns the PIDs of the guard (the process that supervises the sandbox from outside),
-/// the sandbox's init process and the nodes' init processes.
-fn tree(user: &User) -> (i32, i32, Vec<i32>) {
+/// The PIDs of a sandbox's own processes.
+struct ProcessTree {
+    /// The process that supervises the sandbox from outside.
+    guard: i32,
+    sandbox_init: i32,
+    node_inits: Vec<i32>,
+}
+
+fn process_tree(user: &User) -> ProcessTree {
     let inits: Vec<i32> =
         user.processes().into_iter().filter(|(_, line)| line.contains("sandbox-init")).map(|(pid, _)| pid).collect();
-    let child_of = |pid: i32| inits.iter().copied().filter(|child| parent(*child) == Some(pid)).collect::<Vec<_>>();
+    let children_of = |pid: i32| inits.iter().copied().filter(|child| parent(*child) == Some(pid)).collect::<Vec<_>>();
+
+    // All of them run as `sandbox-init`, so only their parents tell them apart.
     let guard = *inits.iter().find(|pid| !parent(**pid).is_some_and(|up| inits.contains(&up))).unwrap();
-    let init = child_of(guard)[0];
-    (guard, init, child_of(init))
+    let sandbox_init = children_of(guard)[0];
+    ProcessTree { guard, sandbox_init, node_inits: children_of(sandbox_init) }
 }
 
 fn leaves_nothing(user: &User, marker: &str) {
@@ -82,27 +90,31 @@ fn a_command_returns_its_output_and_exit_code() {
 #[test]
 fn nodes_boot_with_only_cgroup_v2() {
     needs!(Namespaces);
-    const ALONE: &str = "umount -R /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec \"$@\"";
     let user = users().remove(0);
-
-    let run = |args: &[&str]| {
-        let own = user.command(args);
-        // An ordinary user's labs never use cgroup v1.
-        let alone = if nix::unistd::geteuid().is_root() { ALONE } else { "exec \"$@\"" };
-        let mut command = Command::new("unshare");
-        command.args(if nix::unistd::geteuid().is_root() { &["-m"][..] } else { &[] }).args(["sh", "-c", alone, "sh"]);
-        command.arg(own.get_program()).args(own.get_args());
-        command.envs(own.get_envs().filter_map(|(name, value)| Some((name, value?))));
-
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{args:?}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
-
-    run(&["cluster", "up", "c", "--plain", "1", "--engine", "bare"]);
-    let group = run(&["cluster", "exec", "c", "node1", "cat", "/proc/self/cgroup"]);
-    run(&["cluster", "down", "c"]);
+    run_without_cgroup_v1(&user, &["cluster", "up", "c", "--plain", "1", "--engine", "bare"]);
+    let group = run_without_cgroup_v1(&user, &["cluster", "exec", "c", "node1", "cat", "/proc/self/cgroup"]);
+    run_without_cgroup_v1(&user, &["cluster", "down", "c"]);
     assert!(group.contains("0::/"), "{group}");
+}
+
+/// Runs `swarmlab ARGS`, which must succeed, and returns its standard output.
+fn run_without_cgroup_v1(user: &User, args: &[&str]) -> String {
+    let mut command = Command::new("unshare");
+    if nix::unistd::geteuid().is_root() {
+        let mount_only_v2 = r#"umount -R /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@""#;
+        command.args(["-m", "sh", "-c", mount_only_v2, "sh"]);
+    } else {
+        // An ordinary user's labs never use cgroup v1.
+        command.args(["sh", "-c", r#"exec "$@""#, "sh"]);
+    }
+
+    let swarmlab = user.command(args);
+    command.arg(swarmlab.get_program()).args(swarmlab.get_args());
+    command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
+
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{args:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
@@ -111,15 +123,19 @@ fn nodes_reach_each_other_by_name_and_share_nothing_else() {
     for user in users() {
         up(&user);
         assert_eq!(user.sh("node1", "hostname; cat /etc/hostname"), "node1\nnode1\n");
+
         // Nothing listens on this port, so "refused" shows that the node was reached.
         let reach = user.sh("node1", "bash -c ': </dev/tcp/node2/9' 2>&1 || true");
         assert!(reach.contains("refused"), "{reach}");
+
+        // Neither node2 nor the machine sees node1's files.
         user.sh("node1", "echo secret > /tmp/f; echo secret > /var/lib/swarmlab/f; echo secret > /etc/f");
         let seen = user.sh("node2", "cat /tmp/f /var/lib/swarmlab/f /etc/f /.state/nodes/node1/data/f 2>&1 || true");
         assert!(!seen.contains("secret"), "{seen}");
         let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
         assert!(!machine.starts_with("node1"), "the machine keeps its name");
         assert!(!std::path::Path::new("/etc/f").exists(), "the machine's files stay as they are");
+
         let pids = user.sh("node1", "ls -d /proc/[0-9]* | wc -l");
         assert!(pids.trim().parse::<u32>().unwrap() < 8, "a node sees its own processes only: {pids}");
         user.ok(&["cluster", "down", "c"]);
@@ -198,8 +214,7 @@ fn killing_sandbox_init_leaves_nothing() {
     for user in users() {
         up(&user);
         let marker = sleeper(&user, "node2");
-        let (_, init, _) = tree(&user);
-        kill_hard(init);
+        kill_hard(process_tree(&user).sandbox_init);
         leaves_nothing(&user, &marker);
     }
 }
@@ -210,15 +225,16 @@ fn next_start_cleans_up_after_a_killed_guard_and_runner() {
     for user in users() {
         let mut runner = foreground(&user);
         let marker = sleeper(&user, "node1");
-        let (guard, _, _) = tree(&user);
-        kill_hard(guard);
+        kill_hard(process_tree(&user).guard);
         assert_eq!(user.sh("node1", "echo alive"), "alive\n", "the cluster outlives its guard");
+
         runner.kill().unwrap();
         runner.wait().unwrap();
         eventually("processes end", || {
             let left = processes(&marker);
             if left.is_empty() && user.processes().is_empty() { Ok(()) } else { Err(format!("{left:?}")) }
         });
+
         up(&user);
         user.ok(&["cluster", "down", "c"]);
         leaves_nothing(&user, &marker);
@@ -230,21 +246,22 @@ fn killing_a_node_init_stops_only_that_node() {
     needs!(Namespaces);
     for user in users() {
         up(&user);
-        let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
-        let sleeper_pid = processes(&markers[0])[0].0;
-        let (_, _, nodes) = tree(&user);
+        let node1_sleeper = sleeper(&user, "node1");
+        let node2_sleeper = sleeper(&user, "node2");
+        let sleeper_pid = processes(&node1_sleeper)[0].0;
+        let node_inits = process_tree(&user).node_inits;
 
         // Find node1's init process, which is the background process's grandparent. The background process is an
         // orphan, so it was adopted by PID 1 of the namespace that holds the node's shells and containers. The node's
         // init is the parent of that PID 1.
         let adopter = parent(sleeper_pid).unwrap();
-        let node1 = *nodes.iter().find(|node| Some(**node) == parent(adopter)).unwrap();
+        let node1 = *node_inits.iter().find(|node| Some(**node) == parent(adopter)).unwrap();
 
         kill_hard(node1);
         eventually("the node's processes end", || {
-            if processes(&markers[0]).is_empty() { Ok(()) } else { Err("still there".into()) }
+            if processes(&node1_sleeper).is_empty() { Ok(()) } else { Err("still there".into()) }
         });
-        assert_eq!(processes(&markers[1]).len(), 1, "the other node keeps running");
+        assert_eq!(processes(&node2_sleeper).len(), 1, "the other node keeps running");
 
         eventually("the loss is noticed", || {
             let output = user.run(&["cluster", "exec", "c", "node1", "true"]);
@@ -256,7 +273,7 @@ fn killing_a_node_init_stops_only_that_node() {
         });
 
         user.ok(&["cluster", "down", "c"]);
-        leaves_nothing(&user, &markers[1]);
+        leaves_nothing(&user, &node2_sleeper);
     }
 }
 

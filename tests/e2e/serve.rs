@@ -63,6 +63,9 @@ expect = { contains = "here" }
 words = "The file is there."
 "#;
 
+/// How much of a terminal's output the server keeps.
+const SCROLLBACK_BYTES: u64 = 256 * 1024;
+
 const BOOK: &str = "[book]\ntitle = \"A book\"\nsrc = \"book/src\"\n";
 
 /// A running `swarmlab serve` or `swarmlab console`, which is stopped on drop.
@@ -167,17 +170,23 @@ impl Page {
         while !fact(self) {
             match self.socket.next() {
                 Message::Text(text) => self.parts.extend(serde_json::from_str::<Map<_, _>>(&text).unwrap()),
-                Message::Binary(frame) => {
-                    let terminal = u32::from_le_bytes(frame[..4].try_into().unwrap());
-                    let from = u64::from_le_bytes(frame[5..13].try_into().unwrap());
-                    assert!(from == self.at, "{from} follows {}", self.at);
-                    self.at = from + (frame.len() - 13) as u64;
-                    self.printed += &String::from_utf8_lossy(&frame[13..]);
-                    self.say(json!({ "do": "seen", "terminal": terminal, "at": self.at }));
-                }
+                Message::Binary(frame) => self.receive_output(&frame),
                 _ => {}
             }
         }
+    }
+
+    /// Appends a frame of terminal output, and acknowledges it.
+    fn receive_output(&mut self, frame: &[u8]) {
+        // The header holds the terminal's number (4 bytes), a replay flag (1) and the output's offset (8).
+        let (header, output) = frame.split_at(13);
+        let terminal = u32::from_le_bytes(header[..4].try_into().unwrap());
+        let offset = u64::from_le_bytes(header[5..].try_into().unwrap());
+        assert!(offset == self.at, "{offset} follows {}", self.at);
+
+        self.at = offset + output.len() as u64;
+        self.printed += &String::from_utf8_lossy(output);
+        self.say(json!({ "do": "seen", "terminal": terminal, "at": self.at }));
     }
 
     /// Waits until a part of the page's state has this value at a JSON pointer.
@@ -188,7 +197,7 @@ impl Page {
 }
 
 /// Returns whether the shell has printed `42` and then its prompt.
-fn is_back(page: &Page) -> bool {
+fn has_finished_command(page: &Page) -> bool {
     page.printed.ends_with("manager1$ ") && page.printed.contains("\r\n42\r\n")
 }
 
@@ -211,58 +220,73 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "look" }));
         page.awaits("lab", "/state", "off");
 
-        // Running the first command starts the lab.
-        page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "look", "command": 0 }));
-        page.awaits("run:chapter-7/look/0", "/text", "manager1 Ready");
-        page.awaits("run:chapter-7/look/0", "/expected", true);
-        page.awaits("lab", "/state", "on");
-        page.awaits("progress", "/steps/look", "done");
-        page.awaits("picture", "/nodes/0/role", "leader");
-
-        // Stopping a long-running command kills its process.
-        page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
-        page.awaits("run:chapter-7/long/0", "/text", "begun");
-        page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
-        page.awaits("run:chapter-7/long/0", "/stopped", true);
-        assert_eq!(learner.sh("manager1", "ps -o args | grep -c '[s]leep 600' || true"), "0\n");
-
-        // Stopping a command also works on a paused node.
-        page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
-        page.awaits("run:chapter-7/long/0", "/runs", true);
-        page.awaits("run:chapter-7/long/0", "/text", "begun");
-        learner.says("fault pause manager1", 0);
-        page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
-        page.awaits("run:chapter-7/long/0", "/stopped", true);
-        learner.says("fault start manager1", 0);
-
-        // Solving an exercise in a shell marks it as done. The command also prints 3 MB, which must arrive in full
-        // without blocking the server.
-        page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "file" }));
-        page.say(json!({ "do": "terminal", "name": "manager1", "rows": 24, "columns": 80 }));
-        page.awaits("terminals", "/0/name", "manager1");
-        page.types(1, "yes | head -c 3000000; touch /root/here; echo $((6 * 7))\n");
-        page.until(is_back);
-        assert_eq!(page.printed.matches("y\r\n").count(), 1_500_000);
-        page.awaits("progress", "/steps/file", "done");
-        page.awaits("progress", "/earned", 1);
-
-        // The editor saves a file on the node, but not over a change that it hasn't seen.
-        for (node, outcome) in [("manager1", "saved"), ("manager1", "conflict"), ("lab", "error")] {
-            let reply = page.ask(json!({ "do": "file", "chapter": "chapter-7", "node": node, "path": "app/$(a b).yml", "text": "차: 1\n" }));
-            assert_eq!(reply["value"]["is"], outcome, "{reply}");
-        }
-        assert_eq!(learner.sh("manager1", "cat '/root/app/$(a b).yml'"), "차: 1\n");
+        first_command_starts_the_lab(&mut page);
+        halt_kills_a_long_command(&mut page, &learner);
+        halt_works_on_a_paused_node(&mut page, &learner);
+        solve_the_exercise_in_a_terminal(&mut page);
+        save_a_file_in_the_editor(&mut page, &learner);
 
         // A browser page that connects later receives the terminal's most recent output.
         let mut other = book.page();
-        other.at = page.at - 256 * 1024;
-        other.until(is_back);
+        other.at = page.at - SCROLLBACK_BYTES;
+        other.until(has_finished_command);
 
         book.close();
         assert!(learner.says("status", 0).contains("3 of 3 steps finished"), "the lab keeps running");
         learner.says("stop --discard", 0);
         learner.leaves_nothing();
     }
+}
+
+fn first_command_starts_the_lab(page: &mut Page) {
+    page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "look", "command": 0 }));
+    page.awaits("run:chapter-7/look/0", "/text", "manager1 Ready");
+    page.awaits("run:chapter-7/look/0", "/expected", true);
+    page.awaits("lab", "/state", "on");
+    page.awaits("progress", "/steps/look", "done");
+    page.awaits("picture", "/nodes/0/role", "leader");
+}
+
+fn halt_kills_a_long_command(page: &mut Page, learner: &Learner) {
+    page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
+    page.awaits("run:chapter-7/long/0", "/text", "begun");
+    page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
+    page.awaits("run:chapter-7/long/0", "/stopped", true);
+    assert_eq!(learner.sh("manager1", "ps -o args | grep -c '[s]leep 600' || true"), "0\n");
+}
+
+fn halt_works_on_a_paused_node(page: &mut Page, learner: &Learner) {
+    page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
+    page.awaits("run:chapter-7/long/0", "/runs", true);
+    page.awaits("run:chapter-7/long/0", "/text", "begun");
+    learner.says("fault pause manager1", 0);
+    page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
+    page.awaits("run:chapter-7/long/0", "/stopped", true);
+    learner.says("fault start manager1", 0);
+}
+
+/// Solving an exercise in a shell marks it as done. The command also prints 3 MB, which must arrive in full
+/// without blocking the server.
+fn solve_the_exercise_in_a_terminal(page: &mut Page) {
+    page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "file" }));
+    page.say(json!({ "do": "terminal", "name": "manager1", "rows": 24, "columns": 80 }));
+    page.awaits("terminals", "/0/name", "manager1");
+    page.types(1, "yes | head -c 3000000; touch /root/here; echo $((6 * 7))\n");
+    page.until(has_finished_command);
+    assert_eq!(page.printed.matches("y\r\n").count(), 1_500_000);
+    page.awaits("progress", "/steps/file", "done");
+    page.awaits("progress", "/earned", 1);
+}
+
+/// The editor saves a file on the node, but not over a change that it hasn't seen.
+fn save_a_file_in_the_editor(page: &mut Page, learner: &Learner) {
+    for (node, outcome) in [("manager1", "saved"), ("manager1", "conflict"), ("lab", "error")] {
+        let reply = page.ask(json!({
+            "do": "file", "chapter": "chapter-7", "node": node, "path": "app/$(a b).yml", "text": "차: 1\n",
+        }));
+        assert_eq!(reply["value"]["is"], outcome, "{reply}");
+    }
+    assert_eq!(learner.sh("manager1", "cat '/root/app/$(a b).yml'"), "차: 1\n");
 }
 
 #[test]
@@ -272,6 +296,8 @@ fn commands_reach_a_published_port_that_is_taken_on_this_machine() {
         return;
     }
     let learner = learners().next().unwrap();
+
+    // Occupy a local port. The step `long` requests that port number, from the machine and from a node.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let commands = format!("lab$ curl -s localhost:{port}\nmanager1$ curl -s localhost:{port}");
@@ -296,12 +322,16 @@ fn a_command_that_may_fail_and_a_fault_that_shows_late_complete_their_steps() {
         return;
     }
     let learner = learners().next().unwrap();
+
+    // The step `look` gets a command that fails, and is allowed to.
     let chapter = CHAPTER.replace("docker node ls", "false");
+    let lab = LAB.replace("title = \"Look at the nodes\"", "continue_on_error = true");
+
+    // The step `long` gets a fault, and a check that passes only once `/root/late` exists.
     let chapter = chapter.replace("manager1$ echo begun; sleep 600", "lab$ swarmlab fault block manager1 --port 9/tcp");
     let check =
         r#"check = [{ kind = "command", run = "ls /root", expect = { contains = "late" }, words = "It shows." }]"#;
-    let lab =
-        LAB.replace("title = \"Wait\"", check).replace("title = \"Look at the nodes\"", "continue_on_error = true");
+    let lab = lab.replace("title = \"Wait\"", check);
     std::fs::write(learner.home.join("book/src/chapter-7.md"), chapter).unwrap();
     std::fs::write(learner.home.join("labs/chapter-7/lab.toml"), lab).unwrap();
 
@@ -324,26 +354,11 @@ fn only_pages_of_the_book_can_reach_its_labs() {
     }
     let learner = learners().next().unwrap();
     let book = Book::open(&learner, &["serve", "--port", "0"]);
-    let key = book.address.trim_end_matches('/').rsplit('/').next().unwrap();
-    let own = book.host().to_owned();
-    let get = |path: &str, host: &str| book.get(path, host).0;
-    assert_eq!(get(&format!("/{key}/chapter-7.html"), &own), "HTTP/1.1 200 OK");
-    for (path, host) in [
-        ("/".to_owned(), own.as_str()),
-        ("/chapter-7.html".to_owned(), &own),
-        (format!("/{}/chapter-7.html", "0".repeat(key.len())), &own),
-        // DNS rebinding: an attacker's domain resolves to this machine.
-        (format!("/{key}/chapter-7.html"), "example.org"),
-        (format!("/{key}/../book.toml"), &own),
-    ] {
-        assert_eq!(get(&path, host), "HTTP/1.1 404 Not Found", "{path} of {host}");
-    }
-    let socket = book.address.replace("http:", "ws:") + "live/socket";
-    let refused = Socket::connect(&socket, Some("http://example.org")).err().unwrap().to_string();
-    assert!(refused.contains("403"), "{refused}");
+    let key = book.address.trim_end_matches('/').rsplit('/').next().unwrap().to_owned();
+    pages_need_the_key_and_an_allowed_host(&book, &key);
+    socket_refuses_another_origin(&book);
 
     // The access key in the URL stays the same after a restart, so that an open page can reconnect.
-    let key = key.to_owned();
     book.close();
     assert!(Book::open(&learner, &["serve", "--port", "0"]).address.ends_with(&format!("/{key}/")));
 
@@ -353,6 +368,29 @@ fn only_pages_of_the_book_can_reach_its_labs() {
     let mut page = book.page();
     page.say(json!({ "do": "terminal", "name": "lab", "rows": 24, "columns": 80 }));
     page.until(|page| page.printed.contains("can't open a shell on your machine"));
+}
+
+fn pages_need_the_key_and_an_allowed_host(book: &Book, key: &str) {
+    let own_host = book.host();
+    let status = |path: &str, host: &str| book.get(path, host).0;
+    assert_eq!(status(&format!("/{key}/chapter-7.html"), own_host), "HTTP/1.1 200 OK");
+
+    for (path, host) in [
+        ("/".to_owned(), own_host),
+        ("/chapter-7.html".to_owned(), own_host),
+        (format!("/{}/chapter-7.html", "0".repeat(key.len())), own_host),
+        // DNS rebinding: an attacker's domain resolves to this machine.
+        (format!("/{key}/chapter-7.html"), "example.org"),
+        (format!("/{key}/../book.toml"), own_host),
+    ] {
+        assert_eq!(status(&path, host), "HTTP/1.1 404 Not Found", "{path} of {host}");
+    }
+}
+
+fn socket_refuses_another_origin(book: &Book) {
+    let socket = book.address.replace("http:", "ws:") + "live/socket";
+    let refused = Socket::connect(&socket, Some("http://example.org")).err().unwrap().to_string();
+    assert!(refused.contains("403"), "{refused}");
 }
 
 /// Works through a whole chapter without leaving the browser. `.ci/run deep` installs the browser and runs this test.
@@ -434,15 +472,23 @@ fn the_book_works_behind_an_https_proxy_and_stays_connected_while_the_learner_re
     let mut command = learner.command(&["serve", "--port", "0", "--allow-host", "lab.localhost"]);
     command.current_dir(&home).env("HOME", &home);
     let book = Book::of(command);
+
     let proxy = Proxy::start(book.host());
     let address =
         book.address.replace(&format!("http://{}", book.host()), &format!("https://lab.localhost:{}", proxy.port));
     let mut browser = Browser::open(&format!("{address}chapter-2.html"));
     browser.until_text(".wb-score", "0 of 35 steps");
-    browser.value("window.reconnected = false; window.WebSocket = class extends WebSocket { constructor(url) { super(url); window.reconnected = true; } }; null");
+
+    // Record any new WebSocket, and stay idle for longer than the proxy allows.
+    browser.value(
+        "window.reconnected = false;
+         window.WebSocket = class extends WebSocket { constructor(url) { super(url); window.reconnected = true; } };
+         null",
+    );
     std::thread::sleep(std::time::Duration::from_secs(Proxy::IDLE_TIMEOUT + 5));
     browser.work_through(2);
     assert_eq!(browser.value("window.reconnected"), false);
+
     book.close();
     let done = learner.command(&["stop", "--discard"]).env("HOME", &home).status().unwrap();
     assert!(done.success());

@@ -72,6 +72,7 @@ impl Reader {
         shell.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
         shell.env("PATH", format!("{}:{}", self.bin.display(), std::env::var("PATH").unwrap()));
 
+        // Imitate `sudo`: stay root, with a separate home directory and the reader's IDs in the environment.
         if as_root.is_some() {
             let uid = self.account.user.uid().unwrap().to_string();
             let home = self.account.home.with_file_name("root");

@@ -26,6 +26,7 @@ manager1$ sleep 2; docker service rm nosuch
 ```
 ";
 
+/// Returns an independent step whose one check expects this of the swarm.
 fn step(id: &str, expect: &str) -> String {
     format!(
         "[[step]]\nid = '{id}'\nneeds = []\nrecording = 'ignored'\n\
@@ -52,11 +53,13 @@ fn forbidden_steps_are_skipped_with_a_reason_and_mistakes_still_fail() {
         fs::create_dir_all(course.join(name).parent().unwrap()).unwrap();
         fs::write(course.join(name), content).unwrap();
     }
+
     let run = |args: &[&str]| {
         let mut command = c.user.command(&[&["run", "--engine", "remote", "--format", "plain"], args].concat());
         command.env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display())).output().unwrap()
     };
 
+    // `settings` is skipped in advance, and `script` once its request is forbidden. `empty` passes and `mistake` fails.
     let output = text(&run(&["chapter-7", "--labs", course.to_str().unwrap()]));
     for words in ["This swarm can run 3 of 4 steps", "checks read /swarm", "1 of 4 steps passed, 1 failed, 2 skipped"] {
         assert!(output.contains(words), "{words}: {output}");
