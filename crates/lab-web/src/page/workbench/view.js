@@ -49,6 +49,7 @@ function makeRoom() {
   const restorePlace = markPlace(findAll("main > *").find((block) => block.getBoundingClientRect().top > 0));
   page.dataset.workbench = mode();
   page.style.setProperty("--wb-width", width);
+  page.toggleAttribute("data-covered", mode() in TITLES);
   document.getElementById("mdbook-body-container")?.toggleAttribute("inert", mode() in TITLES);
 
   // Beside the workbench, the sidebar would cover the text. Its own button would store that the reader closed it.
