@@ -17,6 +17,7 @@ pub mod metrics;
 mod reply;
 mod route;
 mod swarm_side;
+mod task_cache;
 #[cfg(test)]
 mod tests;
 mod upload;
@@ -50,6 +51,7 @@ pub struct Api {
     data_root: PathBuf,
     /// The input channels of running `docker exec` processes, used to resize their terminals.
     exec_inputs: Mutex<BTreeMap<String, WeakSender<Input>>>,
+    task_cache: Mutex<task_cache::TaskCache>,
 }
 
 impl Api {
@@ -68,6 +70,7 @@ impl Api {
             hostname: hostname.into(),
             data_root: data_root.into(),
             exec_inputs: Mutex::default(),
+            task_cache: Mutex::default(),
         })
     }
 

@@ -140,9 +140,12 @@ pub(crate) fn json(value: impl Into<Value>) -> Answer {
 
 /// Returns a JSON response with the given status.
 pub(crate) fn json_with(status: StatusCode, value: impl Into<Value>) -> Answer {
-    let mut text = value.into().to_string();
-    text.push('\n');
-    with(status, "application/json", full(text))
+    formatted_json(status, value.into().to_string())
+}
+
+/// Returns a response with JSON that is already formatted.
+pub(crate) fn formatted_json(status: StatusCode, json: String) -> Answer {
+    with(status, "application/json", full(json + "\n"))
 }
 
 /// Returns a 200 response with a plain text body.

@@ -13,9 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The number of digits in a printed ID (`36^25 > 2^128`).
 pub const ID_DIGITS: usize = 25;
 
-/// The number of base-36 digits that are converted at a time, so that the conversion can use 64-bit arithmetic. Using a
+/// The number of base-36 digits that are converted at a time, so that the conversion can use machine words. Using a
 /// 128-bit division for every digit would be ten times slower.
-const GROUP: usize = 12;
+const GROUP: usize = if usize::BITS < 64 { 6 } else { 12 };
 const GROUP_VALUES: u128 = 36u128.pow(GROUP as u32);
 
 /// The ID of an object of kind `K`. An ID takes 16 bytes, and IDs sort in the same order as numbers and as text.
@@ -112,10 +112,10 @@ impl<K> fmt::Display for Id<K> {
         let mut digits = [b'0'; ID_DIGITS];
         let mut bits = self.bits;
         for group in digits.rchunks_mut(GROUP) {
-            let mut rest = (bits % GROUP_VALUES) as u64;
+            let mut rest = (bits % GROUP_VALUES) as usize;
             bits /= GROUP_VALUES;
             for digit in group.iter_mut().rev() {
-                *digit = b"0123456789abcdefghijklmnopqrstuvwxyz"[(rest % 36) as usize];
+                *digit = b"0123456789abcdefghijklmnopqrstuvwxyz"[rest % 36];
                 rest /= 36;
             }
         }

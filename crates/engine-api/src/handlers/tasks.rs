@@ -1,16 +1,16 @@
 //! Handlers for tasks, as listed by `docker service ps` and `docker node ps`.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use docker_api::query::ListFiltered;
-use serde_json::Value;
+use http::StatusCode;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters, TaskFilters};
-use swarm_types::{Network, NetworkId, Object};
+use swarm_types::{Object, Task};
 
 use crate::call::{Call, unexpected};
 use crate::convert;
 use crate::reply::{self, ApiError, Result};
+use crate::task_cache::Networks;
 
 /// `GET /tasks`
 pub(crate) async fn list(call: &Call) -> Result {
@@ -50,18 +50,19 @@ pub(crate) async fn list(call: &Call) -> Result {
     }
 
     let objects = call.objects(ControlRequest::ListTasks(request)).await?;
+    let tasks: Vec<_> = objects.into_iter().map(into_task).collect::<Result<_>>()?;
     let networks = networks(call).await?;
-    Ok(reply::json(objects.iter().map(|object| task(object, &networks)).collect::<Result<Vec<Value>>>()?))
+
+    let mut cache = call.api.task_cache.lock().unwrap_or_else(PoisonError::into_inner);
+    Ok(reply::formatted_json(StatusCode::OK, cache.format(&tasks, networks)))
 }
 
 /// `GET /tasks/{id}`
 pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
-    let object = call.object(ControlRequest::GetTask(id.to_owned())).await?;
+    let task = into_task(call.object(ControlRequest::GetTask(id.to_owned())).await?)?;
     let networks = networks(call).await?;
-    Ok(reply::json(task(&object, &networks)?))
+    Ok(reply::json(convert::task::task(&task, |id| networks.get(&id).map(Arc::as_ref))))
 }
-
-type Networks = BTreeMap<NetworkId, Arc<Network>>;
 
 async fn networks(call: &Call) -> Result<Networks> {
     let objects = call.objects(ControlRequest::ListNetworks(ObjectFilters::default())).await?;
@@ -72,9 +73,9 @@ async fn networks(call: &Call) -> Result<Networks> {
     Ok(objects.into_iter().filter_map(by_id).collect())
 }
 
-fn task(object: &Object, networks: &Networks) -> Result<Value> {
+fn into_task(object: Object) -> Result<Arc<Task>> {
     match object {
-        Object::Task(task) => Ok(convert::task::task(task, |id| networks.get(&id).map(Arc::as_ref))),
-        other => Err(unexpected(&ControlResponse::Object(other.clone()))),
+        Object::Task(task) => Ok(task),
+        other => Err(unexpected(&ControlResponse::Object(other))),
     }
 }
