@@ -15,6 +15,9 @@ const REFERENCE: Duration = Duration::from_micros(16);
 const WINDOW: Duration = Duration::from_millis(30);
 /// How long a measurement is reused.
 const VALID_FOR: Duration = Duration::from_secs(10);
+/// In the online book, the pause after a poll is this multiple of the poll's duration, up to [`MAX_PAUSE`].
+const PAUSE_FACTOR: u32 = 8;
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// Returns how many times slower this machine is than the labs' timeouts assume. The result is at least 1.
 pub fn slowdown() -> u32 {
@@ -27,6 +30,12 @@ pub fn slowdown() -> u32 {
 /// Returns the factor by which to multiply a timeout, from 1 to [`MAX_STRETCH`].
 pub fn stretch() -> u32 {
     slowdown().min(MAX_STRETCH)
+}
+
+/// Returns how long to sleep after a poll that lasted `poll_duration`, which is normally `interval`. The online book's clock slows
+/// down while its CPU is busy, so there, frequent polls would delay the change that they wait for.
+pub fn pause(interval: Duration, poll_duration: Duration) -> Duration {
+    if crate::IN_PAGE { (poll_duration * PAUSE_FACTOR).min(MAX_PAUSE).max(interval) } else { interval }
 }
 
 /// Like [`slowdown`], but ignores earlier measurements and brief load. It takes about two seconds on a machine that is

@@ -6,8 +6,9 @@ use crate::progress::{Display, Message};
 use futures_util::future::{Either, select};
 use std::time::Duration;
 
-/// The polling interval, which matches Docker's.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The polling interval, which matches Docker's. On the online book's emulated CPU, a poll alone takes that long.
+const POLL_INTERVAL: Duration =
+    Duration::from_millis(if option_env!("SWARMLAB_IN_PAGE").is_some() { 700 } else { 200 });
 
 /// The progress display of a command.
 pub struct Screen<'a> {

@@ -19,7 +19,8 @@ pub const MAX_INTERVAL_WITH_EVENTS: Duration = Duration::from_secs(30);
 pub const MAX_INTERVAL_WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
 /// The interval is at least this multiple of the last poll's duration, so that polling doesn't overload a slow machine.
-const COOLDOWN_FACTOR: u32 = 10;
+/// The online book's clock slows down during a poll, so the poll seems shorter than it is.
+const COOLDOWN_FACTOR: u32 = if lab_cluster::IN_PAGE { 25 } else { 10 };
 /// The upper limit on the delay that `COOLDOWN_FACTOR` adds after a poll. A poll that takes seconds is waiting for a
 /// leader or a frozen node and uses little CPU, so a longer delay wouldn't help.
 const MAX_COOLDOWN: Duration = Duration::from_secs(4);

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use lab::{Check, Location, Probe, Step};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub use crate::json::{list, text};
 use lab_cluster::engine::{Cluster, Role, api};
@@ -23,7 +23,7 @@ pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
         return can_elect(cluster)
             .then(|| "no manager is responding yet, possibly because a leader election is in progress".to_owned());
     };
-    match View::of(cluster, &manager, nodes) {
+    match View::of(cluster, &manager, nodes, &step.checks) {
         Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
         None => Some("the managers are slow to respond".to_owned()),
     }
@@ -124,13 +124,19 @@ impl View {
     /// Fetches the swarm's nodes, services and tasks from the first manager that responds.
     pub fn of_any(cluster: &dyn Cluster) -> Option<Self> {
         let (manager, nodes) = nodes(cluster)?;
-        Self::of(cluster, &manager, nodes)
+        Self::of(cluster, &manager, nodes, &[])
     }
 
-    fn of(cluster: &dyn Cluster, manager: &str, nodes: Value) -> Option<Self> {
+    /// If `checks` mention any services, only the tasks of those are fetched.
+    fn of(cluster: &dyn Cluster, manager: &str, nodes: Value, checks: &[Check]) -> Option<Self> {
         let socket = cluster.socket(manager).ok()?;
         let get = |path: &str| api::call(&socket, "GET", path, None, TIMEOUT).ok();
-        Some(Self { nodes, services: get("/services")?, tasks: get("/tasks")? })
+        let services = get("/services")?;
+
+        let ids: Vec<&str> = mentioned(&services, checks).into_iter().map(|service| text(service, "/ID")).collect();
+        let query = if ids.is_empty() { String::new() } else { format!("?filters={}", json!({ "service": ids })) };
+        let tasks = get(&lab::encode_query(&format!("/tasks{query}")))?;
+        Some(Self { nodes, services, tasks })
     }
 
     /// Describes a node whose state is still changing: either its role is changing, or the managers haven't yet noticed
@@ -176,9 +182,7 @@ impl View {
 
     /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
     fn services(&self, step: &Step) -> Option<String> {
-        let is_mentioned =
-            |service: &Value| step.checks.iter().any(|check| mentions(check, text(service, "/Spec/Name")));
-        let mut services: Vec<&Value> = list(&self.services).filter(|service| is_mentioned(service)).collect();
+        let mut services = mentioned(&self.services, &step.checks);
         if services.is_empty() {
             services.extend(list(&self.services));
         }
@@ -238,6 +242,11 @@ fn task_activity(service: &str, task: &Value) -> Option<String> {
     }
 }
 
+/// Returns the services that any of the checks mention.
+fn mentioned<'a>(services: &'a Value, checks: &[Check]) -> Vec<&'a Value> {
+    list(services).filter(|service| checks.iter().any(|check| mentions(check, text(service, "/Spec/Name")))).collect()
+}
+
 /// Returns whether a check mentions this service.
 fn mentions(check: &Check, service: &str) -> bool {
     let quoted = format!("`{service}`");
@@ -279,9 +288,9 @@ mod tests {
 
         let is_active = |error: &str| {
             let view = View {
-                nodes: serde_json::json!([]),
-                services: serde_json::json!([{ "ID": "s", "Spec": { "Name": "bell" }, "UpdateStatus": { "State": "updating" } }]),
-                tasks: serde_json::json!([{
+                nodes: json!([]),
+                services: json!([{ "ID": "s", "Spec": { "Name": "bell" }, "UpdateStatus": { "State": "updating" } }]),
+                tasks: json!([{
                     "ServiceID": "s", "DesiredState": "running", "Status": { "State": "pending", "Err": error },
                 }]),
             };
@@ -295,9 +304,8 @@ mod tests {
     #[test]
     fn tasks_lost_with_their_node_are_not_a_crash_loop() {
         let is_crash_loop = |errors: [&str; 2]| {
-            let failed = |error| serde_json::json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
-            View { tasks: errors.map(failed).into(), ..View::default() }
-                .is_crash_looping(&serde_json::json!({ "Slot": 1 }))
+            let failed = |error| json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
+            View { tasks: errors.map(failed).into(), ..View::default() }.is_crash_looping(&json!({ "Slot": 1 }))
         };
         assert!(is_crash_loop(["task: non-zero exit (1)", "task: non-zero exit (137)"]));
         assert!(!is_crash_loop(["task: non-zero exit (1)", "No such container: 7765cf51"]));
@@ -307,7 +315,7 @@ mod tests {
     #[test]
     fn only_tasks_that_can_change_state_are_in_progress() {
         let task = |desired: &str, state: &str, error: &str| {
-            let task = serde_json::json!({ "DesiredState": desired, "Status": { "State": state, "Err": error } });
+            let task = json!({ "DesiredState": desired, "Status": { "State": state, "Err": error } });
             task_activity("web", &task).is_some()
         };
         assert!(task("running", "preparing", ""));

@@ -59,6 +59,7 @@ impl Executor<'_> {
         let mut judge = StepJudge::new(step, policy);
         let mut slow = false;
         let in_progress = loop {
+            let began = Instant::now();
             let round = self.round(&mut judge, step);
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
@@ -81,7 +82,8 @@ impl Executor<'_> {
 
             // Sleep and poll again, because there is no event to wait for. Poll less often when grading, because many
             // clusters then share the CPUs.
-            std::thread::sleep(judge.interval() * if self.is_grading() { 2 } else { 1 });
+            let interval = judge.interval() * if self.is_grading() { 2 } else { 1 };
+            std::thread::sleep(speed::pause(interval, began.elapsed()));
         };
 
         let mut results = judge.results();
@@ -118,10 +120,11 @@ impl Executor<'_> {
     pub fn passes_now(&self, step: &Step) -> bool {
         let mut judge = StepJudge::new(step, WaitPolicy::Timeouts);
         loop {
+            let began = Instant::now();
             let round = self.round(&mut judge, step);
             match judge.observe(round) {
                 Standing::Passed => return true,
-                Standing::Confirming => std::thread::sleep(judge.interval()),
+                Standing::Confirming => std::thread::sleep(speed::pause(judge.interval(), began.elapsed())),
                 Standing::Waiting | Standing::Failed => return false,
             }
         }

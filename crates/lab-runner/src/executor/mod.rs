@@ -247,11 +247,13 @@ impl<'a> Executor<'a> {
 
     fn await_convergence(&self, step: &Step, rule: lab::Eventually, listen: &mut Listener<'_>) {
         let began = Instant::now();
+        let mut poll_began = began;
         while let Some(activity) = convergence::in_progress(self.cluster, step)
             && began.elapsed() < stretched(rule.timeout)
         {
             listen(Event::Converging(&activity));
-            std::thread::sleep(rule.interval);
+            std::thread::sleep(speed::pause(rule.interval, poll_began.elapsed()));
+            poll_began = Instant::now();
         }
     }
 
@@ -314,6 +316,7 @@ impl<'a> Executor<'a> {
         let mut last_progress = Instant::now();
 
         loop {
+            let poll_began = Instant::now();
             listen(Event::Command(&command.node, &self.line_to_run(command)));
             let checks_passed = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
 
@@ -338,7 +341,7 @@ impl<'a> Executor<'a> {
 
             match watch.observe(self.began.elapsed(), compared) {
                 Verdict::Done(result) => return Ok(Finished { done, timed_out, compared: Some(result) }),
-                Verdict::Again(at) => self.wait_until(at),
+                Verdict::Again(at) => self.wait_until(at, poll_began.elapsed()),
             }
         }
     }
@@ -519,8 +522,8 @@ impl<'a> Executor<'a> {
     }
 
     /// Sleeps until the next observation is due. State is polled over a socket, so there is no event to wait for.
-    fn wait_until(&self, at: Duration) {
-        std::thread::sleep(at.saturating_sub(self.began.elapsed()));
+    fn wait_until(&self, at: Duration, poll_duration: Duration) {
+        std::thread::sleep(speed::pause(at.saturating_sub(self.began.elapsed()), poll_duration));
     }
 }
 
