@@ -405,6 +405,12 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     let book = Book::of(command);
     let mut browser = Browser::open(&format!("{}chapter-2.html", book.address));
     browser.until_text(".wb-score", "0 of 35 steps");
+
+    // After `swarm init`, the workers have yet to join.
+    browser.work_through(1);
+    browser.until_text(".pic-corner", "1 of 5 nodes");
+    browser.until_text(".pic-node.pic-role-outside", "not joined");
+
     browser.work_through(usize::MAX);
     browser.until_text(".wb-score", "35 of 35 steps");
     browser.write_file_in_editor();

@@ -60,11 +60,12 @@ export function pictureView(props) {
 function nodeColumn(context, node, index) {
   const style = `grid-column: ${index + 2}`;
   const isBroken = ["off", "frozen", "down", "unreachable"].includes(node.state ?? "");
-  const look = `pic-role-${node.role ?? "none"} ${isBroken ? "pic-broken" : ""}`;
+  const isOutside = isOutsideSwarm(context.picture, node);
+  const look = `pic-role-${node.role ?? (isOutside ? "outside" : "none")} ${isBroken ? "pic-broken" : ""}`;
   const isClosed = node.availability || ["off", "frozen", "hidden"].includes(node.state ?? "");
   const startsSide = index > 0 && context.picture.nodes[index - 1].side !== node.side;
 
-  const words = nodeWords(node);
+  const words = [...nodeWords(node), ...(isOutside ? ["not joined"] : [])];
   const shown = words.length > 1 && node.role !== "leader" ? words.filter((word) => word !== node.role) : words;
   const label = [...new Set([node.name, ...shown, ...node.labels, ...words])].join(", ");
   const heading = html`<b>${node.name}</b> <span class="pic-role">${node.role === "leader" ? "★ " : ""}${shown.join(", ")}</span>
@@ -76,9 +77,20 @@ function nodeColumn(context, node, index) {
     ${selectable(context, { kind: "node", name: node.name }, { look: `pic-node ${look}`, label, style, isEntry: index === 0 }, heading)}`;
 }
 
+/**
+ * Returns whether the managers answer, and don't list this node.
+ * @param {Picture} picture
+ * @param {Node} node
+ */
+function isOutsideSwarm({ quorum }, node) {
+  return Boolean(quorum?.answers) && !node.role && node.state !== "hidden";
+}
+
 /** @param {Picture} picture */
-function quorumView({ quorum, nodes }) {
-  const size = html`<span>${nodes.length} ${nodes.length === 1 ? "node" : "nodes"}</span>`;
+function quorumView(picture) {
+  const { quorum, nodes } = picture;
+  const members = nodes.filter((node) => !isOutsideSwarm(picture, node)).length;
+  const size = html`<span>${members < nodes.length ? `${members} of ` : ""}${nodes.length} ${nodes.length === 1 ? "node" : "nodes"}</span>`;
   if (!quorum) {
     return html`<b>${nodes.some((node) => node.state === "hidden") ? "Swarm" : "No swarm"}</b> ${size}`;
   }
