@@ -105,6 +105,15 @@ impl Laptops {
         ip(&format!("netns pids {}", self.namespace(number)))
     }
 
+    fn daemon(&self, number: u8) -> Option<Pid> {
+        let processes = self.processes(number);
+        let daemon = processes.lines().find(|pid| {
+            let arguments = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+            arguments.contains("node-daemon")
+        });
+        daemon.map(|pid| Pid::from_raw(pid.parse().unwrap()))
+    }
+
     /// Returns the names of a machine's network interfaces.
     fn interfaces(&self, number: u8) -> Vec<String> {
         let listed = ip(&format!("-n {} -o link show", self.namespace(number)));
@@ -207,6 +216,39 @@ fn kill_and_restart_the_manager(laptops: &Laptops, manager: Node) {
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
     assert_eq!(manager.end(Signal::SIGTERM), Some(0));
     assert_eq!(laptops.interfaces(1), ["lo", "eth0"]);
+}
+
+#[test]
+fn a_crashed_daemon_is_restarted_and_finds_its_containers() {
+    let Some(laptops) = Laptops::new() else { return };
+    let node = laptops.start(1);
+    laptops.ok(1, "swarm init --advertise-addr 192.168.77.1");
+    laptops.ok(1, "service create --name web swarmlab/web:1.0");
+    let container = laptops.ok(1, "ps -q");
+
+    for _ in 0..2 {
+        let crashed = laptops.daemon(1).unwrap();
+        kill(crashed, Signal::SIGKILL).unwrap();
+        eventually("a new daemon starts", || {
+            laptops.daemon(1).filter(|daemon| *daemon != crashed).map(drop).ok_or_else(|| laptops.processes(1))
+        });
+        laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "1/1");
+        assert_eq!(laptops.ok(1, "ps -q"), container);
+    }
+
+    assert_eq!(node.end(Signal::SIGINT), Some(0));
+    assert_eq!(laptops.processes(1), "");
+    assert_eq!(laptops.interfaces(1), ["lo", "eth0"]);
+}
+
+#[test]
+fn a_daemon_that_cannot_start_is_reported_instead_of_restarted() {
+    let Some(laptops) = Laptops::new() else { return };
+
+    let refused = laptops.command(1, 1).args(["--label", "=no-name"]).output().unwrap();
+
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("the node did not start"), "{refused:?}");
 }
 
 #[test]

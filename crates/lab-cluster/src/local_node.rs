@@ -129,7 +129,7 @@ impl LocalNode {
         Ok(Self { name, state_dir, socket, group, options, _lock: lock })
     }
 
-    /// Runs the daemon until it is interrupted. `on_ready` is called once the daemon responds.
+    /// Runs the daemon until it is interrupted. `on_ready` is called when the daemon first responds.
     pub fn run(&self, on_ready: &dyn Fn()) -> Result<(), NodeError> {
         let Self { state_dir, socket, .. } = self;
         let created = DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
@@ -149,11 +149,14 @@ impl LocalNode {
         }
 
         let mut started = false;
-        let result = own_machine::run(daemon, &mut || {
-            started = true;
+        let result = own_machine::run(daemon, &log, &mut || {
+            // A restarted daemon has a new socket.
             self.share_socket();
-            self.warn_about_lost_address();
-            on_ready();
+            if !started {
+                self.warn_about_lost_address();
+                on_ready();
+            }
+            started = true;
         });
 
         // Undo the changes to the machine, however the daemon exited.

@@ -3,11 +3,12 @@
 //! whatever the reason.
 
 use std::fs;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
@@ -20,7 +21,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
 use crate::protocol::Readable;
-use crate::{SandboxError, cgroup, io_error, process};
+use crate::{SandboxError, cgroup, io_error, process, restart};
 
 /// The variable that names the descriptor on which the daemon signals readiness.
 const READY_FD: &str = "SWARMLAB_READY_FD";
@@ -35,36 +36,44 @@ const GROUPS: &str = "/sys/fs/cgroup";
 /// node immediately.
 const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 
-/// Runs the daemon until it exits or this process is signalled, and calls the callback once the daemon is ready.
-/// Returns the daemon's exit code, or 128 + N for signal N. No daemon or container process remains afterwards.
+/// Runs the daemon until this process is signalled, and calls the callback whenever the daemon becomes ready. A daemon that
+/// crashes is restarted, with a message that names its `log`, unless it has never been ready. Returns the daemon's last exit
+/// code, or 128 + N for signal N. No daemon or container process remains afterwards.
 ///
 /// The calling process must be single-threaded, and its signals stay blocked.
 ///
 /// # Errors
 /// Fails if the namespaces can't be created. Errors from starting the daemon are printed to stderr.
-pub fn run(daemon: Command, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxError> {
+pub fn run(daemon: Command, log: &Path, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxError> {
     fs::create_dir_all(PINS).map_err(io_error(format!("create {PINS}")))?;
-
-    let mut signals: SigSet = STOP_SIGNALS.into_iter().collect();
-    signals.add(Signal::SIGCHLD);
-    signals.thread_block().map_err(io_error("block signals"))?;
-    let signal_fd = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
+    watched_signals().thread_block().map_err(io_error("block signals"))?;
 
     let (ready_read, ready_write) = process::pipe()?;
-    let init = || run_init(daemon, ready_write, &signals);
+    let init = || run_init(daemon, log, &ready_write);
     let (first, ready_read) = process::fork_into(libc::CLONE_NEWNS | libc::CLONE_NEWPID, ready_read, init)
         .map_err(io_error("create the namespaces of the node's processes"))?;
 
-    await_exit(first, &signal_fd, ready_read, on_ready)
+    Ok(await_exit(first, ready_read, on_ready)?.code)
 }
 
-/// Passes stop signals on to the node's `first` process until it exits, and returns its exit code.
-fn await_exit(
-    first: Pid,
-    signal_fd: &SignalFd,
-    ready_read: fs::File,
-    on_ready: &mut dyn FnMut(),
-) -> Result<i32, SandboxError> {
+fn watched_signals() -> SigSet {
+    STOP_SIGNALS.into_iter().chain([Signal::SIGCHLD]).collect()
+}
+
+fn listen_for(signals: &SigSet) -> Result<SignalFd, SandboxError> {
+    SignalFd::with_flags(signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))
+}
+
+/// How a process ended.
+struct Exit {
+    code: i32,
+    /// Whether it had been asked to stop.
+    was_requested: bool,
+}
+
+/// Passes stop signals on to `child` until it exits. Calls `on_ready` for each byte that it writes to the pipe.
+fn await_exit(child: Pid, ready_read: fs::File, on_ready: &mut dyn FnMut()) -> Result<Exit, SandboxError> {
+    let signal_fd = listen_for(&watched_signals())?;
     let mut ready_read = Some(ready_read);
     let mut stopping = false;
     loop {
@@ -76,39 +85,43 @@ fn await_exit(
             Err(errno) => return Err(io_error("wait for the daemon")(errno)),
         };
 
-        // The daemon writes one byte to this pipe when it is ready. End of file means that the daemon has exited; that
-        // case is handled below, when SIGCHLD arrives.
-        if let Some(mut ready_read) = ready_read.take_if(|pipe| readable.has(pipe))
-            && ready_read.read(&mut [0]).is_ok_and(|count| count == 1)
+        // After the end of the file, the pipe stays out of the poll.
+        if let Some(mut pipe) = ready_read.take_if(|pipe| readable.has(pipe))
+            && pipe.read(&mut [0]).is_ok_and(|count| count == 1)
         {
             on_ready();
+            ready_read = Some(pipe);
         }
 
-        if !readable.has(signal_fd) {
+        if !readable.has(&signal_fd) {
             continue;
         }
         let signal = signal_fd.read_signal().map_err(io_error("listen for signals"))?;
         if signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32) {
             // A second stop signal kills the node.
-            let _ = kill(first, if stopping { Signal::SIGKILL } else { Signal::SIGTERM });
+            let _ = kill(child, if stopping { Signal::SIGKILL } else { Signal::SIGTERM });
             stopping = true;
-        } else if let Some(code) = waitpid(first, Some(WaitPidFlag::WNOHANG)).ok().and_then(exit_code) {
-            return Ok(code);
+        } else if let Some(code) = reap(child) {
+            return Ok(Exit { code, was_requested: stopping });
         }
     }
 }
 
-fn exit_code(status: WaitStatus) -> Option<i32> {
-    match status {
-        WaitStatus::Exited(_, code) => Some(code),
-        WaitStatus::Signaled(_, signal, _) => Some(128 + signal as i32),
-        _ => None,
+/// Reaps the children that have exited, including orphans. Returns the exit code of `wanted` if it's one of them.
+fn reap(wanted: Pid) -> Option<i32> {
+    loop {
+        match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+            Ok(WaitStatus::StillAlive) | Err(_) => return None,
+            Ok(WaitStatus::Exited(pid, code)) if pid == wanted => return Some(code),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == wanted => return Some(128 + signal as i32),
+            Ok(_) => {}
+        }
     }
 }
 
 /// Runs PID 1 of the namespace. Its exit kills all other processes there.
-fn run_init(daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> ! {
-    let code = supervise(daemon, ready_write, signals).unwrap_or_else(|error| {
+fn run_init(daemon: Command, log: &Path, ready_write: &OwnedFd) -> ! {
+    let code = isolate().and_then(|()| supervise(daemon, log, ready_write)).unwrap_or_else(|error| {
         eprintln!("swarmlab: {error}");
         1
     });
@@ -116,8 +129,8 @@ fn run_init(daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> ! {
     unsafe { libc::_exit(code) }
 }
 
-/// Starts the daemon, forwards termination signals to it and reaps orphans.
-fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
+/// Gives the node its own session and mounts, and ties its life to the launching process.
+fn isolate() -> Result<(), SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)
         .map_err(io_error("configure the node to exit when its parent process exits"))?;
     // Leave the terminal's session, so that Ctrl-C reaches only the process that launched the node. That process
@@ -131,37 +144,53 @@ fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Res
     mount(Some("proc"), "/proc", Some("proc"), plain | container_runtime::atime_flags(c"/proc"), none)
         .map_err(io_error("mount /proc"))?;
     mount(Some("tmpfs"), PINS, Some("tmpfs"), plain, Some("mode=755,size=1m"))
-        .map_err(io_error(format!("mount {PINS}")))?;
-
-    fcntl(&ready_write, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("pass a pipe to the daemon"))?;
-    daemon.env(READY_FD, ready_write.as_raw_fd().to_string());
-    // SAFETY: The closure only makes one async-signal-safe system call.
-    unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
-    let child = daemon.spawn().map_err(|source| SandboxError::Io { what: "start the daemon".into(), source })?;
-    drop(ready_write);
-
-    Ok(reap_until_exit(Pid::from_raw(child.id().cast_signed()), signals))
+        .map_err(io_error(format!("mount {PINS}")))
 }
 
-/// Forwards termination signals and reaps orphans until the daemon exits. Returns its exit code.
-fn reap_until_exit(daemon: Pid, signals: &SigSet) -> i32 {
+/// Keeps the daemon running until it's asked to stop, and writes a byte to `ready_write` whenever it becomes ready.
+fn supervise(mut daemon: Command, log: &Path, ready_write: &OwnedFd) -> Result<i32, SandboxError> {
+    // SAFETY: The closure only makes one async-signal-safe system call.
+    unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
+
+    let mut was_ever_ready = false;
     loop {
-        if signals.wait() != Ok(Signal::SIGCHLD) {
-            let _ = kill(daemon, Signal::SIGTERM);
-            continue;
+        let started = Instant::now();
+        let (pid, ready_read) = spawn(&mut daemon)?;
+        let exit = await_exit(pid, ready_read, &mut || {
+            was_ever_ready = true;
+            let _ = nix::unistd::write(ready_write, b"\n");
+        })?;
+        if exit.code == 0 || exit.was_requested || !was_ever_ready {
+            return Ok(exit.code);
         }
-        loop {
-            match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
-                Ok(WaitStatus::StillAlive) | Err(_) => break,
-                Ok(status) if status.pid() == Some(daemon) => {
-                    if let Some(code) = exit_code(status) {
-                        return code;
-                    }
-                }
-                Ok(_) => {}
-            }
+
+        let _ = writeln!(
+            std::io::stderr(),
+            "swarmlab: the node's daemon crashed (exit code {}), and is being restarted. Its log is {}",
+            exit.code,
+            log.display()
+        );
+        if is_stopped_within(restart::delay(started.elapsed()))? {
+            return Ok(0);
         }
     }
+}
+
+/// Starts the daemon. Returns its PID, and the pipe on which it signals readiness.
+fn spawn(daemon: &mut Command) -> Result<(Pid, fs::File), SandboxError> {
+    let (ready_read, ready_write) = process::pipe()?;
+    fcntl(&ready_write, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("pass a pipe to the daemon"))?;
+    daemon.env(READY_FD, ready_write.as_raw_fd().to_string());
+
+    let child = daemon.spawn().map_err(|source| SandboxError::Io { what: "start the daemon".into(), source })?;
+    Ok((Pid::from_raw(child.id().cast_signed()), ready_read))
+}
+
+/// Waits for `delay`, unless a stop signal arrives first.
+fn is_stopped_within(delay: Duration) -> Result<bool, SandboxError> {
+    let signal_fd = listen_for(&STOP_SIGNALS.into_iter().collect())?;
+    let timeout = PollTimeout::try_from(delay).unwrap_or(PollTimeout::MAX);
+    Ok(Readable::poll(&[signal_fd.as_fd()], timeout).is_ok_and(|readable| readable.has(&signal_fd)))
 }
 
 /// The parent cgroups of a node's containers. They are removed on drop.

@@ -14,6 +14,11 @@ const START_INTERVAL: Duration = Duration::from_secs(2);
 /// The shortest time between an exit and the next start. Clients that are waiting for the daemon are turned away in it.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 
+/// Returns how long to wait before restarting a daemon that ran for `uptime`.
+pub fn delay(uptime: Duration) -> Duration {
+    START_INTERVAL.saturating_sub(uptime).max(RESTART_DELAY)
+}
+
 /// A program's command line and surroundings.
 pub struct Invocation {
     pub argv: Vec<String>,
@@ -49,12 +54,11 @@ impl Daemon {
 
     /// Schedules the next start, and writes the reason to the daemon's log.
     pub fn failed(&mut self, reason: &str) {
-        let now = Instant::now();
-        let last_start = match self.state {
-            State::Running { since, .. } => since,
-            State::Waiting { .. } => now,
+        let uptime = match self.state {
+            State::Running { since, .. } => since.elapsed(),
+            State::Waiting { .. } => Duration::ZERO,
         };
-        self.state = State::Waiting { until: (last_start + START_INTERVAL).max(now + RESTART_DELAY) };
+        self.state = State::Waiting { until: Instant::now() + delay(uptime) };
 
         if let Some(log) = self.files.get(2) {
             let line = format!("{:.6} ERROR init: {reason}; restarting it\n", jiff::Timestamp::now());
