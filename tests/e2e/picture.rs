@@ -2,6 +2,9 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::time::Duration;
 
 use lab_runner::content::Content;
 use serde_json::{Value, json};
@@ -344,6 +347,52 @@ fn a_published_port_opens_through_the_server_without_its_origin_or_key() {
         let (status, _) = book.get(&path, host);
         assert!(status.contains("404"), "{what}");
     }
+}
+
+/// A server that accepts a request to switch to a WebSocket, and then returns each line in capitals.
+const SHOUTING_SERVER: &str = r#"
+    $server = IO::Socket::INET->new(LocalPort => 80, Listen => 5);
+    while ($client = $server->accept) {
+        $head = do { local $/ = "\r\n\r\n"; <$client> };
+        next unless $head =~ /^upgrade: websocket/im && $head =~ /^connection: upgrade/im;
+        print $client "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n";
+        print $client uc while <$client>;
+    }"#;
+
+/// Asks `host` to switch to a WebSocket. Returns the connection after the response's head, or the head of a refusal.
+fn switch_protocols(book: &Book, host: &str, path: &str) -> Result<BufReader<TcpStream>, String> {
+    let mut stream = TcpStream::connect(book.host()).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n").unwrap();
+
+    let mut stream = BufReader::new(stream);
+    let head: Vec<String> = (&mut stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+    if head[0].contains("101") { Ok(stream) } else { Err(head.join("\n")) }
+}
+
+#[test]
+fn a_websocket_reaches_a_published_port_only_under_its_own_origin() {
+    needs!(Namespaces, Program("perl"));
+    let Some(mut page) = Page::open(LAB, None) else { return };
+    let port = page.learner.port;
+    let server = format!("perl -MIO::Socket::INET -e '{SHOUTING_SERVER}'");
+    page.learner.sh("manager1", &format!("docker run --detach --publish {port}:80 swarmlab/tools:1.0 {server}"));
+    page.awaits("/picture/services/0/ports/0/nodes", json!(["manager1"]));
+    let label = format!("{port}-manager1-{}", page.at("/picture:token").as_str().unwrap());
+
+    let connect = || switch_protocols(&page.book, &format!("{label}.localhost"), "/");
+    eventually("the port answers", || connect().map(drop));
+    let mut socket = connect().unwrap();
+    for (said, expected) in [("tea", "TEA\n"), ("more tea", "MORE TEA\n")] {
+        writeln!(socket.get_mut(), "{said}").unwrap();
+        let mut answer = String::new();
+        socket.read_line(&mut answer).unwrap();
+        assert_eq!(answer, expected);
+    }
+    drop(socket);
+
+    let refusal = switch_protocols(&page.book, page.book.host(), &format!("/port/{label}/")).unwrap_err();
+    assert!(refusal.contains("502"), "{refusal}");
 }
 
 /// `.ci/run deep` installs the browser and runs this test.

@@ -5,7 +5,7 @@
 //! access key: it keeps strangers out, and a lab that reads it learns nothing about the key. Neither of a port's two
 //! addresses gives its pages the book's origin:
 //!
-//! - `http://LABEL.localhost:7789/` is an origin of its own, where web applications work unchanged.
+//! - `http://LABEL.localhost:7789/` is an origin of its own, where web applications work unchanged, with WebSockets.
 //! - `/port/LABEL/` is for browsers that can't use such a name. Its responses are sandboxed, which gives them an opaque
 //!   origin, and only harmless headers pass in either direction.
 
@@ -17,9 +17,11 @@ use http_body_util::BodyExt;
 use http_body_util::combinators::BoxBody;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use hyper::upgrade::OnUpgrade;
 use hyper::{Request, Response, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::state::AppState;
 use lab_cluster::engine::Protocol;
@@ -125,6 +127,7 @@ impl Ports {
     pub async fn forward(&self, target: Target, mut request: Request<Incoming>) -> Result<Response<Body>, PortError> {
         let permit = Arc::clone(&self.permits).try_acquire_owned().map_err(|_| PortError::Busy)?;
 
+        let browser = hyper::upgrade::on(&mut request);
         *request.uri_mut() = target.path.clone();
         filter_headers(request.headers_mut(), &target);
         let mut response = send(&self.app, target.port, target.node.as_deref(), request).await?;
@@ -134,6 +137,11 @@ impl Ports {
             sandbox(response.headers_mut(), prefix);
         }
 
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS && response.headers().contains_key(header::UPGRADE) {
+            tokio::spawn(tunnel(browser, hyper::upgrade::on(&mut response), permit));
+            return Ok(response.map(BodyExt::boxed));
+        }
+
         // The body owns the permit, so an endless response counts against the limit.
         let hold_permit = move |frame| {
             let _held = &permit;
@@ -141,6 +149,13 @@ impl Ports {
         };
         Ok(response.map(|body| body.map_frame(hold_permit).boxed()))
     }
+}
+
+/// Passes bytes both ways between two connections that have switched protocols. They count as an open request until they close.
+async fn tunnel(browser: OnUpgrade, lab: OnUpgrade, _permit: OwnedSemaphorePermit) {
+    let Ok((browser, lab)) = tokio::try_join!(browser, lab) else { return };
+    // An error closes both connections, which is how their ends learn of it.
+    let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(browser), &mut TokioIo::new(lab)).await;
 }
 
 /// Sends a request to a published port on `node`, or through the routing mesh.
@@ -178,8 +193,14 @@ fn filter_headers(headers: &mut HeaderMap, target: &Target) {
 
     // The book's address contains the key. Its pages send no referrer, but that shouldn't be the only safeguard.
     headers.remove(header::REFERER);
-    headers.remove(header::UPGRADE);
-    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+
+    // Other protocols, such as HTTP/2, could carry further requests whose headers aren't filtered.
+    if headers.get(header::UPGRADE).is_some_and(|protocol| protocol.as_bytes().eq_ignore_ascii_case(b"websocket")) {
+        headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
+    } else {
+        headers.remove(header::UPGRADE);
+        headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
 }
 
 fn sandbox(headers: &mut HeaderMap, prefix: &str) {
