@@ -144,29 +144,35 @@ impl Owners {
         is_guess: bool,
         group_size: usize,
     ) {
-        let Claimed { students, unknown, .. } = claimed;
         let team: Vec<usize> = self.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
-        let names_team = students.iter().any(|at| team.contains(at));
-        if !names_team && let Some(&other) = students.first() {
+        let names_team = claimed.students.iter().any(|at| team.contains(at));
+        if !names_team && let Some(&other) = claimed.students.first() {
             self.mark_foreign(directory, file, other, is_guess);
             return;
         }
 
-        self.partners = students.iter().filter(|at| !team.contains(at)).copied().collect();
-        if !self.partners.is_empty() && students.len() > group_size {
-            self.partners.clear();
-            self.problems
-                .push(format!("the sheet names {} students, but `group_size` is {group_size}", students.len()));
-        } else if (names_team || is_guess)
-            && let Some(name) = unknown.first()
-        {
-            self.problems.push(format!("the sheet names `{}`, which doesn't identify one student", shown(name)));
+        // A sheet that names nobody in the roster doesn't matter if the submission's name is certain.
+        let sheet_matters = names_team || is_guess;
+        let outsiders: Vec<usize> = claimed.students.iter().filter(|at| !team.contains(at)).copied().collect();
+        let named = claimed.students.len();
+        if !outsiders.is_empty() && named > group_size {
+            self.reject_names(file, format!("the sheet names {named} students, but `group_size` is {group_size}"));
+        } else {
+            self.partners = outsiders;
+            if sheet_matters && let Some(name) = claimed.unknown.first() {
+                let problem = format!("the sheet names `{}`, which doesn't identify one student", shown(name));
+                self.reject_names(file, problem);
+            }
         }
 
-        self.first = students.first().copied().filter(|at| team.contains(at) || self.partners.contains(at));
-        if let Some(problem) = self.problems.first() {
-            self.note = Some(Diagnostic::new(file, 1, problem, "the ids of your group's members, separated by commas"));
-        }
+        // The first name chooses the variant, unless that student gets no credit.
+        self.first = claimed.students.first().copied().filter(|at| team.contains(at) || self.partners.contains(at));
+    }
+
+    /// Records a problem with the names on the sheet, for the teacher and for the student.
+    fn reject_names(&mut self, file: &str, problem: String) {
+        self.note = Some(Diagnostic::new(file, 1, &problem, "the ids of your group's members, separated by commas"));
+        self.problems.push(problem);
     }
 
     /// Records that the sheet names the student `other`, and nobody from the author's team.
