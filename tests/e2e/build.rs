@@ -65,11 +65,11 @@ fn multi_stage_build_produces_a_runnable_image() {
 
         // Rebuild without the cache, and with the last `RUN` commented out.
         let dockerfile = SHOP.replace("RUN cat", "#");
-        let uncached = c.feed("manager1 build --no-cache -t shop:anew -", &context(&dockerfile, &files));
+        let uncached = c.feed("manager1 build --no-cache -t shop:uncached -", &context(&dockerfile, &files));
         let layers = "manager1 inspect -f '{{json .RootFS.Layers}}'";
         assert!(uncached.code == Some(0) && !uncached.out.contains("Using cache"), "{uncached:?}");
         let first_layers = |image| c.ok(&format!("{layers} {image}")).split(',').take(3).collect::<Vec<_>>().join(",");
-        assert_eq!(first_layers("shop:anew"), first_layers("shop:2.0"), "identical files produce identical layers");
+        assert_eq!(first_layers("shop:uncached"), first_layers("shop:2.0"), "identical files produce identical layers");
 
         c.ok("manager1 run -d --name one shop:2.0");
         let script = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";

@@ -353,17 +353,30 @@ fn every_node_has_an_editor_that_shows_how_to_leave_it() {
     assert!(c.user.sh("manager1", "edit shop.yml 2>&1 || true").contains("needs a terminal"));
 }
 
+/// Builds an image whose first and last `COPY` create the same layer, and whose volume `/data` has an old file.
+fn build_image_with_a_repeated_layer(c: &Cluster, name: &str) {
+    let dockerfile = format!(
+        "FROM {TOOLS}
+         COPY a /file
+         COPY b /file
+         COPY a /file
+         RUN mkdir /data && touch -d @1000 /data/old /data
+         VOLUME /data"
+    );
+    c.user.sh("manager1", "mkdir /tmp/context && cd /tmp/context && echo a >a && echo b >b");
+    c.user.sh("manager1", &format!("cd /tmp/context && echo '{dockerfile}' >Dockerfile && docker build -t {name} ."));
+
+    let layers = c.ok(&format!("manager1 inspect -f '{{{{join .RootFS.Layers \" \"}}}}' {name}"));
+    let layers: Vec<&str> = layers.split_whitespace().collect();
+    let [.., first_copy, _, last_copy, _] = layers[..] else { panic!("{layers:?}") };
+    assert_eq!(first_copy, last_copy);
+}
+
 #[test]
 fn a_container_finds_what_public_images_expect() {
     needs!(Namespaces);
     for c in Cluster::each(1, 0) {
-        // The first and the last `COPY` create the same layer.
-        let steps =
-            "COPY a /file\nCOPY b /file\nCOPY a /file\nRUN mkdir /data && touch -d @1000 /data/old /data\nVOLUME /data";
-        c.user.sh("manager1", &format!("mkdir /tmp/i && cd /tmp/i && echo a >a && echo b >b && echo 'FROM {TOOLS}\n{steps}' >Dockerfile && docker build -t own ."));
-        let layers = c.ok("manager1 inspect -f '{{range .RootFS.Layers}}{{.}} {{end}}' own");
-        let newest_first: Vec<&str> = layers.split_whitespace().rev().collect();
-        assert_eq!(newest_first[1], newest_first[3]);
+        build_image_with_a_repeated_layer(&c, "own");
 
         // The last `COPY` wins. `/.dockerenv` exists, is empty, and doesn't count as a change.
         assert_eq!(c.ok("manager1 run --name one own cat /file /.dockerenv"), "a");

@@ -220,31 +220,54 @@ fn homework_from_a_browser_is_graded_by_an_installation() {
 fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-2.html");
+    fail_to_start_twice(&mut browser, &publisher.site);
+    let first_swarm = initialize_swarm(&mut browser);
+
+    // The shell has the lab's own tools, not the BusyBox applets of the same name.
+    shell(&mut browser, "sh -c 'nc -z manager1 2377'; echo reached: $?", "reached: 0");
+    sleep_for_an_hour(&mut browser);
+    move_a_busy_machine_between_tabs(&mut browser);
+
+    publisher.publish("other", "course");
+    browser.go(&publisher.url("../other/chapter-2.html"));
+    browser.until("location.pathname.includes('other')");
+    assert_ne!(initialize_swarm(&mut browser), first_swarm, "each reader has their own keys");
+}
+
+/// Starts the lab without WebAssembly, and then with a download that breaks off.
+fn fail_to_start_twice(browser: &mut Browser, site: &Site) {
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
     browser.click("#step-init .wb-run");
     browser.expect_error("doesn't support WebAssembly");
     browser.value("window.WebAssembly = window.kept; null");
-    publisher.site.cuts_image.store(true, SeqCst);
+
+    site.cuts_image.store(true, SeqCst);
     browser.click("#step-init .wb-run");
     browser.expect_error("the connection was lost. Try again");
+}
 
-    let initialize = |browser: &mut Browser| {
-        browser.run("step-init", 0);
-        browser.until_text("#step-init .wb-result pre", "Swarm initialized");
-        browser.value("document.querySelector('#step-init .wb-result pre').textContent")
-    };
-    let first_swarm = initialize(&mut browser);
-    // The shell has the lab's own tools, not the BusyBox applets of the same name.
-    shell(&mut browser, "sh -c 'nc -z manager1 2377'; echo reached: $?", "reached: 0");
+/// Runs chapter 2's first step, and returns its output, which has the join token.
+fn initialize_swarm(browser: &mut Browser) -> Value {
+    browser.run("step-init", 0);
+    browser.until_text("#step-init .wb-result pre", "Swarm initialized");
+    browser.value("document.querySelector('#step-init .wb-result pre').textContent")
+}
 
-    // If the machine's clock jumped while the reader's computer slept, the nodes would miss heartbeats.
-    browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
-    shell(&mut browser, "[ $(cut -d . -f 1 /proc/uptime) -lt 3000 ]; echo rested: $?", "rested: 0");
+/// Advances the browser's clock. If the machine's clock followed it, the nodes would miss heartbeats.
+fn sleep_for_an_hour(browser: &mut Browser) {
+    browser.value(
+        "{ const now = Performance.prototype.now;
+           Performance.prototype.now = function () { return now.call(this) + 3600000; }; }",
+    );
+    shell(browser, "[ $(cut -d . -f 1 /proc/uptime) -lt 3000 ]; echo rested: $?", "rested: 0");
+}
 
-    // The machine moves while it's computing and printing.
+/// Moves the machine while it computes one checksum again and again. A wrong result would end the loop.
+fn move_a_busy_machine_between_tabs(browser: &mut Browser) {
     let busy =
         "n=0; until [ $(seq 20000 | md5sum | cut -c 1-8) != e071f707 ]; do echo round $((++n)); done; echo wrong:$?";
-    shell(&mut browser, busy, "round 2");
+    shell(browser, busy, "round 2");
+
     for _ in 0..3 {
         browser.switch_tab();
         browser.until_text(".wb-status", "open in another tab");
@@ -254,11 +277,6 @@ fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
         browser.until_printed("round ");
     }
     assert_eq!(browser.value("document.querySelector('.xterm-rows').textContent.includes('wrong:0')"), false);
-
-    publisher.publish("other", "course");
-    browser.go(&publisher.url("../other/chapter-2.html"));
-    browser.until("location.pathname.includes('other')");
-    assert_ne!(initialize(&mut browser), first_swarm, "each reader has their own keys");
 }
 
 #[test]

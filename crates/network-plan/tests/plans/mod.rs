@@ -73,34 +73,50 @@ fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridge
 }
 
 pub fn a_plan() -> impl Strategy<Value = NetPlan> {
-    let names = (
-        subsequence(BRIDGES.to_vec(), 0..=BRIDGES.len()),
-        subsequence(VXLANS.to_vec(), 0..=VXLANS.len()),
-        subsequence(VETHS.to_vec(), 0..=VETHS.len()),
-    );
-    let vni_node_and_mtu = (1..3_u32, 1..3_u8, prop_oneof![Just(1400), Just(1450), Just(1500)]);
-    // An entry has a MAC address, an interface's index and a host number. A route maps a destination to a link's index.
-    let entries = proptest::collection::vec((a_mac(), 0..8_usize, 1..4_u8), 0..12);
-    let routes = proptest::collection::btree_map(0..3_u8, 0..7_usize, 0..3);
+    any::<bool>().prop_flat_map(|ipv6| {
+        // An entry has a MAC address, an interface's index and a host number.
+        let entries = proptest::collection::vec((a_mac(), 0..8_usize, 1..4_u8), 0..12);
+        // A route maps a destination to a link's index.
+        let routes = proptest::collection::btree_map(0..3_u8, 0..7_usize, 0..3);
+        let forward = any::<bool>();
+
+        (some_links(ipv6), entries, routes, forward).prop_map(move |(links, entries, routes, forward)| {
+            let mut plan = NetPlan { links, ..NetPlan::default() };
+            fill_tables(&mut plan, &entries);
+            fill_routes(&mut plan, routes);
+            fill_sysctls(&mut plan, ipv6, forward);
+            plan
+        })
+    })
+}
+
+/// Generates the loopback link, followed by some of the bridges, VXLAN links and veths.
+fn some_links(ipv6: bool) -> impl Strategy<Value = Vec<LinkPlan>> {
+    let mtu = prop_oneof![Just(1400), Just(1450), Just(1500)];
     let basics = proptest::collection::vec(basics(), BRIDGES.len() + VXLANS.len() + VETHS.len());
 
-    let inputs = (names, vni_node_and_mtu, basics, entries, routes, any::<[bool; 2]>());
-    inputs.prop_map(|((bridges, vxlans, veths), (vni, node, mtu), basics, entries, routes, [ipv6, forward])| {
-        let mut kinds = Vec::new();
-        kinds.extend(bridges.iter().map(|name| (name, LinkKind::Bridge)));
-        kinds.extend(vxlans.iter().map(|name| (name, vxlan(name, vni, node))));
-        kinds.extend(veths.iter().map(|name| (name, veth(name))));
+    (some_of(&BRIDGES), some_ports(), mtu, basics).prop_map(move |(bridges, ports, mtu, basics)| {
+        let kinds = bridges.iter().map(|name| (*name, LinkKind::Bridge)).chain(ports);
 
-        let mut plan = NetPlan { links: vec![LinkPlan::new("lo", LinkKind::Existing)], ..NetPlan::default() };
-        for ((name, kind), basics) in kinds.into_iter().zip(basics) {
-            plan.links.push(link(name, kind, mtu, basics, ipv6, &bridges));
+        let mut links = vec![LinkPlan::new("lo", LinkKind::Existing)];
+        for ((name, kind), basics) in kinds.zip(basics) {
+            links.push(link(name, kind, mtu, basics, ipv6, &bridges));
         }
-
-        fill_tables(&mut plan, &entries, &vxlans);
-        fill_routes(&mut plan, routes);
-        fill_sysctls(&mut plan, ipv6, forward);
-        plan
+        links
     })
+}
+
+/// Generates the names and kinds of links that a bridge can have as ports.
+fn some_ports() -> impl Strategy<Value = Vec<(&'static str, LinkKind)>> {
+    (some_of(&VXLANS), some_of(&VETHS), 1..3_u32, 1..3_u8).prop_map(|(vxlans, veths, vni, node)| {
+        let vxlans = vxlans.into_iter().map(|name| (name, vxlan(name, vni, node)));
+        let veths = veths.into_iter().map(|name| (name, veth(name)));
+        vxlans.chain(veths).collect()
+    })
+}
+
+fn some_of(names: &'static [&'static str]) -> impl Strategy<Value = Vec<&'static str>> {
+    subsequence(names, 0..=names.len())
 }
 
 fn vxlan(name: &str, vni: u32, node: u8) -> LinkKind {
@@ -137,7 +153,9 @@ pub fn ip(net: u8, n: u8) -> IpAddr {
 }
 
 /// Fills the tables of all bridge ports and VXLAN links. An address appears at most once per table.
-fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]) {
+fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)]) {
+    let vxlans: Vec<&str> =
+        VXLANS.into_iter().filter(|name| plan.links.iter().any(|link| link.name == *name)).collect();
     let ports: Vec<(String, String)> =
         plan.links.iter().filter_map(|link| Some((link.name.clone(), link.master.clone()?))).collect();
 

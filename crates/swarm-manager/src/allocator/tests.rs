@@ -243,28 +243,35 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
     assert_eq!(swarm.allocator.networks.in_use(NetworkId::from_bits(1)), 2, "gateway and the other node");
 }
 
+/// Returns the task by which a standalone container on `node` joins a network.
+fn attachment_task(bits: u128, node: u128, network: &str) -> Task {
+    let attachment = Some(AttachmentSpec { container_id: "c1".to_owned() });
+    let config = NetworkAttachmentConfig { target: network.to_owned(), ..Default::default() };
+    Task {
+        spec: TaskSpec { attachment, networks: vec![config], ..TaskSpec::default() }.into(),
+        node_id: Some(NodeId::from_bits(node)),
+        service_id: None,
+        ..task(bits, &service(1, "none", vec![], &[]))
+    }
+}
+
 #[test]
 fn an_attachment_gets_its_address_without_scheduling() {
-    let attachment = Some(AttachmentSpec { container_id: "c1".to_owned() });
-    let config = NetworkAttachmentConfig { target: "front".to_owned(), ..Default::default() };
-    let mut attached = task(1, &service(1, "none", vec![], &[]));
-    attached.spec = TaskSpec { attachment, networks: vec![config], ..TaskSpec::default() }.into();
-    attached.node_id = Some(NodeId::from_bits(1));
-    attached.service_id = None;
+    let front = NetworkId::from_bits(2);
     let mut swarm = Swarm::new(vec![
         Object::Node(node(1).into()),
         Object::Network(network(2, "front").into()),
-        Object::Task(attached.into()),
+        Object::Task(attachment_task(1, 1, "front").into()),
     ]);
 
     assert_eq!(swarm.task(1).status.state, TaskState::Assigned);
     assert_eq!(swarm.task(1).networks[0].addresses, ["10.0.0.2/24".parse().unwrap()]);
-    assert_eq!(swarm.addresses(1), ["10.0.0.3/24"]);
+    assert_eq!(swarm.addresses(1), ["10.0.0.3/24"], "the node's load balancer");
 
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
     swarm.settle();
-    assert_eq!(swarm.addresses(1), [""; 0]);
-    assert_eq!(swarm.allocator.networks.in_use(NetworkId::from_bits(2)), 1);
+    assert!(swarm.addresses(1).is_empty(), "the node leaves the network with its last task");
+    assert_eq!(swarm.allocator.networks.in_use(front), 1, "only the gateway");
 }
 
 #[test]

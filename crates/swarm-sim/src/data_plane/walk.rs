@@ -91,24 +91,29 @@ fn read_backends(
             return Err(PathError::MissingRule { vip: *vip, service: service.name.clone() });
         };
 
-        // Several services claim a virtual IP if it was reassigned while tasks of the old service still advertise it.
-        // The kernel may then use the backends of any of these services.
-        let claimants = claimants(view, *vip);
-        if claimants.len() > 1 && claimants.iter().any(|claimant| backends_for(claimant, *vip) == *found) {
+        if belongs_to_a_claimant(view, *vip, found) {
             backends.extend(backends_for(service, *vip));
         } else {
             backends.extend(found);
         }
     }
 
-    // The kernel only knows a service's IPv6 backends if the service has an IPv6 virtual IP, and likewise for IPv4.
-    // Take the backends that the kernel can't know from `view`.
-    for backend in &service.backends {
-        if !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == backend.is_ipv4()) {
-            backends.insert(*backend);
-        }
-    }
+    backends.extend(backends_without_virtual_ip(service));
     Ok(backends.into_iter().collect())
+}
+
+/// Returns whether several services claim `vip`, and `found` are the backends of one of them. That happens if the address
+/// was reassigned while tasks of the old service still advertise it, and the kernel may then serve any of the services.
+fn belongs_to_a_claimant(view: &NetworkView, vip: IpAddr, found: &[IpAddr]) -> bool {
+    let claimants = claimants(view, vip);
+    claimants.len() > 1 && claimants.iter().any(|claimant| backends_for(claimant, vip) == found)
+}
+
+/// Returns the backends that the kernel can't know, because the service has no virtual IP in their IP family.
+fn backends_without_virtual_ip(service: &ServiceView) -> Vec<IpAddr> {
+    let mut backends = service.backends.clone();
+    backends.retain(|backend| service.virtual_ips.iter().all(|vip| vip.is_ipv4() != backend.is_ipv4()));
+    backends
 }
 
 fn claimants(view: &NetworkView, vip: IpAddr) -> Vec<&ServiceView> {
