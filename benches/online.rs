@@ -59,6 +59,8 @@ fn measure(home: &Path, site: &Site, chapter: &str) -> BenchResult<Vec<Figure>> 
     let (start, steps) = click_through(&mut browser);
 
     let saves = browser.value("performance.getEntriesByName('save').map((save) => save.duration)");
+    let saves: Vec<f64> = serde_json::from_value(saves)?;
+    let longest_save = saves.iter().copied().reduce(f64::max).ok_or("the lab was never saved")?;
     let stored = browser.value("navigator.storage.estimate().then(({ usage }) => [usage / 1e6])");
     let mut resume = || {
         browser.reload();
@@ -72,7 +74,8 @@ fn measure(home: &Path, site: &Site, chapter: &str) -> BenchResult<Vec<Figure>> 
         Figure::new("steps, installed", "s", vec![native]),
         Figure::new("online / installed", "x", vec![steps / native]).goal(Goal::AtMost(2.0)),
         Figure::new("reload until the lab runs", "s", resumes).goal(Goal::AtMost(3.0)),
-        Figure::new("pause for a save", "ms", serde_json::from_value(saves)?).goal(Goal::AtMost(100.0)),
+        Figure::new("pause for a save", "ms", saves),
+        Figure::new("longest pause for a save", "ms", vec![longest_save]).goal(Goal::AtMost(100.0)),
         Figure::new("browser storage", "MB", serde_json::from_value(stored)?),
     ])
 }
