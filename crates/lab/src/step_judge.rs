@@ -115,6 +115,10 @@ pub struct StepJudge {
     expired: bool,
     /// The factor by which timeouts are multiplied.
     stretch: u32,
+    /// The factor by which time currently counts less towards the timeouts.
+    slowdown: u32,
+    /// How much of the policy's `limit` is used up.
+    waited: Duration,
 }
 
 fn passes(result: &CheckResult) -> bool {
@@ -137,6 +141,8 @@ impl StepJudge {
             lag: Duration::ZERO,
             expired: false,
             stretch: 1,
+            slowdown: 1,
+            waited: Duration::ZERO,
         }
     }
 
@@ -144,6 +150,13 @@ impl StepJudge {
     /// given so far applies. What counts as passing doesn't change.
     pub fn stretch(&mut self, factor: u32) {
         self.stretch = self.stretch.max(factor);
+    }
+
+    /// Says that the machine is `factor` times too slow, from the previous round until the next call. That time uses up
+    /// the checks' timeouts and the policy's `limit` as much more slowly. Unlike with [`stretch`](Self::stretch), a busy
+    /// moment doesn't lengthen the rest of the wait.
+    pub fn set_slowdown(&mut self, factor: u32) {
+        self.slowdown = factor.max(1);
     }
 
     /// Returns the checks that each round must observe.
@@ -209,7 +222,7 @@ impl StepJudge {
             self.last_activity = Some(now);
         }
 
-        self.charge_timeout(gap);
+        self.charge_timeouts(gap / self.slowdown);
         for (history, result) in self.history.iter_mut().zip(&round.results) {
             history.record(passes(result), now, gap, self.expired);
         }
@@ -223,9 +236,8 @@ impl StepJudge {
         match self.policy {
             WaitPolicy::Timeouts => self.next_to_wait_for().is_none(),
             WaitPolicy::WhileConverging { grace, limit } => {
-                let first = self.first.unwrap_or(now);
-                let quiet_since = self.last_activity.unwrap_or(first);
-                now >= first + limit.saturating_mul(self.stretch) || now >= quiet_since + grace + self.lag
+                let quiet_since = self.last_activity.or(self.first).unwrap_or(now);
+                self.waited >= limit.saturating_mul(self.stretch) || now >= quiet_since + grace + self.lag
             }
             WaitPolicy::Forever => false,
         }
@@ -291,7 +303,8 @@ impl StepJudge {
         (0..self.checks.len()).find(|index| !self.has_lasted(*index) && self.history[*index].waited < timeout(*index))
     }
 
-    fn charge_timeout(&mut self, time: Duration) {
+    fn charge_timeouts(&mut self, time: Duration) {
+        self.waited += time;
         if let Some(index) = self.next_to_wait_for() {
             self.history[index].waited += time;
         }

@@ -148,3 +148,23 @@ fn a_crash_loop_fails_even_if_a_task_runs_in_every_round() {
     assert_eq!(verdict(8), Some(Standing::Failed));
     assert_eq!(verdict(100), Some(Standing::Passed));
 }
+
+/// Returns the tick at which the judge gives up on a swarm that never converges, if the machine is ten times too slow
+/// during the first `slow_ticks`.
+fn gives_up_at(policy: WaitPolicy, slow_ticks: u32) -> Option<u32> {
+    let mut judge = StepJudge::new(&exercise(&[0]), policy);
+    (0..1000).find(|tick| {
+        judge.set_slowdown(if *tick <= slow_ticks { 10 } else { 1 });
+        judge.observe(round(TICK * *tick, &[false], true)) == Standing::Failed
+    })
+}
+
+#[test]
+fn a_wait_grows_only_while_the_machine_is_slow() {
+    let [timeouts, while_converging, _] = WAITS;
+    for (policy, usual_ticks) in [(timeouts, 20), (while_converging, 40)] {
+        assert_eq!(gives_up_at(policy, 0), Some(usual_ticks));
+        assert_eq!(gives_up_at(policy, 10), Some(usual_ticks + 9), "ten slow ticks count as one");
+        assert_eq!(gives_up_at(policy, u32::MAX), Some(usual_ticks * 10));
+    }
+}

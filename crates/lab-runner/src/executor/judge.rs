@@ -64,7 +64,7 @@ impl Executor<'_> {
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
             if round.results.iter().any(|result| !matches!(result.status, Status::Pass | Status::Skip)) {
-                judge.stretch(speed::stretch());
+                judge.set_slowdown(speed::stretch());
             }
 
             match judge.observe(round) {
