@@ -115,7 +115,7 @@ pub struct StepJudge {
     expired: bool,
     /// The factor by which timeouts are multiplied.
     stretch: u32,
-    /// The factor by which time currently counts less towards the timeouts.
+    /// The factor by which elapsed time is currently divided.
     slowdown: u32,
     /// How much of the policy's `limit` is used up.
     waited: Duration,
@@ -152,9 +152,9 @@ impl StepJudge {
         self.stretch = self.stretch.max(factor);
     }
 
-    /// Says that the machine is `factor` times too slow, from the previous round until the next call. That time uses up
-    /// the checks' timeouts and the policy's `limit` as much more slowly. Unlike with [`stretch`](Self::stretch), a busy
-    /// moment doesn't lengthen the rest of the wait.
+    /// Sets how many times too slow the machine is now. From the previous round until the next call, elapsed time is divided
+    /// by `factor` before it counts towards the checks' timeouts and the policy's `limit`. Unlike with
+    /// [`stretch`](Self::stretch), a busy moment doesn't lengthen the rest of the wait.
     pub fn set_slowdown(&mut self, factor: u32) {
         self.slowdown = factor.max(1);
     }
