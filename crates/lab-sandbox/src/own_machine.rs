@@ -53,7 +53,8 @@ pub fn run(daemon: Command, log: &Path, on_ready: &mut dyn FnMut()) -> Result<i3
     let (first, ready_read) = process::fork_into(libc::CLONE_NEWNS | libc::CLONE_NEWPID, ready_read, init)
         .map_err(io_error("create the namespaces of the node's processes"))?;
 
-    Ok(await_exit(first, ready_read, on_ready)?.code)
+    // A second stop signal kills the node.
+    Ok(await_exit(first, Signal::SIGKILL, ready_read, on_ready)?.code)
 }
 
 fn watched_signals() -> SigSet {
@@ -71,8 +72,14 @@ struct Exit {
     was_requested: bool,
 }
 
-/// Passes stop signals on to `child` until it exits. Calls `on_ready` for each byte that it writes to the pipe.
-fn await_exit(child: Pid, ready_read: fs::File, on_ready: &mut dyn FnMut()) -> Result<Exit, SandboxError> {
+/// Passes stop signals on to `child` until it exits: the first as SIGTERM, and later ones as `repeated`. Calls `on_ready` for
+/// each byte that it writes to the pipe.
+fn await_exit(
+    child: Pid,
+    repeated: Signal,
+    ready_read: fs::File,
+    on_ready: &mut dyn FnMut(),
+) -> Result<Exit, SandboxError> {
     let signal_fd = listen_for(&watched_signals())?;
     let mut ready_read = Some(ready_read);
     let mut stopping = false;
@@ -98,8 +105,7 @@ fn await_exit(child: Pid, ready_read: fs::File, on_ready: &mut dyn FnMut()) -> R
         }
         let signal = signal_fd.read_signal().map_err(io_error("listen for signals"))?;
         if signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32) {
-            // A second stop signal kills the node.
-            let _ = kill(child, if stopping { Signal::SIGKILL } else { Signal::SIGTERM });
+            let _ = kill(child, if stopping { repeated } else { Signal::SIGTERM });
             stopping = true;
         } else if let Some(code) = reap(child) {
             return Ok(Exit { code, was_requested: stopping });
@@ -156,7 +162,8 @@ fn supervise(mut daemon: Command, log: &Path, ready_write: &OwnedFd) -> Result<i
     loop {
         let started = Instant::now();
         let (pid, ready_read) = spawn(&mut daemon)?;
-        let exit = await_exit(pid, ready_read, &mut || {
+        // One request can arrive twice: from a sender that signals all of the node's processes, and from the launcher.
+        let exit = await_exit(pid, Signal::SIGTERM, ready_read, &mut || {
             was_ever_ready = true;
             let _ = nix::unistd::write(ready_write, b"\n");
         })?;
