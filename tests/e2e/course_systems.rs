@@ -736,3 +736,29 @@ fn moodles_participant_numbers_belong_to_one_assignment() {
     teacher.write("2.csv", teacher.read("2.csv").replace("Ada Quill", ""));
     assert!(teacher.run("grade 2 --roster 2.csv --trusted", 0).contains("with anonymous submissions"));
 }
+
+#[test]
+fn a_class_may_attach_more_than_fits_in_memory() {
+    needs!(Namespaces);
+    let teacher = Teacher::new("");
+    let log = "a line of a log\n".repeat(60_000);
+    teacher.write("green.log", format!("{log}green"));
+    teacher.write("black.log", format!("{log}black"));
+
+    // The sheets are equal, so only the end of an attachment decides the mark.
+    let mut expected = Vec::new();
+    for number in 10..90 {
+        let (log, points) = if number == 42 { ("black.log", 0) } else { ("green.log", 5) };
+        let folder = format!("in/s{number}/work");
+        teacher.write(&format!("{folder}/sheet.md"), sheet("", "$(tail -n 1 c:d.log)"));
+        for name in ["a.log", "b.log", "c:d.log"] {
+            std::fs::hard_link(teacher.home.join(log), teacher.home.join(&folder).join(name)).unwrap();
+        }
+        expected.push(format!("s{number}={points}"));
+    }
+
+    let done = teacher.run_within(192, "grade in --trusted");
+
+    assert_eq!(done.code, Some(0), "{done:?}");
+    assert_eq!(teacher.points(), expected.join(" "));
+}

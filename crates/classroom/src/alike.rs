@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::assignment::{Assignment, Edition};
-use crate::limits;
 use crate::submission::Submission;
 use crate::text::cut;
+use crate::{Files, limits};
 
 /// A pair of suspiciously similar sheets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,9 @@ const MIN_SHEETS: usize = 5;
 const MIN_EXTRA_BITS: u32 = 18;
 /// Two sheets are only reported if at least this percentage of the shorter sheet also appears in the other.
 const MIN_PERCENT: u32 = 33;
+/// How much of a submission's attachments is worth comparing. Stack files and scripts are far smaller, and comparing a text takes
+/// about twenty times its size in memory.
+const MAX_ATTACHMENT_BYTES: usize = 32 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -72,8 +75,30 @@ struct StudentFeatures<'a> {
 /// Compares the students' latest submissions pairwise, and returns the most similar pairs first. `edition` can be any
 /// student's version of the assignment.
 pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submission]) -> Vec<Alike> {
+    among(assignment, edition, submissions.iter().collect())
+}
+
+/// Returns the attachments that a student may have typed, and that are therefore worth comparing: the smallest text files, up to
+/// 32 KiB in all.
+pub fn typed_attachments(files: &Files) -> Files {
+    let mut texts: Vec<_> = files.iter().filter(|(_, content)| core::str::from_utf8(content).is_ok()).collect();
+    texts.sort_by_key(|(_, content)| content.len());
+
+    let mut typed = Files::new();
+    let mut total_bytes = 0;
+    for (path, content) in texts {
+        total_bytes += content.len();
+        if total_bytes <= MAX_ATTACHMENT_BYTES {
+            typed.raw(path, content);
+        }
+    }
+    typed
+}
+
+/// Like [`alike`], for some of a class's submissions.
+pub(crate) fn among(assignment: &Assignment, edition: &Edition, submissions: Vec<&Submission>) -> Vec<Alike> {
     let mut last: BTreeMap<&str, &Submission> = BTreeMap::new();
-    for submission in submissions.iter().filter(|submission| submission.sheet.is_some()) {
+    for submission in submissions.into_iter().filter(|submission| submission.sheet.is_some()) {
         last.insert(&submission.student.id, submission);
     }
     if last.len() < MIN_SHEETS {

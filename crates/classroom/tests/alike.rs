@@ -113,3 +113,15 @@ fn a_copy_is_found_even_where_it_was_changed_a_little() {
         assert!(found[0].percent > 80 && found[0].lines.len() == 5, "{found:#?}");
     }
 }
+
+#[test]
+fn logs_and_pictures_are_not_compared() {
+    let mut files = classroom::Files::new();
+    files.add("", "a.log", vec![b'x'; 32 << 10]).unwrap();
+    files.add("", "screen.png", b"\x89PNG".into()).unwrap();
+    files.add("", "stack.yml", b"services:".into()).unwrap();
+
+    let typed = classroom::alike::typed_attachments(&files);
+
+    assert_eq!(typed.iter().collect::<Vec<_>>(), [("stack.yml", &b"services:"[..])]);
+}

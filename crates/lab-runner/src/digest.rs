@@ -1,5 +1,6 @@
 //! Derives a cache key by hashing everything that the cache entry depends on.
 
+use classroom::Files;
 use sha2::{Digest, Sha256};
 
 /// Returns a hash of `parts` as 32 hex digits.
@@ -10,6 +11,12 @@ pub fn key(parts: &[&[u8]]) -> String {
         digest.update(part);
     }
     format!("{:x}", digest.finalize()).chars().take(32).collect()
+}
+
+/// Returns the [`key`] of a folder's paths and contents. A missing folder counts as empty.
+pub fn of_files(files: Option<&Files>) -> String {
+    let parts = files.into_iter().flat_map(Files::iter).flat_map(|(path, content)| [path.as_bytes(), content]);
+    key(&parts.collect::<Vec<_>>())
 }
 
 #[cfg(test)]

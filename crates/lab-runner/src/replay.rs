@@ -104,8 +104,7 @@ fn snapshot_step(exercise: &Exercise) -> Step {
 fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
     let given = snapshot_step(exercise).given;
     let steps = format!("{} {:?} {:?} {:?}", exercise.lab.id, exercise.lab.cluster, exercise.before(), given);
-    let files = fixtures.into_iter().flat_map(Files::iter).flat_map(|(path, content)| [path.as_bytes(), content]);
-    digest::key(&files.chain([steps.as_bytes()]).collect::<Vec<_>>())
+    digest::key(&[digest::of_files(fixtures).as_bytes(), steps.as_bytes()])
 }
 
 /// How long it took to run and check one answer.
@@ -371,8 +370,7 @@ impl<'a> Replayer<'a> {
 
     /// Returns the directory to mount at `/lab`, writing it on first use.
     fn fixtures(&self, lab: &str, custom: Option<&Files>) -> io::Result<Option<PathBuf>> {
-        let parts: Vec<&[u8]> = custom.into_iter().flat_map(Files::iter).flat_map(|(p, c)| [p.as_bytes(), c]).collect();
-        let key = format!("{lab}-{}", digest::key(&parts));
+        let key = format!("{lab}-{}", digest::of_files(custom));
         let mut cache = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(cached) = cache.get(&key) {
             return Ok(cached.clone());

@@ -75,6 +75,11 @@ impl Teacher {
         done.out + &done.err
     }
 
+    /// Runs a command of which each process can allocate at most `mib` MiB.
+    pub fn run_within(&self, mib: u64, line: &str) -> CommandResult {
+        self.sh(&format!("ulimit -d {}; exec '{}' {line}", mib << 10, env!("CARGO_BIN_EXE_swarmlab")))
+    }
+
     pub fn sh(&self, script: &str) -> CommandResult {
         let mut command = Command::new("sh");
         command.args(["-ec", script]).current_dir(&self.home).env("SWARMLAB_STATE_DIR", self.user.state());

@@ -72,7 +72,7 @@ impl Results {
         results.note_origins(intake);
         results.apply_adjustments(assignment);
         results.warnings.extend(unknown_times(assignment, &results.class));
-        results.class.alike = crate::alike::alike(assignment, edition, &independent_submissions(intake));
+        results.class.alike = crate::alike::among(assignment, edition, independent_submissions(intake));
         results
     }
 
@@ -217,13 +217,13 @@ impl Results {
 
 /// Returns the submissions to compare for similarity. A group has only one, because its members are meant to hand in
 /// the same work.
-fn independent_submissions(intake: &Intake) -> Vec<Submission> {
+fn independent_submissions(intake: &Intake) -> Vec<&Submission> {
     let mut groups = BTreeSet::new();
     let mut independent = Vec::new();
     for (submission, origin) in intake.submissions.iter().zip(&intake.origins) {
         let students = &intake.files[origin.file].students;
         if origin.is_own && (students.len() < 2 || groups.insert(BTreeSet::from_iter(students))) {
-            independent.push(submission.clone());
+            independent.push(submission);
         }
     }
     independent

@@ -1,6 +1,7 @@
 //! Matches submissions to students, shares them within groups, and numbers each student's attempts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 
 use jiff::Timestamp;
 use lab::Diagnostic;
@@ -206,11 +207,32 @@ impl Intake {
         times: &BTreeMap<usize, Timestamp>,
         keep_strays: bool,
     ) -> Self {
+        let keep = |_: &mut Submission| Ok::<(), Infallible>(());
+        let Ok(intake) = Self::read_with(assignment, edition, directory, uploads, times, keep_strays, keep);
+        intake
+    }
+
+    /// Like [`read`](Self::read), but passes each upload to `on_parsed` before it has a student, in the order of
+    /// [`files`](Self::files). The caller can then move its attachments out of memory.
+    ///
+    /// # Errors
+    /// Stops at the first error from `on_parsed`.
+    pub fn read_with<E>(
+        assignment: &Assignment,
+        edition: &Edition,
+        directory: &Directory,
+        uploads: impl IntoIterator<Item = Upload>,
+        times: &BTreeMap<usize, Timestamp>,
+        keep_strays: bool,
+        mut on_parsed: impl FnMut(&mut Submission) -> Result<(), E>,
+    ) -> Result<Self, E> {
         let mut files: Vec<FileRecord> = Vec::new();
         let mut attempts: Vec<(Submission, Origin)> = Vec::new();
         for upload in uploads {
             let Upload { raw, path, named, is_assigned, is_doubtful, is_contested, unknown, received } = upload;
             let mut parsed = parse(assignment, edition, raw);
+            on_parsed(&mut parsed.submission)?;
+
             let naming = Naming { named, is_assigned, is_doubtful, is_contested, unknown };
             let mut owners = Owners::of(assignment, directory, &parsed, naming);
             owners.is_doubtful &= !keep_strays;
@@ -240,7 +262,7 @@ impl Intake {
         settle_attempts(assignment, &mut attempts, &mut files);
 
         let (submissions, origins) = attempts.into_iter().unzip();
-        Self { submissions, origins, files }
+        Ok(Self { submissions, origins, files })
     }
 }
 

@@ -8,6 +8,7 @@
 //! Identical answers to an exercise are replayed once, so they always get the same result. The `classroom` crate
 //! defines the exercises, points and reports, and the executor prepares the starting state.
 
+mod attachments;
 pub mod book_answers;
 pub mod ci;
 pub mod download;
@@ -25,20 +26,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use classroom::Files;
+use classroom::alike::typed_attachments;
 use classroom::assignment::{Edition, Exercise};
 use classroom::grade::Replay;
 use classroom::report::{Decisions, Results};
 use classroom::sheet::facts::{self, Facts};
-use classroom::submission::{Intake, Submission};
+use classroom::submission::{Intake, Origin, Submission};
 use lab::{Command, Diagnostic, Lab};
 
+use attachments::Attachments;
 use download::{Download, Pending};
 use lab_cluster::engine::Engine;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::digest::key;
+use lab_runner::digest::{self, key};
 use lab_runner::error::CliError;
-use lab_runner::replay::{Answer, Replayed, Replayer, adapt_to_sheet, write};
+use lab_runner::replay::{Answer, ReplayTiming, Replayed, Replayer, adapt_to_sheet, write};
 use lab_runner::worker_pool::{self, Jobs};
 use progress::Progress;
 use replay_cache::ReplayCache;
@@ -107,8 +110,27 @@ pub struct Graded {
 
 /// An answer to grade, with its cache key.
 struct Task<'a> {
-    answer: Answer<'a>,
+    exercise: &'a Exercise,
+    /// The files mounted at `/lab`, for a teacher's own lab.
+    fixtures: Option<&'a Files>,
+    commands: &'a [Command],
+    /// The number of its upload in [`Attachments`].
+    upload: usize,
     key: String,
+}
+
+impl Task<'_> {
+    fn replay(&self, replayer: &Replayer<'_>, attachments: &Attachments) -> (Replayed, ReplayTiming) {
+        let Self { exercise, fixtures, commands, upload, .. } = *self;
+        match attachments.load(upload) {
+            Ok(files) => replayer.replay(&Answer { exercise, fixtures, commands, files: &files }),
+            Err(error) => {
+                let trouble = Some(format!("cannot read the submission's files: {error}"));
+                let replay = Replay { exercise: exercise.id.clone(), commands: vec![], checks: vec![], trouble };
+                (Replayed { replay, doubt: None }, ReplayTiming::default())
+            }
+        }
+    }
 }
 
 /// A submission that counts, with its version of the assignment and its answers.
@@ -126,23 +148,21 @@ pub fn grade(
     engine: &dyn Engine,
     content: &Content,
 ) -> Result<Graded, CliError> {
-    let Class { assignment, any, roster, notes, directory, .. } = class;
-    let uploads = std::mem::take(&mut download.pending).into_iter().map(Pending::read);
-    let mut intake = Intake::read(assignment, any, directory, uploads, &download.times, download.is_single);
-    intake.files.append(&mut download.ignored);
+    let Class { assignment, any, roster, notes, .. } = class;
+    let mut replays = Replays::open(options)?;
+    let (intake, attachments) = read_uploads(class, &mut download, &options.cache_dir)?;
 
     // List the answers of the submissions that count.
-    let (counted, origins): (Vec<_>, Vec<_>) =
-        intake.submissions.iter().zip(&intake.origins).filter(|(submission, _)| submission.counts).unzip();
-    let editions = editions(class, origins.iter().map(|origin| &origin.variant))?;
-    let attempts = attempts(&counted, &editions, &assignment.images);
+    let counted: Vec<_> =
+        intake.submissions.iter().zip(&intake.origins).filter(|(submission, _)| submission.counts).collect();
+    let editions = editions(class, counted.iter().map(|(_, origin)| &origin.variant))?;
+    let attempts = attempts(&counted, &editions, &attachments, &assignment.images);
 
     // Replay those that aren't cached.
-    let mut replays = Replays::open(options)?;
     let pending = replays.load_cached(&attempts);
     let todo = replays.schedule(&attempts, &pending)?;
     if !todo.is_empty() {
-        replays.run(&todo, Replayer::new(engine, content, &assignment.images)?);
+        replays.run(&todo, &attachments, Replayer::new(engine, content, &assignment.images)?);
     }
 
     // Turn the replays into points.
@@ -165,6 +185,26 @@ pub fn grade(
     Ok(Graded { results, left_out: replays.left_out })
 }
 
+/// Reads the pending uploads. Their attachments are stored in `folder`, and only those to compare for similarity stay in memory.
+fn read_uploads(class: &Class, download: &mut Download, folder: &Path) -> Result<(Intake, Attachments), CliError> {
+    let no_room =
+        |error| CliError::caused_by(format!("cannot store the submitted files in {}", folder.display()), error);
+    let mut attachments = Attachments::create_in(folder).map_err(no_room)?;
+
+    let Class { assignment, any, directory, .. } = class;
+    let uploads = std::mem::take(&mut download.pending).into_iter().map(Pending::read);
+    let read =
+        Intake::read_with(assignment, any, directory, uploads, &download.times, download.is_single, |submission| {
+            attachments.push(&submission.files)?;
+            submission.files = typed_attachments(&submission.files);
+            Ok(())
+        });
+
+    let mut intake = read.map_err(no_room)?;
+    intake.files.append(&mut download.ignored);
+    Ok((intake, attachments))
+}
+
 /// Returns the assignment's version for each of these student ids.
 fn editions<'a>(class: &Class, variants: impl Iterator<Item = &'a String>) -> Result<Vec<Edition>, CliError> {
     let editions: Result<_, Vec<Diagnostic>> = variants.map(|id| class.assignment.edition_of(id)).collect();
@@ -172,19 +212,23 @@ fn editions<'a>(class: &Class, variants: impl Iterator<Item = &'a String>) -> Re
 }
 
 /// Pairs each submission with its edition, and finds its answers.
-fn attempts<'a>(submissions: &[&'a Submission], editions: &'a [Edition], images: &[String]) -> Vec<Attempt<'a>> {
+fn attempts<'a>(
+    submissions: &[(&'a Submission, &Origin)],
+    editions: &'a [Edition],
+    attachments: &Attachments,
+    images: &[String],
+) -> Vec<Attempt<'a>> {
     let mut labs = LabHashes::default();
     let mut attempts = Vec::new();
-    for (&submission, edition) in submissions.iter().zip(editions) {
+    for (&(submission, origin), edition) in submissions.iter().zip(editions) {
         let mut tasks = Vec::new();
         for exercise in &edition.exercises {
             let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
             let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
 
             let fixtures = edition.fixtures.get(&exercise.lab.id);
-            let answer = Answer { exercise, fixtures, commands, files: &submission.files };
-            let key = labs.key(&answer, images);
-            tasks.push(Task { answer, key });
+            let key = labs.key(exercise, fixtures, commands, attachments.digest(origin.file), images);
+            tasks.push(Task { exercise, fixtures, commands, upload: origin.file, key });
         }
         attempts.push(Attempt { submission, edition, tasks });
     }
@@ -214,8 +258,8 @@ impl<'o> Replays<'o> {
     fn load_cached(&mut self, attempts: &[Attempt<'_>]) -> BTreeSet<String> {
         let mut pending = BTreeSet::new();
         for attempt in attempts {
-            for Task { answer, key } in &attempt.tasks {
-                let is_selected = self.options.selects(&attempt.submission.student.id, &answer.exercise.id);
+            for Task { exercise, key, .. } in &attempt.tasks {
+                let is_selected = self.options.selects(&attempt.submission.student.id, &exercise.id);
                 let must_run_again = is_selected && self.options.again;
                 if !must_run_again && let Some(replay) = self.cached(key) {
                     self.by_key.insert(key.clone(), replay);
@@ -254,7 +298,7 @@ impl<'o> Replays<'o> {
                 distinct.push(task);
             }
         }
-        distinct.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
+        distinct.sort_by_cached_key(|task| std::cmp::Reverse(weight(task.exercise)));
 
         // Dealing out all answers, cached or not, gives every shard the same division and a similar load.
         let shard = self.options.shard.unwrap_or(Shard { number: 1, count: 1 });
@@ -273,15 +317,15 @@ impl<'o> Replays<'o> {
     }
 
     /// Replays the answers in parallel, and caches each replay that had no infrastructure error.
-    fn run(&mut self, todo: &[&Task<'_>], mut replayer: Replayer<'_>) {
+    fn run(&mut self, todo: &[&Task<'_>], attachments: &Attachments, mut replayer: Replayer<'_>) {
         let options = self.options;
         let mut progress = Progress::new(todo.len(), options.jobs);
-        replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
+        replayer.prepare_snapshots(todo.iter().map(|task| (task.exercise, task.fixtures)), options.jobs);
 
         let mut cache_error = None;
-        let work = |task: &&Task<'_>| replayer.replay(&task.answer);
+        let work = |task: &&Task<'_>| task.replay(&replayer, attachments);
         worker_pool::run_parallel(options.jobs, todo, work, |task, (replay, took)| {
-            progress.done(&task.answer.exercise.id, took);
+            progress.done(&task.exercise.id, took);
             if replay.replay.trouble.is_none()
                 && let Err(error) = self.cache.put(&task.key, &replay)
             {
@@ -300,7 +344,7 @@ impl<'o> Replays<'o> {
     fn of(&self, attempt: &Attempt<'_>) -> Vec<Replay> {
         let found = attempt.tasks.iter().filter_map(|task| {
             let replay = self.by_key.get(&task.key)?.replay.clone();
-            Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
+            Some(adapt_to_sheet(replay, &task.exercise.id, task.commands))
         });
         found.collect()
     }
@@ -308,10 +352,10 @@ impl<'o> Replays<'o> {
     /// Asks the teacher about each replay that may differ from what the student did.
     fn report_doubts(&self, class: &Class, attempts: &[Attempt<'_>], results: &mut Results) {
         for Attempt { submission, tasks, .. } in attempts {
-            for Task { answer, key } in tasks {
+            for Task { exercise, commands, key, .. } in tasks {
                 let Some(doubt) = self.by_key.get(key).and_then(|replayed| replayed.doubt.as_ref()) else { continue };
-                let why = doubt.describe(answer.commands);
-                results.doubt_answer(&class.assignment, &submission.student.id, answer.exercise, &why);
+                let why = doubt.describe(commands);
+                results.doubt_answer(&class.assignment, &submission.student.id, exercise, &why);
             }
         }
     }
@@ -346,8 +390,15 @@ struct LabHashes(Vec<(Arc<Lab>, String)>);
 
 impl LabHashes {
     /// Returns a cache key that covers everything that can affect the result of running an answer.
-    fn key(&mut self, answer: &Answer<'_>, images: &[String]) -> String {
-        let Answer { exercise, fixtures, commands, files } = answer;
+    fn key(
+        &mut self,
+        exercise: &Exercise,
+        fixtures: Option<&Files>,
+        commands: &[Command],
+        attachments_digest: &str,
+        images: &[String],
+    ) -> String {
+        let fixtures_digest = digest::of_files(fixtures);
         let lab = self.hash_of(&exercise.lab);
         // A check's line number doesn't affect its result.
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
@@ -361,10 +412,7 @@ impl LabHashes {
         parts.extend(images.iter().map(String::as_bytes));
         parts.push(checks.as_bytes());
         parts.extend(lines.iter().map(String::as_bytes));
-        for files in fixtures.iter().copied().chain([*files]) {
-            parts.push(b"files");
-            parts.extend(files.iter().flat_map(|(path, content)| [path.as_bytes(), content]));
-        }
+        parts.extend([fixtures_digest.as_bytes(), attachments_digest.as_bytes()]);
         key(&parts)
     }
 

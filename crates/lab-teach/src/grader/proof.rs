@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use classroom::Files;
 use classroom::assignment::{Edition, Exercise};
 use lab::Diagnostic;
 
@@ -14,7 +13,6 @@ use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::executor::{Proof, StartError};
-use lab_runner::replay::Answer;
 use lab_runner::replay::Replayer;
 use lab_runner::worker_pool;
 
@@ -68,7 +66,7 @@ fn distinct_exercises(editions: &[Edition]) -> Vec<(&Edition, &Exercise)> {
     for edition in editions {
         for exercise in &edition.exercises {
             let fixtures = edition.fixtures.get(&exercise.lab.id);
-            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &Files::new() }, &[])) {
+            if seen.insert(labs.key(exercise, fixtures, &[], "", &[])) {
                 distinct.push((edition, exercise));
             }
         }
