@@ -122,10 +122,19 @@ export class Autosave {
   }
 
   #schedule() {
-    this.#saveTimer ||= window.setTimeout(() => {
+    this.#saveTimer ||= window.setTimeout(async () => {
+      await this.#precopy();
       this.save();
       this.syncWork();
     }, SAVE_DELAY_MS);
+  }
+
+  /** Shortens the next save's pause. Nobody types in a hidden page, and its timers may take a minute each. */
+  async #precopy() {
+    const steps = this.#source.emulator.memory.precopy();
+    while (!document.hidden && !this.#isStopped && !steps.next().done) {
+      await new Promise((resolve) => window.setTimeout(resolve));
+    }
   }
 
   /** @returns {[string, unknown][]} */
