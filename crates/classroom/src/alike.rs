@@ -38,6 +38,8 @@ const MIN_PERCENT: u32 = 33;
 /// How much of a submission's attachments is worth comparing. Stack files and scripts are far smaller, and comparing a text takes
 /// about twenty times its size in memory.
 const MAX_ATTACHMENT_BYTES: usize = 32 << 10;
+/// How many of a submission's lines and words are compared. Ordinary homework has a few hundred.
+const MAX_FEATURES: usize = 5000;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -279,6 +281,7 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
             features.extend(words.into_iter().map(|word| Feature { kind: Kind::Word, exercise, text: word.into() }));
         }
     }
+    features.truncate(MAX_FEATURES);
     features
 }
 
