@@ -460,7 +460,7 @@ impl ActiveNode {
     pub fn settle(&mut self, now: Timestamp) -> Turn {
         while self.process_outputs(now) {}
         self.persist_settings();
-        if let Some(managing) = &self.managing {
+        if let Some(managing) = &mut self.managing {
             managing.publish_leader();
         }
 

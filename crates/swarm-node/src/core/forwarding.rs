@@ -26,6 +26,10 @@ const LEADER_RETRY: Duration = Duration::from_millis(300);
 /// How long a request is retried. This is Docker's timeout for requests to the managers.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// How long after losing its leader a manager holds requests instead of refusing them. SwarmKit does so for 10 seconds. This is
+/// enough for several elections in a lab, and doesn't keep a learner who has broken the quorum waiting for long.
+const ELECTION_GRACE: Duration = Duration::from_secs(4);
+
 /// A request that hasn't reached the leader yet.
 pub(crate) struct PendingRequest {
     pub(super) request: Box<ControlRequest>,
@@ -77,6 +81,8 @@ impl ActiveNode {
 
     /// Sends a request to the current leader, which may be this node.
     pub fn dispatch(&mut self, now: Timestamp, pending_request: PendingRequest) {
+        let Some(pending_request) = self.hold_during_election(pending_request) else { return };
+
         let PendingRequest { request, hops, reply, until } = pending_request;
         match self.route(hops) {
             Err(_) if self.managing.is_none() && request.own_node() == Some(self.identity.node) => {
@@ -91,11 +97,31 @@ impl ActiveNode {
         }
     }
 
+    /// Dispatches a request again once there is a leader or [`ELECTION_GRACE`] is over. Returns the request if it needn't wait.
+    fn hold_during_election(&mut self, pending: PendingRequest) -> Option<PendingRequest> {
+        let Some(managing) = &mut self.managing else { return Some(pending) };
+        managing.publish_leader();
+        let deadline = managing.leader_lost_at.map(|lost_at| (lost_at + ELECTION_GRACE).min(pending.until));
+        let Some(deadline) = deadline.filter(|deadline| Instant::now() < *deadline) else { return Some(pending) };
+
+        let mut leader = managing.leader.subscribe();
+        let mailbox = self.context.mailbox.clone();
+        let epoch = self.context.epoch;
+        tokio::spawn(async move {
+            let _ = tokio::time::timeout_at(deadline, leader.changed()).await;
+            // A write whose client has given up mustn't take effect later.
+            if !pending.reply.is_closed() {
+                let _ = mailbox.send((epoch, LoopEvent::Control(Box::new(pending)))).await;
+            }
+        });
+        None
+    }
+
     /// Forwards a request to the leader.
     ///
-    /// A request that never reached the leader had no effect, so it is retried, as in Docker. During an election, users
-    /// therefore see either a delay or a "no leader" error. An attempt is abandoned as soon as the leader changes,
-    /// because the old leader may be dead, and connecting to a dead host takes a long time to fail.
+    /// A request that never reached the leader had no effect, so it is retried, as in Docker. An attempt is abandoned
+    /// as soon as the leader changes, because the old leader may be dead, and connecting to a dead host takes a long time
+    /// to fail.
     fn forward_to_leader(&self, leader: ManagerPeer, pending_request: PendingRequest) {
         let Some(managing) = &self.managing else { return };
         let link = LeaderLink {

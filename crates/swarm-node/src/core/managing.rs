@@ -45,6 +45,8 @@ pub(super) struct RunningManager {
     node: NodeId,
     /// The last known leader.
     pub leader: watch::Sender<Option<NodeId>>,
+    /// When this manager lost its leader, unless it has one again.
+    pub leader_lost_at: Option<tokio::time::Instant>,
     /// An idle connection for forwarding read-only requests to the leader.
     pub spare: Spare,
 }
@@ -132,15 +134,18 @@ impl RunningManager {
             logs: LogBroker::default(),
             node: identity.node,
             leader: watch::Sender::default(),
+            leader_lost_at: None,
             spare: Spare::default(),
         })
     }
 
     /// Publishes the current leader's ID on the `leader` channel. Code that is forwarding a request watches this
     /// channel, so that it can stop waiting for a former leader.
-    pub fn publish_leader(&self) {
+    pub fn publish_leader(&mut self) {
         let leader = self.manager.leader().map(|peer| peer.node_id);
-        self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader);
+        if self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader) {
+            self.leader_lost_at = leader.is_none().then(tokio::time::Instant::now);
+        }
     }
 
     /// Returns the leader, or the only member, which becomes the leader as soon as its first disk write completes.

@@ -62,16 +62,31 @@ async fn followers_forward_requests_and_elect_a_new_leader() {
             && reachable(nodes) == 2
     };
 
-    // During the election, users must get a "no leader" error, not a connection error.
-    loop {
-        match managers[0].nodes().await {
-            Ok(nodes) if has_new_leader(&nodes) => break,
-            Ok(_) => {}
-            Err(error) => assert_eq!(error.message, swarm_manager::manager::NO_LEADER),
-        }
+    // An election only delays a request.
+    while !has_new_leader(&managers[0].nodes().await.unwrap()) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     managers[1].wait_for_nodes("the other manager sees the new leader", has_new_leader).await;
+}
+
+#[tokio::test]
+async fn a_manager_that_has_just_lost_its_quorum_holds_a_request_and_then_refuses_it() {
+    let mut managers = three_managers().await;
+    let last = managers.remove(0);
+    for manager in managers {
+        manager.stop().await;
+    }
+    let steps_down = async {
+        while last.handle.swarm_info().await.error.is_empty() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(TIMEOUT, steps_down).await.unwrap();
+
+    let mut request = std::pin::pin!(last.nodes());
+    assert!(timeout(Duration::from_millis(200), &mut request).await.is_err(), "an election might still succeed");
+    let refusal = timeout(TIMEOUT, request).await.unwrap().unwrap_err();
+    assert_eq!(refusal.message, swarm_manager::manager::NO_LEADER);
 }
 
 #[tokio::test]
