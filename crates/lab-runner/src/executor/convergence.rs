@@ -210,10 +210,8 @@ impl View {
 
         // Ignore tasks on unreachable nodes, because their state is never updated again.
         let is_reachable = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
-        tasks
-            .filter(is_reachable)
-            .filter(|task| !self.is_crash_looping(task))
-            .find_map(|task| task_activity(name, task))
+        // Look for a crash loop last, because that reads all other tasks.
+        tasks.filter(is_reachable).find_map(|task| task_activity(name, task).filter(|_| !self.is_crash_looping(task)))
     }
 }
 
