@@ -284,8 +284,15 @@ fn gradescopes_export_and_autograder_use_its_metadata() {
         .write("roster.csv", "id,name,email\nada,Ada,ada@example.edu\nbob,Bob,bob@example.edu\ncy,Cy,cy@example.edu\n");
 
     // In the export, Ada (found by email) and Bob (by ID) hand in together a day late, which costs 20%.
-    let index = "---\nsubmission_1:\n  :submitters:\n  - :name: A\n    :email: ada@example.edu\n  - :name: B\n    :sid: bob\n  \
-                 :created_at: 2026-10-06 01:00:00.000000000 Z\n";
+    let index = "---
+submission_1:
+  :submitters:
+  - :name: A
+    :email: ada@example.edu
+  - :name: B
+    :sid: bob
+  :created_at: 2026-10-06 01:00:00.000000000 Z
+";
     teacher.write(
         "submissions.zip",
         zip(&[("a_export/submission_metadata.yml", index.into()), ("a_export/submission_1/sheet.md", right())]),
@@ -296,16 +303,15 @@ fn gradescopes_export_and_autograder_use_its_metadata() {
     // In the autograder, Cy hands in on October 6. Gradescope's due date for Cy decides whether that is late.
     teacher.write("run/submission/hw/sheet.md", right());
     teacher.write("run/submission/shot.png", "png");
-    for (due_day, expected) in
-        [("05", "which costs 20% of the 5 points"), ("09", "5 of 5 points\\nThe deadline was extended")]
-    {
-        let user = format!(
-            r#"{{"email": "cy@example.edu", "assignment": {{"due_date": "2026-10-{due_day}T23:59:00+09:00"}}}}"#
-        );
-        teacher.write(
-            "run/submission_metadata.json",
-            format!(r#"{{"created_at": "2026-10-06T01:00:00Z", "users": [{user}]}}"#),
-        );
+    for (due_date, expected) in [
+        ("2026-10-05T23:59:00+09:00", "which costs 20% of the 5 points"),
+        ("2026-10-09T23:59:00+09:00", "5 of 5 points\\nThe deadline was extended"),
+    ] {
+        let metadata = serde_json::json!({
+            "created_at": "2026-10-06T01:00:00Z",
+            "users": [{ "email": "cy@example.edu", "assignment": { "due_date": due_date } }],
+        });
+        teacher.write("run/submission_metadata.json", metadata.to_string());
         let printed = teacher.run("grade run/submission --trusted --format gradescope", 0);
         assert!(printed.contains(expected), "{printed}");
     }

@@ -82,21 +82,22 @@ impl Cache {
     /// Fails without adding any name if the archive is invalid, is for another platform, has an image without a name, or
     /// doesn't fit in the cache.
     pub fn load(&self, archive: Stdio) -> Result<Vec<ImageReference>> {
-        let loaded = self.load_or_leave_layers(archive);
+        let loaded = self.extract_and_name(archive);
+        // A failure may have left layers that no name refers to.
         let _ = self.sweep();
         loaded
     }
 
-    fn load_or_leave_layers(&self, archive: Stdio) -> Result<Vec<ImageReference>> {
+    fn extract_and_name(&self, archive: Stdio) -> Result<Vec<ImageReference>> {
         let max_bytes = Settings::read()?.max_size();
         // Report a damaged index before extracting anything.
         self.index()?;
-        let loading = Locks::new(&self.dir)?;
-        let lease = Locks::new(&self.dir)?;
+        let all_layers_lock = Locks::new(&self.dir)?;
+        let own_layers_lock = Locks::new(&self.dir)?;
         let scratch = self.scratch()?;
 
         // Which layers the archive has is unknown until it's extracted, so hold off every sweep.
-        loading.share(LOADING)?;
+        all_layers_lock.share(LOADING)?;
         let job = Job::Load { layers: self.layers_dir(), scratch: scratch.path.clone(), max_bytes };
         let output = job.run(archive, Stdio::piped())?;
         let (images, attachment): Contents = serde_json::from_slice(&output).map_err(failed)?;
@@ -104,9 +105,9 @@ impl Cache {
 
         // From here on, it's enough to protect those layers.
         for (_, diff_id) in named.iter().flat_map(|(_, description)| &description.layers) {
-            lease.share(diff_id)?;
+            own_layers_lock.share(diff_id)?;
         }
-        drop(loading);
+        drop(all_layers_lock);
         self.make_room(max_bytes, named.iter().map(|(_, description)| description))?;
 
         for (name, description) in &named {

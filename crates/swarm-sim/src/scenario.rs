@@ -160,12 +160,12 @@ impl Scenario {
         let managers = [1, 3, 3, 5][index(draw(4))];
         let workers = 1 + index(draw(5));
         let hosts = managers + workers;
-        let time = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let end_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
 
         // Client requests arrive throughout the run.
         let mut acts = Vec::new();
         let mut at = 500;
-        while at < time {
+        while at < end_ms {
             acts.push((at, Op::Request(draw(1_000_000))));
             at += 200 + draw(4_000);
         }
@@ -173,7 +173,7 @@ impl Scenario {
         // Each slow user reads a service and writes it back later.
         for user in 0..SLOW_USERS {
             let mut at = draw(8_000);
-            while at < time {
+            while at < end_ms {
                 let write = at + draw(4_000);
                 acts.extend([(at, Op::Read { user, choice: draw(1_000) }), (write, Op::Write { user })]);
                 at = write + draw(8_000);
@@ -181,38 +181,44 @@ impl Scenario {
         }
 
         // One scenario in ten has no faults, to expose bugs that occur in normal operation.
-        let mut at = if draw(10) == 0 { time } else { 5_000 };
-        while at < time {
-            for op in fault(&mut draw, managers, hosts) {
-                acts.push((at, op));
+        if draw(10) != 0 {
+            let mut at = 5_000;
+            while at < end_ms {
+                for op in fault(&mut draw, managers, hosts) {
+                    acts.push((at, op));
+                }
+                at += 500 + draw(15_000);
             }
-            at += 500 + draw(15_000);
         }
 
         // One scenario in five uses autolock.
-        let mut at = if draw(5) == 0 { 1_000 } else { time };
-        while at < time {
-            acts.push((at, if draw(4) == 0 { Op::EndLock } else { Op::Lock }));
-            at += 1_000 + draw(15_000);
+        if draw(5) == 0 {
+            let mut at = 1_000;
+            while at < end_ms {
+                acts.push((at, if draw(4) == 0 { Op::EndLock } else { Op::Lock }));
+                at += 1_000 + draw(15_000);
+            }
         }
 
         // One scenario in three rotates the root CA.
-        let mut at = if draw(3) == 0 { draw(time) } else { time };
-        while at < time {
-            acts.push((at, Op::NewRoot));
-            at += 1_000 + draw(60_000);
+        if draw(3) == 0 {
+            let mut at = draw(end_ms);
+            while at < end_ms {
+                acts.push((at, Op::NewRoot));
+                at += 1_000 + draw(60_000);
+            }
         }
 
         // A scenario has at most one disaster: either a permanent loss of quorum or a restore from a backup.
         match draw(10) {
             0 => {
-                let at = draw(time);
+                let at = draw(end_ms);
                 let survivor = index(draw(managers as u64));
                 acts.push((at, Op::LoseMajority { survivor, patience: draw(20_000) }));
             }
             1 => {
-                let copied = draw(time / 2);
-                let lost = copied + draw(time / 2);
+                let copied = draw(end_ms / 2);
+                let lost = copied + draw(end_ms / 2);
                 acts.extend([(copied, Op::BackUp { host: index(draw(managers as u64)) }), (lost, Op::Restore)]);
             }
             _ => {}

@@ -72,14 +72,15 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
     let timestamps = log_query.query.timestamps;
     let mut details = String::new();
     if log_query.query.details {
-        details = format!("{} ", encode_attributes(&attributes(&record.log_options(), (&inspect).into())));
+        let selected = attributes(&record.log_options(), (&inspect).into());
+        details = format!("{} ", encode_attributes(&selected));
     }
 
     // A long line arrives in parts, and only the first gets a timestamp.
-    let mut starts_line = true;
+    let mut follows_partial = false;
     let body = reply::received(lines).map(move |line| {
-        let with_timestamp = timestamps && starts_line;
-        starts_line = !line.as_ref().is_ok_and(|line| line.partial);
+        let with_timestamp = timestamps && !follows_partial;
+        follows_partial = matches!(line, Ok(LogLine { partial: true, .. }));
         framed(line, with_timestamp, &details, tty)
     });
     Ok(reply::stream(call.stream_content_type(tty), body))

@@ -318,7 +318,9 @@ impl<'a> Executor<'a> {
         loop {
             let poll_began = Instant::now();
             listen(Event::Command(&command.node, &self.line_to_run(command)));
-            let checks_passed = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
+            // The checks run first, so that the output to record shows the state in which they passed.
+            let is_ready_to_record =
+                unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
 
             // Discard any earlier refusal, so that only this command's counts.
             self.cluster.take_refusal();
@@ -335,7 +337,8 @@ impl<'a> Executor<'a> {
             if !is_stuck {
                 last_progress = Instant::now();
             }
-            if checks_passed || self.refusal.is_some() || last_progress.elapsed() >= lab::PROPAGATION {
+            let is_hopeless = self.refusal.is_some() || last_progress.elapsed() >= lab::PROPAGATION;
+            if is_ready_to_record || is_hopeless {
                 return Ok(Finished { done, timed_out, compared: Some(compared) });
             }
 
