@@ -3,9 +3,10 @@
 //! cluster. If a snapshot can't be restored, its entry is left empty to record the failure. The cache can be deleted at
 //! any time.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use lab::{Lab, Step};
@@ -15,7 +16,7 @@ use lab_cluster::engine::{Cluster, EngineError};
 use lab_runner::executor::Snapshot;
 use lab_sandbox::{SandboxError, build_identity, cache_dir, state};
 
-/// The maximum number of cache entries. The oldest entries are deleted first. In the online book, they take up memory.
+/// The maximum number of cache entries. In the online book, they take up memory.
 const MAX_ENTRIES: usize = if lab_cluster::IN_PAGE { 4 } else { 32 };
 /// The maximum age of a usable entry. With an older snapshot, Docker would show creation times that confuse the
 /// learner.
@@ -53,6 +54,8 @@ impl Entry {
 
     /// Returns the snapshot to boot from, if there is a usable one.
     pub fn snapshot(&self) -> Option<Snapshot> {
+        // Otherwise, another lab could evict the entry during the boot.
+        let _ = mark_used(&self.0, SystemTime::now());
         Snapshot::open(&self.0)
     }
 
@@ -75,12 +78,21 @@ impl Entry {
             renamed => renamed.map_err(io)?,
         }
 
-        // Evict the oldest entries.
-        let entries = fs::read_dir(self.0.parent().unwrap_or(&self.0)).map_err(io)?;
-        let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-        entries.sort_by_cached_key(|entry| age(entry));
+        // Evict the least recently used entries.
+        let entries = most_recently_used_first(self.0.parent().unwrap_or(&self.0)).map_err(io)?;
         Ok(entries.iter().skip(MAX_ENTRIES).try_for_each(|entry| state::remove(entry))?)
     }
+}
+
+/// Records a use as the entry's access time, because its modification time is the snapshot's [`age`].
+fn mark_used(entry: &Path, time: SystemTime) -> io::Result<()> {
+    fs::File::open(entry)?.set_times(fs::FileTimes::new().set_accessed(time))
+}
+
+fn most_recently_used_first(cache: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut entries: Vec<PathBuf> = fs::read_dir(cache)?.flatten().map(|entry| entry.path()).collect();
+    entries.sort_by_cached_key(|entry| Reverse(entry.metadata().and_then(|metadata| metadata.accessed()).ok()));
+    Ok(entries)
 }
 
 fn age(path: &Path) -> Option<Duration> {
@@ -104,6 +116,21 @@ fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_entry_that_is_being_restored_is_evicted_last() {
+        let cache = tempfile::tempdir().unwrap();
+        let [oldest, older, newest] = [1, 2, 3].map(|second| {
+            let entry = cache.path().join(second.to_string());
+            fs::create_dir(&entry).unwrap();
+            mark_used(&entry, SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();
+            entry
+        });
+
+        Entry(oldest.clone()).snapshot();
+
+        assert_eq!(most_recently_used_first(cache.path()).unwrap(), [oldest, newest, older]);
+    }
 
     #[test]
     fn no_snapshot_is_used_before_a_step_that_reads_events() {
