@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
-import { MemoryLog, PAGE_BYTES, PRECOPY_STEP_PAGES } from "../../crates/lab-web/src/page/online/memory.js";
+import { MemoryLog, PAGE_BYTES } from "../../crates/lab-web/src/page/online/memory.js";
 
 const PAGES = 600;
 
-function open(segments, pages = PAGES) {
-  const memory = new Uint8Array(pages * PAGE_BYTES).fill(7);
+function open(segments) {
+  const memory = new Uint8Array(PAGES * PAGE_BYTES).fill(7);
   const hash = (page) => crc32(memory.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES));
   return { memory, log: new MemoryLog(() => memory, hash, [...segments]) };
 }
@@ -24,9 +24,6 @@ test("every successful save restores the memory, and the log stays small", () =>
       machine.memory[random(random(machine.memory.length) + 1)] = random(256);
     }
 
-    if (random(2) === 0) {
-      Array.from(machine.log.precopy());
-    }
     const { added, all } = machine.log.capture();
     if (random(4) === 0) {
       machine.log.repeat(added.map(([id]) => id));
@@ -40,25 +37,4 @@ test("every successful save restores the memory, and the log stays small", () =>
     assert.ok([...stored.values()].reduce((sum, { pages }) => sum + pages.length, 0) <= 3 * PAGES);
     machine = random(5) === 0 ? restored : machine;
   }
-});
-
-test("a large change is copied ahead, and what the machine writes meanwhile is saved too", () => {
-  const pages = 3 * PRECOPY_STEP_PAGES;
-  const { memory, log } = open([], pages);
-  // Page 0 is unchanged, so each step leaves an incomplete segment to the next.
-  memory.fill(1, PAGE_BYTES);
-  const waiting = (PRECOPY_STEP_PAGES - 1) * PAGE_BYTES;
-
-  const steps = log.precopy();
-  steps.next();
-  memory[PAGE_BYTES] = 2;
-  memory[waiting] = 2;
-  Array.from(steps);
-  // This page is now as it was when it was found, but not as it was when it was copied.
-  memory[waiting] = 1;
-  const { added } = log.capture();
-
-  assert.equal(Buffer.compare(open(added, pages).memory, memory), 0);
-  const copies = added.flatMap(([, segment]) => [...segment.pages]);
-  assert.equal(copies.length, pages - 1 + 2, "two pages were copied ahead and again");
 });

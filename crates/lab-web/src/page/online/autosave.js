@@ -122,19 +122,10 @@ export class Autosave {
   }
 
   #schedule() {
-    this.#saveTimer ||= window.setTimeout(async () => {
-      await this.#precopy();
+    this.#saveTimer ||= window.setTimeout(() => {
       this.save();
       this.syncWork();
     }, SAVE_DELAY_MS);
-  }
-
-  /** Shortens the next save's pause. Nobody types in a hidden page, and its timers may take a minute each. */
-  async #precopy() {
-    const steps = this.#source.emulator.memory.precopy();
-    while (!document.hidden && !this.#isStopped && !steps.next().done) {
-      await new Promise((resolve) => window.setTimeout(resolve));
-    }
   }
 
   /** @returns {[string, unknown][]} */

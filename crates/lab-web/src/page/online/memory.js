@@ -9,8 +9,6 @@ export const PAGE_BYTES = 4096;
 const SEGMENT_PAGES = 256;
 /** The maximum number of unchanged pages that one save moves to a new segment. */
 const MAX_MOVED_PAGES = 1024;
-/** The number of pages that one step of `precopy` examines. Copying them all takes less than a frame. */
-export const PRECOPY_STEP_PAGES = 4096;
 
 export class MemoryLog {
   #memory;
@@ -21,8 +19,6 @@ export class MemoryLog {
   #homes;
   /** @type {Map<number, { size: number, used: number }>} In pages, oldest first. */
   #segments = new Map();
-  /** @type {[number, Segment][]} The segments that no capture has returned yet. */
-  #added = [];
   #lastId = 0;
 
   /**
@@ -44,34 +40,21 @@ export class MemoryLog {
     this.#hashes = new Float64Array(this.#homes.length).map((_, page) => hashPage(page));
   }
 
-  /**
-   * Copies most of a large change in short steps, between which the machine may run. A capture has to stop the machine, and then
-   * copies only the rest and what has changed again, as in the live migration of a virtual machine.
-   * @returns {Generator<void>}
-   */
-  *precopy() {
-    const changed = [];
-    for (let page = 0; page < this.#hashes.length; page++) {
-      if (this.#hashPage(page) !== this.#hashes[page]) {
-        changed.push(page);
-      }
-      if (changed.length === SEGMENT_PAGES) {
-        this.#addSegment(changed.splice(0));
-      }
-      if ((page + 1) % PRECOPY_STEP_PAGES === 0) {
-        yield;
-      }
-    }
-  }
-
   /** @returns {{ added: [number, Segment][], all: number[] }} The segments that describe the memory as it is now. */
   capture() {
+    const source = this.#memory();
     const changed = this.#pagesToSave();
-    while (changed.length) {
-      this.#addSegment(changed.splice(0, SEGMENT_PAGES));
-    }
 
-    const added = this.#added.splice(0).filter(([id]) => this.#segments.has(id));
+    /** @type {[number, Segment][]} */
+    const added = [];
+    for (let start = 0; start < changed.length; start += SEGMENT_PAGES) {
+      const pages = Uint32Array.from(changed.slice(start, start + SEGMENT_PAGES));
+      const bytes = new Uint8Array(pages.length * PAGE_BYTES);
+      pages.forEach((page, index) => bytes.set(pageOf(source, page), index * PAGE_BYTES));
+
+      this.#record(this.#lastId + 1, pages);
+      added.push([this.#lastId, { pages, bytes }]);
+    }
     return { added, all: [...this.#segments.keys()] };
   }
 
@@ -94,25 +77,13 @@ export class MemoryLog {
 
     const pages = [];
     for (let page = 0; page < this.#hashes.length; page++) {
-      if (this.#hashPage(page) !== this.#hashes[page] || sparse.has(this.#homes[page])) {
+      const hash = this.#hashPage(page);
+      if (hash !== this.#hashes[page] || sparse.has(this.#homes[page])) {
+        this.#hashes[page] = hash;
         pages.push(page);
       }
     }
     return pages;
-  }
-
-  /** @param {number[]} numbers The pages to copy. */
-  #addSegment(numbers) {
-    const source = this.#memory();
-    const pages = Uint32Array.from(numbers);
-    const bytes = new Uint8Array(pages.length * PAGE_BYTES);
-    pages.forEach((page, index) => {
-      bytes.set(pageOf(source, page), index * PAGE_BYTES);
-      this.#hashes[page] = this.#hashPage(page);
-    });
-
-    this.#record(this.#lastId + 1, pages);
-    this.#added.push([this.#lastId, { pages, bytes }]);
   }
 
   /**
