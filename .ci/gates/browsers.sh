@@ -13,8 +13,8 @@ workbench_in_browsers() {
 # A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.
 online_book_in_browsers() {
   local machine
-  node --test tests/online/memory.test.mjs
   machine=$(book/online/make)
+  node --test tests/online/*.test.mjs
   SWARMLAB_MACHINE=$machine in_browsers web::
 }
 
