@@ -116,6 +116,14 @@ impl TestNode {
         let Self { handle, ip, port, dir, running, runner, clock: _ } = self;
         handle.shutdown().await;
         running.await.unwrap();
+
+        // A real daemon's exit closes its port. Here, another test's child process has a copy of the socket until it calls exec.
+        let port_closes = async {
+            while tokio::net::TcpStream::connect((ip, port)).await.is_ok() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(TIMEOUT, port_closes).await.expect("a stopped node closes its port");
         StoppedNode { ip, port, dir, name: runner.name.clone() }
     }
 
