@@ -142,7 +142,9 @@ impl RunningManager {
     /// Publishes the current leader's ID on the `leader` channel. Code that is forwarding a request watches this
     /// channel, so that it can stop waiting for a former leader.
     pub fn publish_leader(&mut self) {
-        let leader = self.manager.leader().map(|peer| peer.node_id);
+        let elected = self.manager.leader().map(|peer| peer.node_id);
+        // The winner of an election can't serve requests until it has caught up with its log.
+        let leader = elected.filter(|leader| *leader != self.node || self.manager.is_leader());
         if self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader) {
             self.leader_lost_at = leader.is_none().then(tokio::time::Instant::now);
         }
