@@ -146,6 +146,8 @@ pub struct Consensus {
     confirmation: Option<Confirmation>,
     // On the leader, the number of ticks since each other member's last message.
     silent_ticks: BTreeMap<u64, u32>,
+    // On the leader, the members that have responded to it within the last election timeout.
+    responsive: BTreeSet<u64>,
     // The error that stopped this member. See `check_running`.
     failure: Option<ConsensusError>,
 }
@@ -267,6 +269,7 @@ impl Consensus {
             local_snapshot: None,
             confirmation: None,
             silent_ticks: BTreeMap::new(),
+            responsive: BTreeSet::new(),
             failure: None,
         };
         consensus.advance()?;
@@ -311,17 +314,6 @@ impl Consensus {
         self.left_behind.contains(&raft_id)
     }
 
-    /// Returns whether a member responded within the last election timeout, or `None` if this member isn't the leader.
-    pub fn recently_active(&self, raft_id: u64) -> Option<bool> {
-        if !self.is_leader() {
-            return None;
-        }
-        if raft_id == self.raft_id() {
-            return Some(true);
-        }
-        self.raw.raft.prs().get(raft_id).map(|progress| progress.recent_active)
-    }
-
     /// Advances time by one tick, which is one second on a real node.
     pub fn tick(&mut self) -> Result<(), ConsensusError> {
         self.check_running()?;
@@ -356,7 +348,7 @@ impl Consensus {
         }
 
         self.record_confirmation(&message);
-        self.silent_ticks.remove(&message.from);
+        self.record_contact(message.from, message.term);
         match self.raw.step(message) {
             Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::ProposalDropped) => {}
             Err(error) => return Err(raft_error(error)),

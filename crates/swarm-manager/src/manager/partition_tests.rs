@@ -1,4 +1,4 @@
-//! Tests what a leader concludes about a silent worker, with and without a quorum.
+//! Tests what a leader concludes about a silent node, with and without a quorum.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -62,8 +62,37 @@ impl Swarm {
         }
     }
 
+    fn follower_reachability(&self) -> Reachability {
+        self.managers[0].manager_statuses()[&NodeId::from_bits(2)].reachability
+    }
+
     fn worker_state(&self) -> NodeState {
         self.managers[0].store().nodes().get(self.worker).unwrap().status.state
+    }
+}
+
+#[test]
+fn a_follower_stays_reachable_while_its_response_is_on_the_way() {
+    let mut swarm = Swarm::new(40);
+    for second in 0..30 {
+        swarm.now = swarm.now.plus(TICK);
+        swarm.managers[0].tick(swarm.now).unwrap();
+
+        assert_eq!(swarm.follower_reachability(), Reachability::Reachable, "after {second} s");
+        swarm.deliver();
+    }
+}
+
+#[test]
+fn a_follower_is_unreachable_after_an_election_timeout_of_silence() {
+    for age in 40..50 {
+        let mut swarm = Swarm::new(age);
+        swarm.is_partitioned = true;
+
+        swarm.wait(9);
+        assert_eq!(swarm.follower_reachability(), Reachability::Reachable, "cut off after {age} s");
+        swarm.wait(1);
+        assert_eq!(swarm.follower_reachability(), Reachability::Unreachable, "cut off after {age} s");
     }
 }
 
