@@ -105,16 +105,23 @@ impl ActiveNode {
         let Some(deadline) = deadline.filter(|deadline| Instant::now() < *deadline) else { return Some(pending) };
 
         let mut leader = managing.leader.subscribe();
+        self.dispatch_later(async move {
+            let _ = tokio::time::timeout_at(deadline, leader.changed()).await;
+            // A write whose client has given up mustn't take effect later.
+            (!pending.reply.is_closed()).then_some(pending)
+        });
+        None
+    }
+
+    /// Runs `work` in the background, and dispatches the request that it returns, if any.
+    pub(super) fn dispatch_later(&self, work: impl Future<Output = Option<PendingRequest>> + Send + 'static) {
         let mailbox = self.context.mailbox.clone();
         let epoch = self.context.epoch;
         tokio::spawn(async move {
-            let _ = tokio::time::timeout_at(deadline, leader.changed()).await;
-            // A write whose client has given up mustn't take effect later.
-            if !pending.reply.is_closed() {
+            if let Some(pending) = work.await {
                 let _ = mailbox.send((epoch, LoopEvent::Control(Box::new(pending)))).await;
             }
         });
-        None
     }
 
     /// Forwards a request to the leader.
@@ -130,14 +137,7 @@ impl ActiveNode {
             spare: managing.spare.clone(),
             config: self.credentials.borrow().client.clone(),
         };
-
-        let mailbox = self.context.mailbox.clone();
-        let epoch = self.context.epoch;
-        tokio::spawn(async move {
-            if let Some(retry) = link.forward(pending_request).await {
-                let _ = mailbox.send((epoch, LoopEvent::Control(Box::new(retry)))).await;
-            }
-        });
+        self.dispatch_later(link.forward(pending_request));
     }
 
     /// Sends a worker's own request (not a user's) to the managers, trying each in turn. The first manager that

@@ -12,7 +12,7 @@ use super::forwarding::PendingRequest;
 use super::issuing::{SigningError, authorities, current_root};
 use super::messages::internal;
 use super::secrets::fresh_secrets;
-use super::{LoopEvent, NodeError, NodeErrorKind};
+use super::{NodeError, NodeErrorKind};
 use crate::ca::{Credentials, Root, cfssl, parse_root, root_digest};
 
 /// A requested change of root CA, with the settings that it depends on.
@@ -35,19 +35,20 @@ impl ActiveNode {
         let root_change = self.root_change(&mut pending.request);
         let Some(root_change) = root_change else { return Some(pending) };
 
-        let mailbox = self.context.mailbox.clone();
-        let epoch = self.context.epoch;
-        tokio::spawn(async move {
+        self.dispatch_later(async move {
             let decided = root_change.decide(now).await.and_then(|root| Ok(FreshSecrets { root, ..fresh_secrets()? }));
-            match decided {
-                Err(refusal) => drop(pending.reply.send(Err(refusal))),
-                Ok(secrets) => {
-                    if let ControlRequest::UpdateCluster { fresh, .. } = pending.request.as_mut() {
-                        *fresh = Some(secrets);
-                    }
-                    let _ = mailbox.send((epoch, LoopEvent::Control(Box::new(pending)))).await;
+            let secrets = match decided {
+                Ok(secrets) => secrets,
+                Err(refusal) => {
+                    let _ = pending.reply.send(Err(refusal));
+                    return None;
                 }
+            };
+
+            if let ControlRequest::UpdateCluster { fresh, .. } = pending.request.as_mut() {
+                *fresh = Some(secrets);
             }
+            Some(pending)
         });
         None
     }
