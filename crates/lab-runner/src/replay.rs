@@ -403,7 +403,7 @@ fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: 
 
     let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
     let has_error = judged.checks.iter().any(|check| check.status == Status::Error);
-    let was_disturbed = has_error || answered.has_unstarted || judged.slow;
+    let was_disturbed = has_error || answered.was_disturbed || judged.slow;
 
     let doubt = Doubt::of(answer.exercise, answer.commands, &judged.checks, &answered.differences);
     let exercise = answer.exercise.id.clone();

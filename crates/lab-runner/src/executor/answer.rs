@@ -70,8 +70,8 @@ pub(crate) struct Answered {
     /// One entry for each command.
     pub(crate) commands: Vec<Ran>,
     pub(crate) differences: Vec<Difference>,
-    /// Whether a command couldn't be started at all, for example because its node was powered off.
-    pub(crate) has_unstarted: bool,
+    /// Whether a command couldn't be started at all, or ran into an election. A busy machine can cause either.
+    pub(crate) was_disturbed: bool,
 }
 
 /// The time that an answer has left.
@@ -178,7 +178,7 @@ impl Executor<'_> {
             let began = Instant::now();
             let timeout = budget.timeout_for(command, index + 1 == commands.len());
             let done = self.run_like_lab(command, &bound, &facts, timeout).unwrap_or_else(|error| {
-                answered.has_unstarted = true;
+                answered.was_disturbed = true;
                 let reason = format!("cannot run the command on {}: {error}", command.node);
                 ran(command, End::Stopped(reason), String::new())
             });
@@ -186,6 +186,7 @@ impl Executor<'_> {
                 budget.commands = budget.commands.saturating_sub(began.elapsed());
             }
 
+            answered.was_disturbed |= ran_into_election(&facts, &done);
             answered.differences.extend(Difference::of(index, bound.unbound.as_ref(), &facts, &done));
             bindings.observe(command, &done.output);
             if let Some(name) = &command.save {
@@ -301,6 +302,16 @@ fn skip(command: &Command, facts: &Facts, budget: &Budget) -> Option<Ran> {
     budget.commands.is_zero().then(|| ran(command, End::Stopped(reason), String::new()))
 }
 
+/// What managers answer while they lack a leader. The request may have taken effect, so only a fresh cluster can repeat it.
+const ELECTION_ERRORS: [&str; 2] = ["The swarm does not have a leader", "leadership changed while"];
+
+/// Returns whether a command met a swarm without a leader, although nothing says that it failed for the student.
+fn ran_into_election(facts: &Facts, done: &Ran) -> bool {
+    let failed_in_lab = matches!(facts.status, Some(1..));
+    let met_election = ELECTION_ERRORS.iter().any(|error| done.output.contains(error));
+    met_election && !failed_in_lab && !classify::only_reads(&done.command)
+}
+
 fn was_interrupted(command: &Command) -> bool {
     matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)))
 }
@@ -365,6 +376,25 @@ fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_election_disturbs_a_change_that_the_sheet_does_not_report_as_failed() {
+        let disturbs = |line: &str, status, output: &str| {
+            let mut facts = Facts::default();
+            facts.status = status;
+            let done =
+                Ran { line: 1, node: "m".into(), command: line.into(), end: End::Exit(1), output: output.into() };
+            ran_into_election(&facts, &done)
+        };
+        let no_leader =
+            "Error response from daemon: rpc error: code = Unknown desc = The swarm does not have a leader.";
+
+        assert!(disturbs("docker service rm web", None, no_leader));
+        assert!(disturbs("docker service rm web", Some(0), no_leader));
+        assert!(!disturbs("docker service rm web", Some(1), no_leader));
+        assert!(!disturbs("docker service rm web", None, "Error response from daemon: service web not found"));
+        assert!(!disturbs("docker node ls", None, no_leader));
+    }
 
     #[test]
     fn only_a_single_docker_call_gets_more_time_than_its_student_gave_it() {
