@@ -20,6 +20,15 @@ pub const LEARNER_WAIT: WaitPolicy =
 /// idle machine responds in tens of milliseconds.
 const OVERLOADED: Duration = Duration::from_secs(1);
 
+/// The longest that the grader sleeps between two looks at an answer.
+const MAX_GRADING_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Returns the grader's polling interval, which is longer than the `usual` one because many clusters share the CPUs. It grows while
+/// an exercise fails on a swarm that has converged: that answer is almost certainly wrong, and only has to sit out its grace period.
+fn grading_interval(usual: Duration, stalled_for: Duration) -> Duration {
+    (usual * 2).max(stalled_for / 2).min(MAX_GRADING_INTERVAL)
+}
+
 /// Returns an explanation if this machine is slower than stretched waits can make up for.
 pub fn too_slow() -> Option<String> {
     let slowdown = speed::lasting_slowdown();
@@ -58,6 +67,7 @@ impl Executor<'_> {
     pub fn judge(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let mut judge = StepJudge::new(step, policy);
         let mut slow = false;
+        let mut stalled_since = Instant::now();
         let in_progress = loop {
             let began = Instant::now();
             let round = self.round(&mut judge, step);
@@ -70,7 +80,8 @@ impl Executor<'_> {
             match judge.observe(round) {
                 Standing::Passed => break None,
                 Standing::Failed => break activity,
-                Standing::Confirming | Standing::Waiting => {}
+                Standing::Waiting if step.kind == StepKind::Exercise && activity.is_none() => {}
+                Standing::Confirming | Standing::Waiting => stalled_since = Instant::now(),
             }
 
             let results = judge.results();
@@ -80,9 +91,11 @@ impl Executor<'_> {
                 None => Event::Check(pending.map_or("", |(check, _)| &check.words)),
             });
 
-            // Sleep and poll again, because there is no event to wait for. Poll less often when grading, because many
-            // clusters then share the CPUs.
-            let interval = judge.interval() * if self.is_grading() { 2 } else { 1 };
+            // Sleep and poll again, because there is no event to wait for.
+            let interval = match self.is_grading() {
+                true => grading_interval(judge.interval(), stalled_since.elapsed()),
+                false => judge.interval(),
+            };
             std::thread::sleep(speed::pause(interval, began.elapsed()));
         };
 
@@ -172,5 +185,16 @@ impl Executor<'_> {
             reports.push(CheckReport::new(check, result));
         }
         reports
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_grader_looks_less_often_at_an_answer_that_has_stalled() {
+        let after = |seconds| grading_interval(Duration::from_millis(250), Duration::from_secs(seconds)).as_millis();
+        assert_eq!([0, 1, 2, 4, 60].map(after), [500, 500, 1000, 2000, 2000]);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -30,11 +31,14 @@ const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The exit code of `docker exec` if the daemon refused the request and no program ran.
 const DOCKER_FAILED: i32 = 125;
 
+/// The body of an API response, or what a check observes in its place.
+type Response = Result<Rc<Value>, Observation>;
+
 /// One round of observations. Each API path is fetched once, so all checks of a round see the same state.
 pub struct Observer<'c> {
     cluster: &'c dyn Cluster,
     /// Cached response bodies or failures, by node and path.
-    responses: RefCell<BTreeMap<(String, String), Result<Value, Observation>>>,
+    responses: RefCell<BTreeMap<(String, String), Response>>,
     /// The IDs of the tasks that must keep running, by check.
     followed: RefCell<BTreeMap<String, Vec<String>>>,
 }
@@ -75,8 +79,12 @@ impl<'c> Observer<'c> {
 
     fn object(&self, check: &Check, object: Object<'_>) -> Result<Observation, Observation> {
         let manager = self.manager(&check.node);
-        let fetch = |path| if object.depends_on(check, path) { self.get(manager, path) } else { Ok(Value::Null) };
-        let responses = object.sources().iter().copied().map(fetch).collect::<Result<Vec<_>, _>>()?;
+        let mut responses = Vec::new();
+        for path in object.sources() {
+            let body = if object.depends_on(check, path) { self.get(manager, path)? } else { Rc::default() };
+            responses.push(body);
+        }
+
         if let Some(tasks) = object.tasks_to_follow(check, &responses) {
             self.followed.borrow_mut().insert(check.id.clone(), tasks);
         }
@@ -97,9 +105,9 @@ impl<'c> Observer<'c> {
         candidates.find(|node| self.get(node, "/nodes").is_ok()).unwrap_or(first)
     }
 
-    fn get(&self, node: &str, path: &str) -> Result<Value, Observation> {
+    fn get(&self, node: &str, path: &str) -> Response {
         let key = (node.to_owned(), path.to_owned());
-        self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path)).clone()
+        self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path).map(Rc::new)).clone()
     }
 }
 

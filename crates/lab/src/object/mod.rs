@@ -9,6 +9,8 @@ mod placement;
 mod service;
 mod snapshot;
 
+use core::borrow::Borrow;
+
 use serde_json::Value;
 
 pub use health::HealthCheck;
@@ -66,7 +68,7 @@ impl<'c> Object<'c> {
     }
 
     /// Like [`observe`](Self::observe), with the result of trying the health check of [`task_to_try`](Self::task_to_try).
-    pub fn observe_with(&self, responses: &[Value], health: HealthCheck) -> Observation {
+    pub fn observe_with(&self, responses: &[impl Borrow<Value>], health: HealthCheck) -> Observation {
         let snapshot = Snapshot::new(self.sources(), responses);
         let name = self.name;
         let described = match self.kind {
@@ -90,7 +92,7 @@ impl<'c> Object<'c> {
     }
 
     /// Returns the task whose health check must be tried for `check`, if any, and the name of its node.
-    pub fn task_to_try<'r>(&self, check: &Check, responses: &'r [Value]) -> Option<(&'r Value, &'r str)> {
+    pub fn task_to_try<'r>(&self, check: &Check, responses: &'r [impl Borrow<Value>]) -> Option<(&'r Value, &'r str)> {
         if !self.tries_health_check(check) {
             return None;
         }
@@ -100,7 +102,7 @@ impl<'c> Object<'c> {
     }
 
     /// Returns the sorted IDs of the service's running tasks, or `None` unless `check` expects them to keep running.
-    pub fn tasks_to_follow(&self, check: &Check, responses: &[Value]) -> Option<Vec<String>> {
+    pub fn tasks_to_follow(&self, check: &Check, responses: &[impl Borrow<Value>]) -> Option<Vec<String>> {
         let snapshot = Snapshot::new(self.sources(), responses);
         let service = snapshot.service(self.name).filter(|_| check.expects("keeps_running"))?;
         let running = service::running(&snapshot, service);

@@ -1,6 +1,8 @@
 //! Holds a manager's API responses, and extracts the properties of swarm objects from them. Services have their own
 //! module.
 
+use core::borrow::Borrow;
+
 use serde_json::{Value, json};
 
 const STACK_LABEL: &str = "com.docker.stack.namespace";
@@ -9,7 +11,7 @@ const NANOSECONDS_PER_DAY: f64 = 86_400e9;
 /// Responses of the Engine API, by path.
 pub(super) struct Snapshot<'r> {
     paths: &'static [&'static str],
-    responses: &'r [Value],
+    responses: Vec<&'r Value>,
 }
 
 /// Returns the string at a JSON pointer, or `""` if there is none.
@@ -70,13 +72,13 @@ pub(super) fn is_encrypted(network: &Value) -> bool {
 }
 
 impl<'r> Snapshot<'r> {
-    pub(super) fn new(paths: &'static [&'static str], responses: &'r [Value]) -> Self {
-        Self { paths, responses }
+    pub(super) fn new(paths: &'static [&'static str], responses: &'r [impl Borrow<Value>]) -> Self {
+        Self { paths, responses: responses.iter().map(Borrow::borrow).collect() }
     }
 
     fn response(&self, path: &str) -> &'r Value {
         let at = self.paths.iter().position(|known| *known == path);
-        at.and_then(|at| self.responses.get(at)).unwrap_or(&Value::Null)
+        at.and_then(|at| self.responses.get(at).copied()).unwrap_or(&Value::Null)
     }
 
     /// Iterates over the objects in the response for `path`.
