@@ -278,10 +278,14 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
         for line in generic.lines() {
             let words = words(line);
             features.push(Feature { kind: Kind::Line, exercise, text: words.join(" ") });
-            features.extend(words.into_iter().map(|word| Feature { kind: Kind::Word, exercise, text: word.into() }));
+            for word in words.into_iter().take(MAX_FEATURES - features.len()) {
+                features.push(Feature { kind: Kind::Word, exercise, text: word.into() });
+            }
+            if features.len() == MAX_FEATURES {
+                return features;
+            }
         }
     }
-    features.truncate(MAX_FEATURES);
     features
 }
 

@@ -115,6 +115,25 @@ fn a_copy_is_found_even_where_it_was_changed_a_little() {
 }
 
 #[test]
+fn only_the_first_5000_lines_and_words_of_a_submission_are_compared() {
+    let assignment = class::assignment();
+    let any = assignment.edition_of("").unwrap();
+    let mut rng = Rng(9);
+    let sheets: Vec<_> = (0..20).map(|n| (format!("s{n}"), answers(&mut rng, 0))).collect();
+    let copied: String = (0..30).map(|n| format!("note {n}\n")).collect();
+
+    for (blank_lines, pairs) in [(4800, 1), (5000, 0)] {
+        let mut submissions = collected(&assignment, &sheets);
+        for (number, submission) in submissions.iter_mut().enumerate() {
+            let text = if number < 2 { "\n".repeat(blank_lines) + &copied } else { format!("own{number}") };
+            submission.files.add("", "notes.txt", text.into()).unwrap();
+        }
+
+        assert_eq!(alike(&assignment, &any, &submissions).len(), pairs, "after {blank_lines} lines");
+    }
+}
+
+#[test]
 fn logs_and_pictures_are_not_compared() {
     let mut files = classroom::Files::new();
     files.add("", "a.log", vec![b'x'; 32 << 10]).unwrap();
