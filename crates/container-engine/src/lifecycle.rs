@@ -27,12 +27,11 @@ impl Engine {
             }
 
             self.cancel_restart(&entry);
-            {
-                let mut record = entry.record();
-                record.stopped_by_user = false;
-                record.restart_count = 0;
+            let was_stopped = std::mem::take(&mut entry.record().stopped_by_user);
+            let restarts = std::mem::take(&mut entry.record().restart_count);
+            if was_stopped || restarts > 0 {
+                self.save(id)?;
             }
-            self.save(id)?;
             self.run(id, &entry).await
         };
 

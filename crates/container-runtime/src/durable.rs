@@ -39,9 +39,8 @@ fn replace<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<()> {
 fn write_and_rename(path: &Path, body: &[u8], sync: bool) -> std::io::Result<()> {
     let tmp = path.with_extension("tmp");
     let mut file = File::create(&tmp)?;
-    file.write_all(hex(&Sha256::digest(body)).as_bytes())?;
-    file.write_all(b"\n")?;
-    file.write_all(body)?;
+    let checksum = hex(&Sha256::digest(body));
+    file.write_all(&[checksum.as_bytes(), b"\n", body].concat())?;
     if sync {
         file.sync_all()?;
     }

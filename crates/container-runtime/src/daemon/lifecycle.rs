@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::net::IpAddr;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -471,9 +472,13 @@ fn with_docker_context(error: Error) -> Error {
     }
 }
 
-// Write in place instead of renaming, because this inode is bind-mounted into the container.
+/// Writes a file in place, because its inode is bind-mounted into the container. The file is truncated last, so that the container
+/// never finds it empty and ext4 doesn't flush it on close.
 fn overwrite(path: &Path, text: &str) -> Result<()> {
-    std::fs::write(path, text).context(|| format!("failed to write {}", path.display()))
+    let what = || format!("failed to write {}", path.display());
+    let file = std::fs::File::options().write(true).create(true).truncate(false).open(path).context(what)?;
+    file.write_all_at(text.as_bytes(), 0).context(what)?;
+    file.set_len(text.len() as u64).context(what)
 }
 
 /// Writes the container's `hostname`, `hosts` and `resolv.conf`. If the container joins the network namespace of

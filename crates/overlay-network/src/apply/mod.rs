@@ -242,7 +242,7 @@ async fn wait_until(what: &str, condition: impl Fn() -> Result<bool, netlink::Er
 
 /// Runs `f` in a network namespace. New sockets and `/proc/sys/net` belong to the current thread's namespace, so a
 /// thread has to enter the namespace. A short-lived thread is used for that, so that a failure can't leave the caller's
-/// thread in the wrong namespace.
+/// thread in the wrong namespace, and `/proc/PID/ns/net` stays right for other processes.
 fn within<T: Send>(namespace: &File, f: impl FnOnce() -> T + Send) -> Result<T, NetError> {
     in_thread("enter network namespace", || {
         nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET)
