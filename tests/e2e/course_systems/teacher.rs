@@ -9,7 +9,7 @@ use std::process::Command;
 use classroom::csv;
 
 use super::ASSIGNMENT;
-use crate::support::{CommandResult, User, users};
+use crate::support::{CommandResult, User, binary, users};
 
 const LAB: &str = r#"format_version = 1
 title = "Labels"
@@ -77,12 +77,13 @@ impl Teacher {
 
     /// Runs a command of which each process can allocate at most `mib` MiB.
     pub fn run_within(&self, mib: u64, line: &str) -> CommandResult {
-        self.sh(&format!("ulimit -d {}; exec '{}' {line}", mib << 10, env!("CARGO_BIN_EXE_swarmlab")))
+        self.sh(&format!("ulimit -d {}; exec '{}' {line}", mib << 10, binary().display()))
     }
 
     pub fn sh(&self, script: &str) -> CommandResult {
         let mut command = Command::new("sh");
         command.args(["-ec", script]).current_dir(&self.home).env("SWARMLAB_STATE_DIR", self.user.state());
+        command.env("SWARMLAB_OFFLINE", "1");
         CommandResult::of(command.output().unwrap())
     }
 
