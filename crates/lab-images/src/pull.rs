@@ -30,7 +30,7 @@ type Result<T, E = PullError> = std::result::Result<T, E>;
 const PARALLEL_LAYERS: usize = 3;
 /// How long to wait for a registry to confirm the tag of an image that is already cached.
 const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a registry that was slow to fail is left alone, so that a network that drops packets delays only one task.
+/// How long a registry that didn't respond is left alone, so that a network that drops packets delays only one task.
 const OUTAGE: Duration = Duration::from_secs(60);
 
 /// Where a lab's nodes can get images.
@@ -227,7 +227,7 @@ impl Puller {
             Err(_) => Ok(self.cached(image)?.ok_or_else(|| unavailable("the registry isn't responding".into()))?),
         };
 
-        // Remember the tag's digest, or that the registry was slow to fail.
+        // Remember the tag's digest, or that the network was slow to fail. A registry's own refusal concerns only this image.
         match &answer {
             Ok(description) if image.digest.is_none() => self
                 .cache
@@ -236,7 +236,9 @@ impl Puller {
                     Ok(())
                 })
                 .map_err(storage)?,
-            Err(PullError { failure, .. }) if failure.is_unavailable && began.elapsed() > REVALIDATION_TIMEOUT => {
+            Err(PullError { failure, cause: Cause::Other, .. })
+                if failure.is_unavailable && began.elapsed() > REVALIDATION_TIMEOUT =>
+            {
                 let outage = (Instant::now(), failure.error.message.clone());
                 self.outages.lock().unwrap_or_else(PoisonError::into_inner).insert(image.domain.clone(), outage);
             }
@@ -461,7 +463,11 @@ impl Puller {
                 )
             }
             _ if failure.is_unavailable => {
-                let when = if cause == Cause::RateLimit { "the rate limit has expired" } else { "you are online" };
+                let when = match cause {
+                    Cause::RateLimit => "the rate limit has expired",
+                    Cause::Registry => "the registry has recovered",
+                    _ => "you are online",
+                };
                 let pull = match self.access {
                     Some(_) => format!("run `swarmlab image pull {name}` outside the lab"),
                     None => "try again".into(),

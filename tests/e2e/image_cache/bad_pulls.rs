@@ -39,6 +39,20 @@ fn the_advice_for_a_failed_pull_fits_its_cause() {
     m.says("image pull nginx", 2, "check your user name and password");
 }
 
+#[test]
+fn a_server_error_for_one_image_does_not_block_another() {
+    needs!(Namespaces);
+    let (hub, _) = hub_with_nginx();
+    let m = Machine::one(&hub);
+    m.says("cluster up c --workers 0", 0, "");
+
+    hub.set_fault(Some(Fault::Overloaded));
+    m.c.refused("manager1 pull redis", 1, "When the registry has recovered");
+    hub.set_fault(None);
+
+    m.c.ok("manager1 pull nginx");
+}
+
 /// Returns a header whose mode, owner and time are blank. A link points to `old/note`.
 fn header(kind: u8, name: &str, size: u64) -> Vec<u8> {
     let mut header = tar::Header::new_ustar();

@@ -19,6 +19,8 @@ pub enum Fault {
     Down,
     /// It refuses every manifest with Docker Hub's rate limit error.
     RateLimit,
+    /// It answers every request for a manifest with 503.
+    Overloaded,
     /// It changes a byte in every layer.
     Corrupt,
     /// It closes the connection halfway through every layer.
@@ -134,6 +136,7 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
         _ if state.fault == Some(Fault::RateLimit) => {
             (429, "Retry-After: 21600\r\n".into(), error("TOOMANYREQUESTS", "You have reached your pull rate limit"))
         }
+        _ if state.fault == Some(Fault::Overloaded) => (503, String::new(), Vec::new()),
         (_, None) => (404, String::new(), error("MANIFEST_UNKNOWN", "manifest unknown")),
         _ if path.contains("/blobs/") => (307, format!("Location: http://{cdn}{path}?signed=1\r\n"), Vec::new()),
         (_, Some(manifest)) => (200, format!("Docker-Content-Digest: {}\r\n", digest(manifest)), manifest.clone()),
