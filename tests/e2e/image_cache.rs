@@ -186,7 +186,7 @@ fn a_node_reaches_only_the_registries_that_the_user_allows() {
     m.c.refused(&tool, 1, "connection refused");
     m.c.refused(&format!("manager1 login -u ann -p secret {}", other.address), 1, "connection refused");
     m.c.refused("manager1 pull registry.invalid/tool", 1, "only if it is in the list `allow` in");
-    m.c.refused("manager1 pull swarmlab/web:9", 1, "swarmlab/web:9 is not on this node");
+    m.c.refused("manager1 pull swarmlab/web:9", 1, "has this name and tag, and swarmlab/web:9 is not on this node");
     m.c.ok("manager1 pull swarmlab/web:1.0");
     m.says("image pull swarmlab/web:9", 2, "reserved for the built-in images");
     assert_eq!((hub.take_requests(), other.take_requests()), (vec![], vec![]));

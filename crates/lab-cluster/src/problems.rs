@@ -85,7 +85,10 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::DiskFull { path } => write!(f, "the disk that holds {} is full; free some space", path.display()),
-            Self::DaemonDown { node } => write!(f, "{node}: the daemon isn't responding; see `swarmlab logs {node}`"),
+            Self::DaemonDown { node } => write!(
+                f,
+                "{node}: the daemon isn't responding; see `swarmlab logs {node}` (in a playground, add --cluster NAME)"
+            ),
             Self::SwarmError { node, error } => write!(f, "{node}: {error}"),
         }
     }

@@ -6,8 +6,20 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 /// The programs' names.
-pub const NAMES: [&str; 11] =
-    ["apk", "apt", "apt-get", "dnf", "yum", "docker-machine", "scp", "ssh", "service", "systemctl", "sudo"];
+pub const NAMES: [&str; 12] = [
+    "apk",
+    "apt",
+    "apt-get",
+    "dnf",
+    "yum",
+    "docker-machine",
+    "scp",
+    "ssh",
+    "service",
+    "systemctl",
+    "journalctl",
+    "sudo",
+];
 
 /// Runs the stand-in for one of the [`NAMES`].
 pub fn main(name: &str, args: &[OsString]) -> ExitCode {
@@ -15,6 +27,7 @@ pub fn main(name: &str, args: &[OsString]) -> ExitCode {
         "sudo" => return sudo(args),
         "docker-machine" | "scp" | "ssh" => remote_access(name, args),
         "service" | "systemctl" => service_manager(),
+        "journalctl" => daemon_log(),
         _ => "a node uses your own machine's programs, so install the package there, or run it in a container.".into(),
     };
     eprintln!("{name} isn't available here: {advice}");
@@ -25,7 +38,7 @@ pub fn main(name: &str, args: &[OsString]) -> ExitCode {
 fn sudo(args: &[OsString]) -> ExitCode {
     let is_harmless = |arg: &&OsString| matches!(arg.to_str(), Some("-E" | "-H" | "-n" | "--preserve-env" | "--"));
     let command: Vec<&OsString> = args.iter().skip_while(is_harmless).collect();
-    if command.first().is_none_or(|word| word.as_encoded_bytes().starts_with(b"-")) {
+    if command.first().is_none_or(|word| *word == "su" || word.as_encoded_bytes().starts_with(b"-")) {
         eprintln!("sudo: you are already root on this node, so run commands without sudo and its options.");
         return ExitCode::FAILURE;
     }
@@ -62,8 +75,7 @@ fn node_of<'a>(hosts: &'a str, destination: &str) -> Option<&'a str> {
 }
 
 fn service_manager() -> String {
-    let node = nix::unistd::gethostname().unwrap_or_else(|_| "NODE".into());
-    let node = node.to_string_lossy();
+    let node = this_node();
     format!(
         "Docker starts with the node, and `docker info` shows its state. To stop it and start it again, use a terminal \
          on your own machine:\n  \
@@ -71,4 +83,15 @@ fn service_manager() -> String {
          swarmlab fault start {node}\n\
          In a playground, add --cluster NAME."
     )
+}
+
+fn daemon_log() -> String {
+    let node = this_node();
+    format!(
+        "to read Docker's log, run `swarmlab logs {node}` on your own machine. In a playground, add --cluster NAME."
+    )
+}
+
+fn this_node() -> String {
+    nix::unistd::gethostname().map_or_else(|_| "NODE".to_owned(), |name| name.to_string_lossy().into_owned())
 }

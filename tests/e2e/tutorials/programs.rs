@@ -118,6 +118,8 @@ fn administration_commands_work_or_name_the_labs_equivalent() {
         ("sudo systemctl restart docker", "swarmlab fault start manager1"),
         ("service docker stop", "swarmlab fault kill manager1"),
         ("sudo -i", "already root"),
+        ("sudo su -", "already root"),
+        ("sudo journalctl -u docker", "swarmlab logs manager1"),
     ] {
         let output = c.user.sh("manager1", &format!("! {line} 2>&1"));
         assert!(output.contains(advice), "{line}: {output}");

@@ -237,8 +237,12 @@ async fn look_up_in(
 
 /// Returns the error for an image that this node has no way to get.
 fn no_access(image: &ImageReference) -> Failure {
+    let reason = match is_builtin(image) {
+        true => "no built-in image has this name and tag",
+        false => "this engine has no registry access",
+    };
     let why = format!(
-        "pull access denied for {}: this engine has no registry access, and {} is not on this node. Load an archive with docker load, or use an image listed by docker images",
+        "pull access denied for {}: {reason}, and {} is not on this node. Load an archive with docker load, or use an image listed by docker images",
         image.familiar_name(),
         image.familiar()
     );
