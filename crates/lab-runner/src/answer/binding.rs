@@ -4,13 +4,15 @@
 //! object that could be meant. Without evidence a word stays as it is. No value is ever tried out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use classroom::sheet::facts::{self, Facts};
 use lab::Command;
+use regex::Regex;
 
 use super::classify;
 use super::inventory::{Inventory, Object};
-use super::mention::{Mention, Shape, mentions, words};
+use super::mention::{Mention, Shape, looks_random, mentions, words};
 use super::pasted::Listing;
 
 /// The length to which Docker shortens IDs.
@@ -74,6 +76,23 @@ impl Bindings {
         if !pasted.is_empty() {
             self.listings.push(Listing::new(pasted.into_iter(), output));
         }
+    }
+
+    /// Looks in a command's output for an ID that Docker doesn't know, and that reached it through a variable, a pipe or a file,
+    /// where [`bind`](Self::bind) can't see that it is one.
+    pub(crate) fn overlooked(&self, command: &Command, facts: &Facts, output: &str) -> Option<Unbound> {
+        // The lab's record of how the command ended is better evidence.
+        if facts.status.is_some() {
+            return None;
+        }
+
+        let calls = classroom::shell::calls(&command.line);
+        let arguments: Vec<_> =
+            calls.iter().filter(|call| call.program() == "docker").flat_map(|call| &call.words).collect();
+        let is_explained = |word: &str| self.given.contains(word) || arguments.iter().any(|text| text.contains(word));
+
+        let mut missing = output.lines().flat_map(missing_objects);
+        missing.find(|word| looks_random(word) && !is_explained(word)).map(|word| Unbound::Unknown(word.to_owned()))
     }
 
     /// Replaces the student's values in a command.
@@ -153,13 +172,15 @@ impl Bindings {
         inventory: &Inventory,
     ) -> Option<BTreeSet<String>> {
         let word = mention.word;
-        if self.given.contains(word) || inventory.is_name(word) {
+        let named_nothing = facts::pasted_output(command).any(|(_, line)| missing_objects(line).contains(&word));
+        if named_nothing || self.given.contains(word) || inventory.is_name(word) {
             return None;
         }
         if let Some(shown) = self.shown(mention) {
             // Output can differ without naming an object, as a random password does.
             let is_object = |value: &String| inventory.objects().any(|object| object.value.starts_with(value));
-            let may_name_object = shown.is_empty() || shown.iter().any(is_object);
+            let is_foreign_address = Shape::of(word) == Some(Shape::Address) && !shown.contains(word);
+            let may_name_object = shown.is_empty() || is_foreign_address || shown.iter().any(is_object);
             return may_name_object.then_some(shown);
         }
 
@@ -173,11 +194,12 @@ impl Bindings {
             return None;
         }
 
-        // Where any text may stand, the word was copied only if the answer printed something like it.
+        // Where any text may stand, nothing says what kind of object is meant. An address or a name may also be the student's own
+        // choice, unless the answer printed one.
         if mention.kinds.is_empty() {
             let printed: BTreeSet<_> = self.printed.iter().filter(|value| Shape::of(value) == shape).cloned().collect();
             let was_replaced = facts.is_from_earlier_release && shape != Some(Shape::Address);
-            if printed.is_empty() {
+            if printed.is_empty() && matches!(shape, Some(Shape::Address | Shape::GeneratedName)) {
                 return None;
             }
             return Some(if was_replaced { printed } else { BTreeSet::new() });
@@ -210,6 +232,11 @@ impl Bindings {
         if succeeded && let Some(is_up) = classify::needs_operands_up(&command.line) {
             objects.retain(|object| object.is_up == is_up);
         }
+
+        // If the student's listing shows such an object with another ID, the word may be a typo.
+        if objects.iter().any(|object| self.listings.iter().any(|listing| listing.identifies(&object.value))) {
+            return BTreeSet::new();
+        }
         objects.into_iter().map(|object| object.value.clone()).collect()
     }
 
@@ -222,6 +249,15 @@ impl Bindings {
     fn was_printed(&self, object: &Object) -> bool {
         self.printed.contains(&object.value) || object.value.get(..SHORT_ID).is_some_and(|id| self.printed.contains(id))
     }
+}
+
+/// Returns the objects that don't exist according to a line of Docker's output.
+fn missing_objects(line: &str) -> Vec<&str> {
+    const PATTERN: &str = r"(?-u)[Nn]o such \w+: ([\w.-]+)|\w ([\w.-]+) not found";
+    static MISSING: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(PATTERN).ok());
+
+    let errors = MISSING.iter().flat_map(|pattern| pattern.captures_iter(line));
+    errors.filter_map(|error| error.get(1).or(error.get(2))).map(|name| name.as_str()).collect()
 }
 
 /// Returns whether an object's value has the form of the student's word.

@@ -34,6 +34,8 @@ pub(crate) enum Kind {
 
 const CONTAINER: &[Kind] = &[Kind::Container];
 const INSPECTABLE: &[Kind] = &[Kind::Container, Kind::Image, Kind::Network, Kind::Node, Kind::Service, Kind::Task];
+/// The options of a listing that select objects by a prefix of their ID.
+const ID_FILTERS: [&str; 3] = [" -f id=", " --filter id=", " --filter=id="];
 
 /// The form of a value that differs between clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,9 +87,8 @@ impl Mention<'_> {
         match (Shape::of(self.word), self.kinds) {
             // Docker's default pools for overlay and bridge networks. The nodes' own addresses are the same in every lab.
             (Some(Shape::Address), _) => self.word.starts_with("10.0.") || self.word.starts_with("172."),
-            (Some(Shape::Id(12)) | None, CONTAINER | [Kind::Image | Kind::Volume]) | (Some(Shape::Id(12)), []) => {
-                is_hex
-            }
+            (Some(Shape::Id(12)) | None, CONTAINER | [Kind::Image | Kind::Volume]) => is_hex,
+            (Some(Shape::Id(12)), []) => looks_random(self.word),
             (Some(_), _) => true,
             (None, kinds) => !kinds.is_empty() && is_base36(self.word) && self.has_digit(),
         }
@@ -132,6 +133,7 @@ fn kinds_after(before: &str, word: &str) -> &'static [Kind] {
         (_, "node.id") => &[Kind::Node],
         (_, "sha256:") => &[Kind::Digest, Kind::Image],
         (_, "--network" | "--network-add" | "--network-rm") => &[Kind::Network],
+        _ if ID_FILTERS.iter().any(|filter| before.ends_with(filter)) => INSPECTABLE,
         _ => &[],
     }
 }
@@ -218,6 +220,13 @@ fn kinds_of_operand(command: &Command, position: usize, word: &str) -> &'static 
         "NAME|ID" => INSPECTABLE,
         _ => &[],
     }
+}
+
+/// Returns whether a word looks like a part of an ID. People put digits at the end of a name, as in `datacenter01`.
+pub(super) fn looks_random(word: &str) -> bool {
+    let is_digit = |c: char| c.is_ascii_digit();
+    let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_base36(word) && (is_hex || word.trim_end_matches(is_digit).contains(is_digit))
 }
 
 fn is_base36(word: &str) -> bool {

@@ -62,6 +62,13 @@ impl Listing {
         Some(sets.filter(|set| !set.is_empty()).min_by_key(BTreeSet::len).unwrap_or_default())
     }
 
+    /// Returns whether the pasted output shows what the student's cluster called the replay's `value`.
+    pub(super) fn identifies(&self, value: &str) -> bool {
+        let is_value = |found: BTreeSet<String>| found.len() == 1 && found.iter().all(|id| value.starts_with(id));
+        let first_values = self.pasted.iter().filter_map(|row| Some((row, row.values.first()?)));
+        first_values.map(|(row, (shape, pasted))| self.counterparts(row, *shape, pasted)).any(is_value)
+    }
+
     /// Returns the values in the same column of the replayed rows that agree with a pasted row.
     fn counterparts(&self, row: &Row, shape: Shape, value: &str) -> BTreeSet<String> {
         let column = row.column(shape).position(|other| other == value).unwrap_or_default();

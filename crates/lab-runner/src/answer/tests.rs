@@ -61,6 +61,7 @@ fn a_recorded_word_names_the_same_object_in_the_replay() {
         ("docker stop 4be100000000", "docker stop a10000000000"),
         ("docker stop -t 80 4", "docker stop -t 80 a10000000000"),
         ("docker exec -it 80 nc -l 80", "docker exec -it b10000000000 nc -l 80"),
+        ("docker ps -f id=4b -f label=id=80", "docker ps -f id=a10000000000 -f label=id=80"),
         ("docker cp 4b:/a 80", "docker cp a10000000000:/a 80"),
         ("docker service scale 3=3", "docker service scale s1xxxxxxxxxx=3"),
         ("docker service update --replicas 3 web", "docker service update --replicas 3 web"),
@@ -110,6 +111,13 @@ fn pasted_rows_are_matched_by_content_and_not_by_order() {
 }
 
 #[test]
+fn a_pasted_join_command_gets_the_replays_token_and_address() {
+    let pasted = "docker swarm join --token SWMTKN-1-abc-def 192.168.99.100:2377";
+    let replayed = "docker swarm join --token SWMTKN-1-r1 10.77.0.11:2377";
+    assert_eq!(replay(pasted, "", (pasted, replayed)), Bound { line: replayed.into(), unbound: None });
+}
+
+#[test]
 fn a_word_without_evidence_is_left_alone_and_reported() {
     let bare_ids = ("4be19c07d2a3\ne07a55c1b9f2", "a10000000000\nb10000000000");
     for (line, listing) in [
@@ -118,13 +126,40 @@ fn a_word_without_evidence_is_left_alone_and_reported() {
         ("docker stop 4be19c07d2a3", ("4be19c07d2a3 db\ne07a55c1b9f2 shop", "b10000000000 shop")),
         ("docker node rm z3x6c9v2b5n8m1l4k7j0h3g6f", ("", "")),
         ("docker service rm nginx2", ("", "")),
+        ("docker service rm k7k7k7k7k7k8", ("k7k7k7k7k7k7 web", "s1xxxxxxxxxx web")),
+        ("docker ps -q | grep 4be19c07d2a3", ("", "")),
+        ("set -- qkzr7w1m2p9a", ("", "")),
         ("docker swarm join --token SWMTKN-1-abc", ("", "")),
     ] {
         let word = line.rsplit(' ').next().unwrap().to_owned();
         assert_eq!(replay(line, "", listing), Bound { line: line.into(), unbound: Some(Unbound::Unknown(word)) });
     }
-    for line in ["docker node rm worker9", "docker service rm wbe", "echo datacenter02 0123456789ab"] {
+    for line in ["docker node rm worker9", "docker service rm wbe", "echo datacenter02 10.0.9.0"] {
         assert_eq!(replay(line, "", ("", "")), Bound { line: line.into(), unbound: None });
+    }
+}
+
+#[test]
+fn an_id_that_the_students_docker_did_not_know_names_nothing() {
+    let line = "docker service scale k7k7k7k7k7k7=8";
+    for error in [
+        "k7k7k7k7k7k7: Error response from daemon: service k7k7k7k7k7k7 not found",
+        "Error: No such service: k7k7k7k7k7k7",
+    ] {
+        assert_eq!(replay(line, error, ("", "")), Bound { line: line.into(), unbound: None });
+    }
+}
+
+#[test]
+fn an_unknown_id_that_reaches_docker_indirectly_is_reported() {
+    for (line, output, word) in [
+        ("docker service scale $ID=8", "q7z: Error response from daemon: service q7z not found", Some("q7z")),
+        ("for c in 4be; do docker rm -f $c; done", "Error response from daemon: No such container: 4be", Some("4be")),
+        ("docker service rm $NAME", "Error response from daemon: service web2 not found", None),
+        ("docker service create --network n3t web", "Error response from daemon: network n3t not found", None),
+    ] {
+        let overlooked = Bindings::default().overlooked(&command(line, ""), &Facts::default(), output);
+        assert_eq!(overlooked, word.map(|word| Unbound::Unknown(word.into())), "{line}");
     }
 }
 

@@ -187,7 +187,8 @@ impl Executor<'_> {
             }
 
             answered.was_disturbed |= ran_into_election(&facts, &done);
-            answered.differences.extend(Difference::of(index, bound.unbound.as_ref(), &facts, &done));
+            let unbound = bound.unbound.or_else(|| bindings.overlooked(command, &facts, &done.output));
+            answered.differences.extend(Difference::of(index, unbound.as_ref(), &facts, &done));
             bindings.observe(command, &done.output);
             if let Some(name) = &command.save {
                 self.saved.insert(name.clone(), done.output.trim().to_owned());
