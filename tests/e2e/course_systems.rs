@@ -1,6 +1,7 @@
 //! Takes a class from each course system's download to its upload file. All students are made up.
 #![allow(clippy::unwrap_used)]
 
+mod slips;
 mod teacher;
 
 use std::io::{Cursor, Write};
@@ -389,17 +390,20 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
     let teacher = Teacher::new("");
     teacher.write(
         "roster.csv",
-        "identifier,github_username,github_id,name\nAda Quill,adaq,1,\nBob Ng,bobn,2,\nCy Reed,cyr,3,\n",
+        "identifier,github_username,github_id,name\nAda Quill,adaq,1,\nBob Ng,bobn,2,\nCy Reed,cyr,3,\nDee Fox,deef,4,\n",
     );
 
     teacher.write("right.md", right());
     teacher.write("wrong.md", wrong());
+    teacher.write("uses-file.md", sheet("", "$(cat ./tea.txt)"));
+    teacher.write("tea.txt", "green");
     // Usage: commit REPOSITORY SOURCE DESTINATION DAY. The deadline is on day 05. Ada solves it in time, and breaks
-    // her sheet weeks later. Bob is wrong at first, and right one day late.
+    // her sheet weeks later. Bob is wrong at first, and right one day late. Dee adds a forgotten file as late.
     let made = teacher.sh(
         "commit() { git init -q $1; cp $2 $1/$3; git -C $1 add .; GIT_COMMITTER_DATE=2026-10-$4T01:00:00Z git -C $1 -c user.name=a -c user.email=a@b commit -qm x; }
          commit hw-adaq right.md sheet.md 05; commit hw-adaq wrong.md README.md 20; commit hw-adaq wrong.md sheet.md 21
-         commit hw-bobn wrong.md sheet.md 05; commit hw-bobn right.md sheet.md 06; commit hw-bobn wrong.md README.md 20",
+         commit hw-bobn wrong.md sheet.md 05; commit hw-bobn right.md sheet.md 06; commit hw-bobn wrong.md README.md 20
+         commit hw-deef uses-file.md sheet.md 05; commit hw-deef tea.txt tea.txt 06",
     );
     assert_eq!(made.code, Some(0), "{made:?}");
 
@@ -413,8 +417,11 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
     let stages = "for stage in fetch 'shard 1' 'shard 2' merge; do sh github/grade.sh $stage; done";
     let done = teacher.sh(&format!("{prepare}; {export}; {stages}"));
     assert!(done.code == Some(0) && done.err.contains("no submission from Cy Reed: fatal:"), "{done:?}");
-    // Being late costs Bob 20%, and Cy has no repository.
-    assert_eq!(teacher.points_in("github/grades/grades.csv", GRADES_COLUMNS), "Ada Quill=5 Bob Ng=4 Cy Reed=0");
+    // Being late costs Bob and Dee 20%, and Cy has no repository.
+    assert_eq!(
+        teacher.points_in("github/grades/grades.csv", GRADES_COLUMNS),
+        "Ada Quill=5 Bob Ng=4 Cy Reed=0 Dee Fox=4"
+    );
 
     let wrong_build = teacher.sh("PATH=/usr/bin:/bin SWARMLAB_URL=file://$PWD/right.md sh github/grade.sh merge");
     assert!(

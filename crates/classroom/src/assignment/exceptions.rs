@@ -156,6 +156,12 @@ impl Assignment {
         adjustments.any(|one| one.student() == student && one.exercise.is_none() && one.points.is_some())
     }
 
+    /// Returns whether the teacher has given this student an extension, points or a comment.
+    pub fn has_exceptions_for(&self, student: &str) -> bool {
+        let is_adjusted = self.exceptions.adjustments.iter().any(|adjustment| adjustment.student() == student);
+        is_adjusted || self.exceptions.extension_of(student).is_some()
+    }
+
     /// Returns whether the teacher has set a student's points for an exercise.
     pub(crate) fn sets_points_of(&self, student: &str, exercise: &str) -> bool {
         let mut adjustments = self.exceptions.adjustments.iter();

@@ -10,10 +10,9 @@ use crate::due::Due;
 use crate::text::words;
 
 /// The parts of a status that don't affect a grade. Most are the states of a marking workflow.
-const NEUTRAL: [&str; 13] = [
+const NEUTRAL: [&str; 12] = [
     "",
     "submitted",
-    "no submission",
     "graded",
     "resubmitted",
     "follow up submission received",
@@ -40,6 +39,8 @@ pub(super) struct StateColumns {
 pub(crate) struct State {
     /// Whether Moodle has a file or text from the student.
     pub has_work: bool,
+    /// Whether the status says that nothing was handed in.
+    pub denies_work: bool,
     /// Whether the student has yet to submit the current attempt.
     pub is_draft: bool,
     /// Whether Moodle calls the submission late, if it says either.
@@ -96,6 +97,7 @@ impl StateColumns {
         for part in cell(self.status).split(" -") {
             match words(part).join(" ").as_str() {
                 "submitted for grading" => state.is_late = Some(false),
+                "no submission" => state.denies_work = true,
                 "draft not submitted" | "reopened" => state.is_draft = true,
                 text if text.ends_with(" late") => state.is_late = Some(true),
                 text if text.starts_with("extension granted until") => {

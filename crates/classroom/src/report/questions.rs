@@ -2,12 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
+use lab::Status;
 
 use super::results::{Results, list};
-use crate::assignment::{Assignment, Exercise};
+use crate::assignment::{Assignment, Edition, Exercise};
 use crate::course::{Gradebook, State};
 use crate::grade::{Grade, Standing};
+use crate::submission::Intake;
+
+/// The worksheet's dates have no seconds.
+const DATE_PRECISION: SignedDuration = SignedDuration::from_mins(1);
 
 /// The teacher's answers to the questions that grading can raise.
 #[derive(Debug, Clone, Copy, Default)]
@@ -17,7 +22,7 @@ pub struct Decisions {
     pub overwrite: bool,
     /// Upload grades for work that was never submitted for grading.
     pub accept_drafts: bool,
-    /// Upload grades although a status or date can't be read.
+    /// Upload grades although a status or date can't be read, is missing, or disagrees with the assignment.
     pub ignore_status: bool,
     /// Upload the points of replays that may differ from what the student did.
     pub accept_replays: bool,
@@ -33,6 +38,7 @@ enum Finding {
     BeforeCutoff,
     StillOpen,
     OtherDeadline,
+    NoTime,
 }
 
 impl Results {
@@ -61,7 +67,7 @@ impl Results {
             if assignment.sets_total_of(id) {
                 continue;
             }
-            let Some(finding) = Finding::of(&state, grade, decisions, now) else { continue };
+            let Some(finding) = Finding::of(assignment, &state, grade, decisions, now) else { continue };
 
             if finding.withholds(grade) {
                 self.withheld.insert(id.clone());
@@ -73,7 +79,7 @@ impl Results {
         for (finding, students) in findings {
             let text = finding.describe(&list(&students), first_unreadable.as_deref().unwrap_or_default());
             match finding {
-                Finding::StillOpen | Finding::OtherDeadline => self.warnings.push(text),
+                Finding::StillOpen => self.warnings.push(text),
                 _ => self.questions.push(text),
             }
         }
@@ -97,6 +103,35 @@ impl Results {
         ));
     }
 
+    /// Doubts each failed exercise whose real answer may not have run, because of a slip in the sheet or because a later submission
+    /// is unreadable. `edition` can be any student's.
+    pub fn doubt_slips(&mut self, assignment: &Assignment, edition: &Edition, intake: &Intake) {
+        let mut attempts: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for (submission, origin) in intake.submissions.iter().zip(&intake.origins) {
+            attempts.entry(&submission.student.id).or_default().push((submission, origin));
+        }
+
+        let mut doubts = Vec::new();
+        for grade in self.class.grades.iter().filter(|grade| grade.standing == Standing::Graded) {
+            let Some(own) = attempts.get(grade.student.id.as_str()) else { continue };
+            let Some((graded, origin)) = own.iter().find(|(one, _)| one.attempt == grade.attempt) else { continue };
+            let has_unread_fix = own.iter().any(|(one, _)| one.sheet.is_none() && one.submitted > graded.submitted);
+            let unread_fix = has_unread_fix.then_some("a later submission can't be read");
+
+            for (exercise, result) in edition.exercises.iter().zip(&grade.exercises) {
+                if result.status == Status::Fail
+                    && let Some(why) = origin.slips.of(&exercise.id).or(unread_fix)
+                {
+                    doubts.push((grade.student.id.clone(), exercise, why));
+                }
+            }
+        }
+
+        for (student, exercise, why) in doubts {
+            self.doubt_answer(assignment, &student, exercise, why);
+        }
+    }
+
     /// Records that a student's repository couldn't be fetched. Unless there is other work, the student has no grade yet.
     pub fn mark_unfetched(&mut self, student: &str, why: &str) {
         let grade = self.class.grades.iter_mut().find(|grade| grade.student.id == student);
@@ -113,7 +148,7 @@ impl Results {
 }
 
 impl Finding {
-    fn of(state: &State, grade: &Grade, decisions: Decisions, now: Timestamp) -> Option<Self> {
+    fn of(assignment: &Assignment, state: &State, grade: &Grade, decisions: Decisions, now: Timestamp) -> Option<Self> {
         if state.unreadable.is_some() && !decisions.ignore_status {
             return Some(Self::Unreadable);
         }
@@ -125,18 +160,32 @@ impl Finding {
             return Some(Self::Draft);
         }
 
-        let submitted = crate::due::moment(grade.submitted.as_deref()?)?;
-        let late = grade.late.as_ref()?;
-        if late.closed && state.cutoff.is_some_and(|cutoff| submitted <= cutoff) {
+        let of_time = Self::of_time(assignment, state, grade);
+        of_time.filter(|finding| *finding == Self::BeforeCutoff || !decisions.ignore_status)
+    }
+
+    /// Compares what the late rule made of the time of submission with what Moodle says.
+    fn of_time(assignment: &Assignment, state: &State, grade: &Grade) -> Option<Self> {
+        let due = assignment.due.as_ref().filter(|_| assignment.late.is_some())?;
+        let Some(submitted) = grade.submitted.as_deref().and_then(crate::due::moment) else {
+            return state.denies_work.then_some(Self::NoTime);
+        };
+
+        let is_closed = grade.late.as_ref().is_some_and(|late| late.closed);
+        if is_closed && state.cutoff.is_some_and(|cutoff| submitted <= cutoff) {
             return Some(Self::BeforeCutoff);
         }
-        (state.is_late == Some(false) && (late.closed || late.percent > 0)).then_some(Self::OtherDeadline)
+
+        let loses_points = is_closed || grade.late.as_ref().is_some_and(|late| late.percent > 0);
+        let is_extended = assignment.exceptions.extension_of(&grade.student.id).is_some();
+        let was_due_earlier = !is_extended && state.due.is_some_and(|own| due.at.duration_since(own) >= DATE_PRECISION);
+        let disagrees = if state.is_late? { was_due_earlier } else { loses_points };
+        disagrees.then_some(Self::OtherDeadline)
     }
 
     /// Returns whether the grade is left out of the file to upload.
     fn withholds(self, grade: &Grade) -> bool {
         match self {
-            Self::OtherDeadline => false,
             // An extension can't change the grade of work that was on time.
             Self::Unreadable => grade.late.is_some() || grade.submitted.is_none(),
             _ => true,
@@ -159,7 +208,7 @@ impl Finding {
                  their points with an [[adjustment]]"
             ),
             Self::Unmatched => format!(
-                "the worksheet shows work by {students}, but no sheet says who that is. List their folders under [owners]"
+                "the worksheet shows work by {students}, but the sheets don't settle who that is. List their folders under [owners]"
             ),
             Self::BeforeCutoff => format!(
                 "the work of {students} came after `closes` in [late], but before their cut-off date in Moodle, so the file to \
@@ -169,7 +218,12 @@ impl Finding {
                 format!("{students} can still submit in Moodle, so the file to upload has no zero for them")
             }
             Self::OtherDeadline => format!(
-                "[late] was applied to {students}, although Moodle doesn't call their work late; check `due` and `time_zone`"
+                "Moodle and assignment.toml disagree about the deadline of {students}, so the file to upload has no grade for them. \
+                 Check `due`, `time_zone` and [extensions], or add --ignore-status to go by assignment.toml"
+            ),
+            Self::NoTime => format!(
+                "the worksheet doesn't show the work of {students} or its time, so the file to upload has no grade for them. \
+                 Download the worksheet again, or add --ignore-status to count the work as on time"
             ),
         }
     }

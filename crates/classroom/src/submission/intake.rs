@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::owners::{Naming, Owners};
 use super::parse::{Parsed, RawSubmission, Submission, parse};
 use crate::assignment::sheet::Sheet;
+use crate::assignment::sheet::Slips;
 use crate::assignment::{Assignment, Edition, Keep, Stamp};
 use crate::course::{Directory, Label, Match};
 use crate::files::shown;
@@ -157,6 +158,7 @@ pub struct Origin {
     /// Whether the student handed it in, rather than another member of their group.
     pub is_own: bool,
     pub(crate) stamp: Stamp,
+    pub(crate) slips: Slips,
     digest: String,
     by_claim: bool,
     /// Whether a classmate could have put the author's name on it.
@@ -305,7 +307,7 @@ fn share(
     record: &mut FileRecord,
     keep_strays: bool,
 ) -> Vec<(Submission, Origin)> {
-    let Parsed { mut submission, claim, stamp, digest, .. } = parsed;
+    let Parsed { mut submission, claim, stamp, slips, digest, .. } = parsed;
     submission.notes.extend(owners.note.clone());
     limit_notes(&mut submission);
 
@@ -321,6 +323,7 @@ fn share(
         variant: String::new(),
         is_own: true,
         stamp,
+        slips,
         digest,
         by_claim,
         is_doubtful: owners.is_doubtful,

@@ -5,7 +5,7 @@ use lab::Diagnostic;
 
 use super::online_text;
 use crate::archive::{is_archive, not_regular_file, unpack};
-use crate::assignment::sheet::{self, Sheet};
+use crate::assignment::sheet::{self, Sheet, Slips};
 use crate::assignment::{Assignment, Edition, Stamp};
 use crate::{Files, Student, digest, limits, text};
 
@@ -83,6 +83,7 @@ pub(crate) struct Parsed {
     pub claim: Option<String>,
     /// What the sheet records about its handout.
     pub stamp: Stamp,
+    pub slips: Slips,
     /// Whether it contains someone's answers, or an archive that may.
     pub is_work: bool,
     /// The path and `Student` line of each further sheet inside it. These aren't graded.
@@ -100,9 +101,10 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
 
     let mut submission = Submission::new(name, submitted, notes);
     let mut stamp = Stamp::default();
+    let mut slips = Slips::default();
     let chosen = find_sheet(&files, assignment, edition);
     match &chosen {
-        Some(path) => stamp = submission.read_sheet(&files, path, assignment, edition),
+        Some(path) => stamp = submission.read_sheet(&files, path, assignment, edition, &mut slips),
         None => {
             let expected = format!(
                 "a `{}` file that contains the answers (it can be inside a folder or a .zip archive)",
@@ -120,7 +122,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
 
     let other_sheets = other_sheets(&files, chosen.as_deref(), assignment);
     let parts: Vec<&[u8]> = files.iter().flat_map(|(path, content)| [path.as_bytes(), content]).collect();
-    Parsed { submission, claim, stamp, is_work, other_sheets, digest: digest::hex(&parts) }
+    Parsed { submission, claim, stamp, slips, is_work, other_sheets, digest: digest::hex(&parts) }
 }
 
 impl Submission {
@@ -141,7 +143,14 @@ impl Submission {
     }
 
     /// Reads the sheet at `path`, attaches the files beside it, and returns what it records about its handout.
-    fn read_sheet(&mut self, files: &Files, path: &str, assignment: &Assignment, edition: &Edition) -> Stamp {
+    fn read_sheet(
+        &mut self,
+        files: &Files,
+        path: &str,
+        assignment: &Assignment,
+        edition: &Edition,
+        slips: &mut Slips,
+    ) -> Stamp {
         let is_whole_submission = files.len() <= 1 && self.name.ends_with(path);
         if !is_whole_submission {
             self.sheet_path = format!("{}/{path}", self.name);
@@ -159,7 +168,7 @@ impl Submission {
             }
         };
 
-        let (sheet, found) = Sheet::read(&self.sheet_path, &text, assignment, edition);
+        let (sheet, found) = Sheet::read_noting_slips(&self.sheet_path, &text, assignment, edition, slips);
         self.sheet = Some(sheet);
         self.notes.extend(found);
 

@@ -178,6 +178,7 @@ pub fn grade(
     results.verify_stamps(assignment, &intake);
     if !options.decisions.accept_replays {
         replays.report_doubts(class, &attempts, &mut results);
+        results.doubt_slips(assignment, any, &intake);
     }
     if !download.is_single {
         compare_with_records(class, &download, options.decisions, &mut results);

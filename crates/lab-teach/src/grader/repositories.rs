@@ -1,6 +1,6 @@
 //! Fetches the students' Git repositories into a folder of submissions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -181,23 +181,47 @@ fn commits(git: &Git<'_>, class: &Class, student: &str) -> Result<Vec<Commit>, F
     let all = git.log(&[])?;
     let on_time = all.iter().find(|commit| lateness(commit).is_none()).cloned();
 
-    // Of the late commits, only those that changed the sheet matter, unless there would be nothing to grade.
-    let mut sheet_changes = git.log(&[&format!(":(glob,icase)**/{}", sheet::FILE)])?;
-    if sheet_changes.is_empty() && on_time.is_none() {
-        sheet_changes = all;
-    }
-
     // The commit that was on time is left out if the sheet only appeared later.
+    let any_sheet = format!(":(glob,icase)**/{}", sheet::FILE);
+    let sheet_changes = git.log(&[&any_sheet])?;
     let mut chosen = Vec::new();
     if sheet_changes.is_empty() || sheet_changes.iter().any(|commit| lateness(commit).is_none()) {
         chosen.extend(on_time);
     }
 
+    // Of the late commits, only those that changed the work matter, unless there would be nothing to grade.
+    let attachments = files_named_in_sheet(git)?;
+    let work: Vec<&str> = attachments.iter().chain([&any_sheet]).map(String::as_str).collect();
+    let changes = if sheet_changes.is_empty() && chosen.is_empty() { all } else { git.log(&work)? };
+
     // A commit after the cutoff is only passed on so that the student learns why there is no mark.
-    let accepted = sheet_changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
-    let refused = sheet_changes.first().filter(|commit| lateness(commit).is_some());
+    let accepted = changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
+    let refused = changes.first().filter(|commit| lateness(commit).is_some());
     chosen.extend(accepted.or(refused).cloned());
     Ok(chosen)
+}
+
+/// Returns pathspecs for the files whose names appear in the newest sheet, such as a script that it runs.
+fn files_named_in_sheet(git: &Git<'_>) -> Result<Vec<String>, FetchError> {
+    const MAX_FILES: usize = 100;
+
+    let listing = git.run(&["ls-tree", "-r", "-z", "--name-only", "HEAD"])?;
+    let files = listing.split_terminator('\0').map(|path| (path, path.rsplit('/').next().unwrap_or(path)));
+    let Some((path, _)) = files.clone().find(|(_, name)| name.eq_ignore_ascii_case(sheet::FILE)) else {
+        return Ok(Vec::new());
+    };
+
+    // A sheet that can't be read is reported when it's graded.
+    let object = format!("HEAD:{path}");
+    let bytes = git.run(&["cat-file", "-s", &object]).ok().and_then(|size| size.trim().parse::<usize>().ok());
+    if bytes.is_none_or(|bytes| bytes > classroom::limits::TEXT_BYTES) {
+        return Ok(Vec::new());
+    }
+
+    let text = git.run(&["cat-file", "-p", &object])?;
+    let words: BTreeSet<&str> = text.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)).collect();
+    let named = files.filter(|(_, name)| words.contains(name)).take(MAX_FILES);
+    Ok(named.map(|(path, _)| format!(":(literal){path}")).collect())
 }
 
 struct Git<'a> {

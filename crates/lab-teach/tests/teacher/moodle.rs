@@ -60,6 +60,31 @@ fn a_status_in_another_language_is_a_question() {
 }
 
 #[test]
+fn a_date_that_is_missing_or_disagrees_with_the_assignment_is_a_question() {
+    let on_time = r#"ada@example.org,"Submitted for grading -  - ",,"Sunday, 20"#;
+    let earlier_override = r#"ada@example.org,"Submitted for grading - 1 day 18 hours late -  - ",,"Friday, 18"#;
+    let later_override = r#""Saturday, 26 December 2026, 11:59 PM""#;
+    let due = r#"",,"Sunday, 20 December 2026, 11:59 PM",,,100.00,Yes"#;
+    let late_work =
+        format!(r#"Submitted for grading - 2 days 10 hours late -  - {due},"Wednesday, 23 December 2026, 10:00 AM""#);
+    let no_work = format!("No submission -  - {due},-");
+
+    for (old, new, question, uploaded) in [
+        (on_time, earlier_override, "disagree about the deadline", ",80.00,100,70,100,100,,0"),
+        (later_override, "", "disagree about the deadline", "100,80.00,100,70,100,,,0"),
+        (&late_work, &no_work, "doesn't show the work", "100,80.00,100,,100,100,,0"),
+    ] {
+        let mut course = Course::from_moodle("a");
+        course.edit("worksheet.csv", old, new);
+        assert!(course.grade("download.zip").questions.concat().contains(question), "{old}");
+        assert_eq!(course.uploaded(), uploaded);
+
+        course.decisions.ignore_status = true;
+        assert!(course.grade("download.zip").questions.is_empty());
+    }
+}
+
+#[test]
 fn drafts_are_a_question_and_online_text_is_read() {
     let mut course = Course::from_moodle("flow");
     assert!(course.grade("download.zip").questions[0].contains("--accept-drafts"));
@@ -112,6 +137,22 @@ fn two_anonymous_participants_who_name_one_student_are_a_question() {
     course.configure("[owners]\nParticipant_45_assignsubmission_file = \"bob@example.org\"\n");
     assert!(course.grade("in").is_complete());
     assert_eq!(course.uploaded(), "100,100,100,0,0,0,0,0");
+}
+
+#[test]
+fn an_anonymous_pair_is_a_question_if_the_partners_reports_differ() {
+    let course = Course::from_moodle("blind");
+    let folder = "Participant_48_assignsubmission_file";
+    course.write(&format!("in/{folder}/sheet.md"), sheet("ada@example.org, bob@example.org", "right"));
+    assert!(course.grade("in").is_complete());
+
+    let comment = "[[adjustment]]\nstudent = \"ada@example.org\"\ncomment = \"Private\"\n";
+    course.configure(comment);
+    assert!(!course.grade("in").is_complete());
+
+    course.configure(&format!("{comment}[owners]\n{folder} = \"bob@example.org\"\n"));
+    assert!(course.grade("in").is_complete());
+    assert!(course.uploaded().starts_with("100,") && !course.read("grades/moodle.csv").contains("Private"));
 }
 
 #[test]

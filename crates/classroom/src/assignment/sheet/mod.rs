@@ -25,6 +25,7 @@ pub mod annotation;
 mod block;
 pub mod facts;
 mod prompt;
+mod slips;
 mod update;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,8 +34,10 @@ use lab::{Answer, Command, Diagnostic};
 
 use super::stamp::{head_key, head_lines};
 use super::{Assignment, Edition};
+use crate::limits;
 use crate::text::cut;
 use block::Block;
+pub(crate) use slips::Slips;
 pub use update::update;
 
 pub use super::sheet_format::check_format;
@@ -77,6 +80,17 @@ impl Sheet {
     /// Parses as much of an answer sheet as possible, and reports any problems. `edition` can be any student's version
     /// of the assignment.
     pub fn read(path: &str, text: &str, assignment: &Assignment, edition: &Edition) -> (Self, Vec<Diagnostic>) {
+        Self::read_noting_slips(path, text, assignment, edition, &mut Slips::default())
+    }
+
+    /// Like [`read`](Self::read), and records in `slips` the problems that may cost an exercise points.
+    pub(crate) fn read_noting_slips(
+        path: &str,
+        text: &str,
+        assignment: &Assignment,
+        edition: &Edition,
+        slips: &mut Slips,
+    ) -> (Self, Vec<Diagnostic>) {
         let (text, mut found) = close_fences(path, text);
         let text = text.as_str();
         if let Err(newer) = check_format(path, text) {
@@ -84,6 +98,7 @@ impl Sheet {
         }
 
         let (answers, answer_notes) = Self::read_answers(path, text, edition);
+        answer_notes.iter().take(limits::NOTES).for_each(|note| slips.add(text, &answers, note));
         found.extend(answer_notes);
         let mut sheet = Self::read_head(text, assignment);
         sheet.check_head(path, text, assignment, &mut found);
@@ -91,13 +106,16 @@ impl Sheet {
         if answers.is_empty() {
             found.push(no_answers(path, text, assignment));
         } else {
-            for line in stray_commands(text, assignment, edition) {
+            for line in stray_commands(text, assignment, edition).into_iter().take(limits::NOTES) {
                 let what = "this command is outside the exercise blocks, so it is not run";
                 let expected = "every command to be in a code block that has `{step=...}` on its opening line";
-                found.push(Diagnostic::new(path, line, what, expected));
+                let note = Diagnostic::new(path, line, what, expected);
+                slips.add(text, &answers, &note);
+                found.push(note);
             }
         }
 
+        slips.add_misnamed(&answers, assignment);
         sheet.add_answers(path, answers, assignment, &mut found);
         if super::Stamp::read(text).handed_out_by.is_some() {
             sheet.answers.values_mut().flatten().for_each(facts::attach_earlier_release);

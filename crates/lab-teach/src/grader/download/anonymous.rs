@@ -14,16 +14,25 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
     let unlinked =
         class.gradebooks.iter().rposition(|(book, links)| book.is_anonymous() && links.iter().all(Option::is_none));
     let Some(worksheet) = unlinked else { return };
+    let is_for_groups = class.gradebooks[worksheet].0.has_group_submissions();
 
     // Collect the numbers of the participants whose sheets name each student.
     let mut claims: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
     let mut signed = Vec::new();
     for upload in uploads {
         let label = upload.name.split('/').next().and_then(Label::parse);
-        if let Some((label, student)) = label.zip(author(upload, class)) {
-            claims.entry(student).or_default().insert(label.number.clone());
-            signed.push((upload, label, student));
+        let authors = authors(upload, class);
+        let (Some(label), Some(&student)) = (label, authors.first()) else { continue };
+
+        // Any of the partners may have uploaded the sheet. That matters once their reports differ.
+        let has_exceptions = |at: &usize| class.assignment.has_exceptions_for(&class.roster.students[*at].id);
+        if authors.len() > 1 && authors.iter().any(has_exceptions) && !is_for_groups {
+            upload.is_contested = true;
+            continue;
         }
+
+        claims.entry(student).or_default().insert(label.number.clone());
+        signed.push((upload, label, student));
     }
 
     // Link the uploads for which participant and student match one to one.
@@ -38,7 +47,7 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
 
         upload.named = Match::Found(vec![student]);
         for (row, link) in book.students.iter().zip(links.iter_mut()) {
-            let is_owner = match book.has_group_submissions() {
+            let is_owner = match is_for_groups {
                 true => row.group.as_ref() == Some(&label.owner),
                 false => row.number.as_ref() == Some(&label.number),
             };
@@ -50,10 +59,12 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
     }
 }
 
-fn author(upload: &Pending, class: &Class) -> Option<usize> {
+/// Returns the students who may have uploaded this, by their position in the roster.
+fn authors(upload: &Pending, class: &Class) -> Vec<usize> {
     if let Match::Found(students) = &upload.named {
-        return students.first().copied();
+        return students.first().copied().into_iter().collect();
     }
-    let claim = claim_of(&class.assignment, &class.any, upload.clone().read().raw)?;
-    class.directory.find_all(&claim).first()?.1.one()
+
+    let Some(claim) = claim_of(&class.assignment, &class.any, upload.clone().read().raw) else { return Vec::new() };
+    class.directory.find_all(&claim).iter().map_while(|(_, found)| found.one()).collect()
 }
