@@ -288,7 +288,15 @@ fn all_forty_students_get_their_expected_grades_twice() {
     let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|mut user| {
         // Reports state the time limits, which otherwise follow the load on the machine during each run.
         user.env.push(("SWARMLAB_SLOWDOWN", "2".into()));
-        let grades = grade(&user, &class(&user, &ids), &[]);
+        let submissions = class(&user, &ids).join("submissions");
+        let output = user.run(&["grade", submissions.to_str().unwrap(), "--trusted", "--format", "json"]);
+
+        // One student has misspelled an exercise's id.
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), printed.matches("Please decide").count()), (Some(1), 1), "{printed}");
+        assert!(printed.contains("s39 for `coupons` aren't certain"), "{printed}");
+
+        let grades = serde_json::from_slice(&output.stdout).unwrap();
         assert_expected_grades(&grades, &ids);
         without_varying_fields(grades)
     });
