@@ -1,7 +1,7 @@
 //! Static checks on every exercise of the book. `swarmlab verify` runs the example answers; these tests only read them.
 #![allow(clippy::unwrap_used)]
 
-use lab::{CheckResult, ExampleKind, Examples, Source, Step, StepKind};
+use lab::{CheckResult, ExampleKind, Examples, Ran, Source, Status, Step, StepKind};
 use lab_runner::content::Content;
 
 fn sources() -> Vec<Source> {
@@ -80,5 +80,22 @@ fn every_riddle_has_advice_for_a_wrong_answer() {
             let hint = lab::state_hint(check, &result.concealed(check)).unwrap();
             assert!(lab::HintParts::of(&hint).advice.is_some(), "{name}: {hint}");
         }
+    }
+}
+
+#[test]
+fn downtime_counts_even_if_a_later_request_fails_too() {
+    let source = sources().into_iter().find(|source| source.id == "chapter-9").unwrap();
+    let step = source.parse(false).unwrap().steps.into_iter().find(|step| step.id == "alone").unwrap();
+
+    for (log, status) in [
+        ("22x3333333333", Status::Pass),
+        ("22x33333x3333333333", Status::Pass),
+        ("22x33333", Status::Fail),
+        ("2x23333333333", Status::Fail),
+        ("223x3333333333", Status::Fail),
+    ] {
+        let ran = Ran { exit: 0, stdout: log.into(), stderr: String::new(), timed_out: false };
+        assert_eq!(lab::judge(&step.checks[0], &lab::Observation::Output(vec![ran])).status, status, "{log}");
     }
 }
