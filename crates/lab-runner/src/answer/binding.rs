@@ -12,7 +12,7 @@ use regex::Regex;
 
 use super::classify;
 use super::inventory::{Inventory, Object};
-use super::mention::{Mention, Shape, looks_random, mentions, words};
+use super::mention::{Mention, Shape, could_be_name, looks_random, mentions, words};
 use super::pasted::Listing;
 
 /// The length to which Docker shortens IDs.
@@ -212,8 +212,8 @@ impl Bindings {
             return None;
         }
 
-        // `nginx2` could be a prefix or a wrong name.
-        if shape.is_none() && !word.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        // `nginx2` and `db1` could be a prefix or a wrong name.
+        if shape.is_none() && could_be_name(word) {
             return Some(BTreeSet::new());
         }
 

@@ -229,6 +229,15 @@ pub(super) fn looks_random(word: &str) -> bool {
     is_base36(word) && (is_hex || word.trim_end_matches(is_digit).contains(is_digit))
 }
 
+/// Returns whether a person might have chosen a short word as a name. Few names are hexadecimal, and those are a word with an
+/// optional number, such as `db1`.
+pub(super) fn could_be_name(word: &str) -> bool {
+    let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let stem = word.trim_end_matches(|c: char| c.is_ascii_digit());
+    let is_numbered_word = stem.len() >= 2 && stem.chars().all(char::is_alphabetic);
+    !is_hex || is_numbered_word
+}
+
 fn is_base36(word: &str) -> bool {
     word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
 }

@@ -126,6 +126,8 @@ fn a_word_without_evidence_is_left_alone_and_reported() {
         ("docker stop 4be19c07d2a3", ("4be19c07d2a3 db\ne07a55c1b9f2 shop", "b10000000000 shop")),
         ("docker node rm z3x6c9v2b5n8m1l4k7j0h3g6f", ("", "")),
         ("docker service rm nginx2", ("", "")),
+        ("docker stop db1", ("", "b10000000000")),
+        ("docker stop feed", ("", "b10000000000")),
         ("docker service rm k7k7k7k7k7k8", ("k7k7k7k7k7k7 web", "s1xxxxxxxxxx web")),
         ("docker ps -q | grep 4be19c07d2a3", ("", "")),
         ("set -- qkzr7w1m2p9a", ("", "")),
