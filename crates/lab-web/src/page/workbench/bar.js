@@ -57,7 +57,7 @@ function scoreView() {
 
   const { finished, required, earned, points } = state.progress;
   return html`<progress aria-label="Steps finished" max=${required} value=${finished}></progress>
-    <span class="wb-score">${finished} of ${required} steps, ${earned} of ${points} points</span>`;
+    <span class="wb-score" title="Optional steps aren't counted">${finished} of ${required} steps, ${earned} of ${points} points</span>`;
 }
 
 async function hide() {
