@@ -52,7 +52,7 @@ pub struct Args {
     /// Upload grades for work that Moodle lists as a draft
     #[arg(long)]
     accept_drafts: bool,
-    /// Upload grades even if a status or date in Moodle's worksheet is in doubt
+    /// Upload grades even if a status or date from the course system is in doubt
     #[arg(long)]
     ignore_status: bool,
     /// Accept the points of replays that may differ from what the students did

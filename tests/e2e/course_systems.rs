@@ -171,8 +171,16 @@ fn canvass_download_becomes_a_gradebook_import() {
     teacher.write("submissions/all.zip", zip(&[("export/submissions.zip", download)]));
     teacher.write("submissions/final.md", sheet("somebody", "green"));
 
-    // Canvas flags late work but gives no time, so nobody loses points yet.
+    // Canvas flags late work but gives no time, so those grades wait for the teacher.
     let printed = teacher.run("grade submissions --trusted", 1);
+    assert!(printed.contains("the late penalty of 53, 54 is unknown"), "{printed}");
+    assert_eq!(
+        teacher.points_in("grades/canvas.csv", Columns { student: 3, points: 5 }),
+        "aquill=5 aquill2=0 emoss=5 flund=5"
+    );
+
+    // The teacher can waive the penalty.
+    let printed = teacher.run("grade submissions --trusted --ignore-status", 1);
     assert!(printed.contains("final.md: unmatched: `somebody` is not in the roster"), "{printed}");
     assert!(printed.contains("[late] was not applied to 53, 54, because Canvas says"), "{printed}");
     assert_eq!(

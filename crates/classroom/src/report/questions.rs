@@ -7,7 +7,7 @@ use lab::Status;
 
 use super::results::{Results, list};
 use crate::assignment::{Assignment, Edition, Exercise};
-use crate::course::{Gradebook, State};
+use crate::course::{Gradebook, Label, State};
 use crate::grade::{Grade, Standing};
 use crate::submission::Intake;
 
@@ -129,6 +129,30 @@ impl Results {
 
         for (student, exercise, why) in doubts {
             self.doubt_answer(assignment, &student, exercise, why);
+        }
+    }
+
+    /// Withholds the grades of work that the course system marks as late, if the late rule lacks the time of submission.
+    pub fn doubt_lateness(&mut self, assignment: &Assignment) {
+        if assignment.late.is_none() || assignment.due.is_none() {
+            return;
+        }
+
+        let mut students = Vec::new();
+        for grade in &self.class.grades {
+            let is_marked = Label::parse(&grade.submission).is_some_and(|label| label.late);
+            if is_marked && grade.submitted.is_none() && !assignment.sets_total_of(&grade.student.id) {
+                students.push(grade.student.id.as_str());
+                self.withheld.insert(grade.student.id.clone());
+            }
+        }
+
+        if !students.is_empty() {
+            self.questions.push(format!(
+                "the late penalty of {} is unknown, so the file to upload has no grade for them. List their times in \
+                 `submitted.csv`, or add --ignore-status to count the work as on time",
+                list(&students)
+            ));
         }
     }
 

@@ -369,6 +369,9 @@ fn compare_with_records(class: &Class, download: &Download, decisions: Decisions
             results.warnings.push(download::unused_time(&grade.student.id));
         }
     }
+    if !decisions.ignore_status {
+        results.doubt_lateness(&class.assignment);
+    }
 
     for (student, why) in &download.unfetched {
         results.mark_unfetched(student, why);
