@@ -46,6 +46,26 @@ fn build(page: &str, samples: &str) -> Result<[String; 2], CliError> {
 }
 
 #[test]
+fn building_replaces_an_earlier_build_but_no_other_directory() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    fs::create_dir(root.join("labs")).unwrap();
+    fs::create_dir(root.join("src")).unwrap();
+    fs::write(root.join("src/SUMMARY.md"), "[Page](page.md)\n").unwrap();
+    fs::write(root.join("src/page.md"), "Tea").unwrap();
+    let build_in = |dest: &str| lab_runner::book::build(&Content::Folder(root.into()), Some(&root.join(dest)), false);
+
+    build_in("site").unwrap();
+    build_in("site").unwrap();
+
+    fs::create_dir(root.join("site/.git")).unwrap();
+    for dest in [".", "src", "site"] {
+        assert!(build_in(dest).unwrap_err().to_string().contains("would delete them"), "{dest}");
+    }
+    assert!(root.join("src/page.md").exists() && root.join("site/.git").exists());
+}
+
+#[test]
 fn a_sample_has_real_values_and_the_chapters_ids() {
     let lab = parse(CHAPTER);
     let samples = record(&Samples::default(), &lab, "28.2.2");

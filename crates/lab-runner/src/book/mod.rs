@@ -13,6 +13,9 @@ use crate::preprocessor::Swarmlab;
 
 /// Builds the book as HTML and returns the output directory. `book.toml` can name external programs, such as mdBook
 /// plugins, which are run only if the book is `trusted`.
+///
+/// # Errors
+/// Fails if the book is invalid, or the output directory is neither empty nor an earlier build.
 pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, CliError> {
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
@@ -33,9 +36,27 @@ pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<Pa
         let cwd = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
         book.config.build.build_dir = cwd.join(dest);
     }
+    let built = book.build_dir_for("html");
+    ensure_replaceable(&built)?;
 
     // Run swarmlab's preprocessor in-process, instead of as the external command that `book.toml` configures.
     book.with_preprocessor(Swarmlab);
     book.build().map_err(to_error)?;
-    Ok(book.build_dir_for("html"))
+    Ok(built)
+}
+
+/// Refuses a directory that holds something other than an earlier build, because mdBook empties it first.
+fn ensure_replaceable(directory: &Path) -> Result<(), CliError> {
+    let has = |name: &str| directory.join(name).exists();
+    let has_files = directory.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+
+    // A site is often published from a Git checkout, whose history would be lost.
+    let is_earlier_build = has(".nojekyll") && has("toc.html") && !has(".git");
+    if has_files && !is_earlier_build {
+        return Err(CliError::usage(format!(
+            "{} has files that aren't part of a built book, and building would delete them. Set --dest to a new or empty directory",
+            directory.display()
+        )));
+    }
+    Ok(())
 }
