@@ -225,6 +225,8 @@ fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
 
     // The shell has the lab's own tools, not the BusyBox applets of the same name.
     shell(&mut browser, "sh -c 'nc -z manager1 2377'; echo reached: $?", "reached: 0");
+    // Korean and accented letters reach the shell as text.
+    shell(&mut browser, "tea=녹차é; echo letters:${#tea}", "letters:3");
     sleep_for_an_hour(&mut browser);
     move_a_busy_machine_between_tabs(&mut browser);
 
