@@ -96,6 +96,8 @@ fn merge(input: impl Read, destination: &Path, suffix: &OsStr) -> io::Result<Vec
     move_contents(staging.path(), destination, suffix)
 }
 
+/// Merges the directory `from` into `to` without overwriting anything. An entry that conflicts with an existing one gets
+/// `suffix` appended until its name is free. Returns the new paths of those entries.
 fn move_contents(from: &Path, to: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
     let mut renamed = Vec::new();
     for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {

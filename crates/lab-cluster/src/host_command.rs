@@ -338,10 +338,12 @@ impl FaultAction {
     fn fault(&self, cluster: &dyn Cluster) -> Result<Fault, EngineError> {
         Ok(match self.clone() {
             Self::Block { node, ports, peer, inward, outward, one } => {
-                let direction = match (inward, outward) {
-                    (true, _) => Direction::In,
-                    (_, true) => Direction::Out,
-                    _ => Direction::Both,
+                let direction = if inward {
+                    Direction::In
+                } else if outward {
+                    Direction::Out
+                } else {
+                    Direction::Both
                 };
                 require_distinct_peer(&node, peer.as_deref())?;
 
@@ -476,15 +478,15 @@ mod tests {
             }
         );
 
-        let both = FaultAction::Partition { nodes: vec!["a".into(), "b".into()], from: vec!["c".into()] };
-        assert_eq!(action("partition a,b --from c"), both);
+        let partition = FaultAction::Partition { nodes: vec!["a".into(), "b".into()], from: vec!["c".into()] };
+        assert_eq!(action("partition a,b --from c"), partition);
         assert_eq!(action("loss a 12.5%"), FaultAction::Loss { node: "a".into(), percent: 12.5, peer: None });
         assert_eq!(
             action("delay a 100 --jitter 20"),
             FaultAction::Delay { nodes: vec!["a".into()], ms: 100, jitter: 20, riddle: Riddle::default() }
         );
         assert_eq!(action("heal"), FaultAction::Heal { node: None });
-        assert_eq!(both.nodes(), ["a", "b", "c"]);
+        assert_eq!(partition.nodes(), ["a", "b", "c"]);
     }
 
     #[test]
@@ -497,7 +499,7 @@ mod tests {
 
     #[test]
     fn invalid_commands_are_reported_in_one_line() {
-        for (line, label) in [
+        for (line, expected_fragment) in [
             ("", "expected `swarmlab fault"),
             ("ls -l", "ls"),
             ("docker ps", "docker"),
@@ -516,7 +518,7 @@ mod tests {
             ("curl http://example.org/", "must use plain HTTP and point to localhost"),
         ] {
             let text = parse(line).unwrap_err().to_string();
-            assert!(text.contains(label) && !text.contains('\n'), "{line}: {text}");
+            assert!(text.contains(expected_fragment) && !text.contains('\n'), "{line}: {text}");
         }
     }
 }

@@ -208,9 +208,9 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
 
     let mut missing = Vec::new();
     for required in alternatives {
-        // If nothing is refused, this way works.
-        let refused = required.iter().find(|name| is_refused(name))?;
-        missing.push(*refused);
+        // If none of this way's features is refused, `feature` is supported, and `?` returns `None`.
+        let first_refused = required.iter().find(|name| is_refused(name))?;
+        missing.push(*first_refused);
     }
     Some(format!("this kernel has no {}; run `swarmlab doctor` to see how to fix that", missing.join(" and no ")))
 }

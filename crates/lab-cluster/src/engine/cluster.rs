@@ -490,21 +490,23 @@ impl Cluster for SandboxCluster {
 
     fn snapshot(&self, to: &Path) -> Result<bool, EngineError> {
         let dir = self.sandbox.disk_dir()?;
-        let down = self.broken()?.nodes;
+        let down_nodes = self.broken()?.nodes;
         let Some(checkpoint) = self.daemon.checkpoint() else { return Ok(false) };
-        if down.iter().any(|node| node.paused) {
+        if down_nodes.iter().any(|node| node.paused) {
             return Ok(false);
         }
 
-        let mut up = self.record.nodes.iter().filter(|node| down.iter().all(|down| down.name != node.name));
-        let copied = up
+        let is_down = |name: &str| down_nodes.iter().any(|down| down.name == name);
+        let mut running_nodes = self.record.nodes.iter().filter(|node| !is_down(&node.name));
+        let copied = running_nodes
             .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
             .and_then(|()| disks::snapshot(&dir, to));
 
         // The checkpoints were only needed for the snapshot. Remove them from the running nodes' disks, or a node would
         // boot from an outdated checkpoint after a later power loss.
+        let [data_disk_name, _] = state::DISKS;
         for node in &self.record.nodes {
-            let data_disk = state::node_dir(&dir, &node.name).join(state::DISKS[0]);
+            let data_disk = state::node_dir(&dir, &node.name).join(data_disk_name);
             state::remove(&data_disk.join(node_daemon::CHECKPOINT))?;
         }
 

@@ -118,17 +118,17 @@ impl Streams {
 
     /// Transfers data until the command has exited and all its output has been read. Returns the exit code.
     fn pump(&mut self, running: &Running, mut deadline: Instant) -> Result<i32, EngineError> {
-        let mut code = None;
-        while code.is_none() || self.stdout.is_some() || self.stderr.is_some() {
+        let mut exit_code = None;
+        while exit_code.is_none() || self.stdout.is_some() || self.stderr.is_some() {
             if self.written == self.pending.len() {
                 // Close the input, so that the command sees end of file.
                 self.input = None;
             }
 
             // The first deadline kills the command. Later ones limit the wait for its exit and its remaining output.
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                if code.is_some() || self.result.timed_out {
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            if time_left.is_zero() {
+                if exit_code.is_some() || self.result.timed_out {
                     break;
                 }
                 self.result.timed_out = true;
@@ -137,13 +137,14 @@ impl Streams {
                 continue;
             }
 
-            let has_exited = self.transfer(code.is_none().then_some(running), left)?;
+            let still_running = if exit_code.is_none() { Some(running) } else { None };
+            let has_exited = self.transfer(still_running, time_left)?;
             if has_exited {
-                code = Some(running.finish()?);
+                exit_code = Some(running.finish()?);
                 deadline = Instant::now() + DRAIN;
             }
         }
-        Ok(code.unwrap_or(128 + libc::SIGKILL))
+        Ok(exit_code.unwrap_or(128 + libc::SIGKILL))
     }
 
     /// Waits up to `timeout`, and serves the streams that are ready. Returns whether the `running` command has exited.

@@ -23,21 +23,22 @@ pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, En
     let stdin = std::io::stdin();
     let stdout = std::io::stdout();
     let stderr = std::io::stderr();
-    let (their_input, input) = pipe()?;
-    let (output, their_output) = pipe()?;
-    let (errors, their_errors) = pipe()?;
+    let (child_stdin, input) = pipe()?;
+    let (output, child_stdout) = pipe()?;
+    let (errors, child_stderr) = pipe()?;
 
-    let is_file = fstat(&stdin).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG);
-    let reads = if is_file { their_input.as_fd() } else { stdin.as_fd() };
-    let files = vec![reads, their_output.as_fd(), their_errors.as_fd()];
+    // A regular file is relayed through a pipe. The program reads any other kind of input directly.
+    let stdin_is_file = fstat(&stdin).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG);
+    let stdin_source = if stdin_is_file { child_stdin.as_fd() } else { stdin.as_fd() };
+    let files = vec![stdin_source, child_stdout.as_fd(), child_stderr.as_fd()];
     let running = sandbox.spawn(node, &SpawnSpec { files, ..spec })?;
-    drop((their_input, their_output, their_errors));
+    drop((child_stdin, child_stdout, child_stderr));
 
     for file in [&input, &output, &errors] {
         fcntl(file, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).map_err(failed)?;
     }
     let mut relay = Relay {
-        input: is_file.then_some(input),
+        input: stdin_is_file.then_some(input),
         pending: Vec::new(),
         stdout: Output { from: Some(output), to: stdout.as_fd() },
         stderr: Output { from: Some(errors), to: stderr.as_fd() },

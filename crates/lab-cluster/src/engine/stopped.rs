@@ -90,8 +90,9 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
         }
     }
 
-    let idle = dir.join(state::KEPT).metadata().and_then(|file| file.modified()).map(|time| time.elapsed());
-    if matches!(idle, Ok(Ok(idle)) if idle > CERTIFICATE_LIFETIME) {
+    let last_saved = dir.join(state::KEPT).metadata().and_then(|file| file.modified());
+    let idle_time = last_saved.ok().and_then(|time| time.elapsed().ok());
+    if idle_time.is_some_and(|idle| idle > CERTIFICATE_LIFETIME) {
         eprintln!(
             "This lab hasn't run for more than 90 days, so its nodes' certificates may have expired. If nodes stay Down, \
              run `swarmlab stop --discard` and `swarmlab start` to rebuild it from your progress."

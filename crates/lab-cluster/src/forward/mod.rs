@@ -69,12 +69,12 @@ fn nodes(dir: &Path) -> Result<BTreeMap<String, IpAddr>, SandboxError> {
 }
 
 async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAddr>, dialer: Dialer) {
-    let (reported, mut reports) = mpsc::channel(64);
+    let (report_sender, mut reports) = mpsc::channel(64);
     for name in nodes.keys() {
         let socket = lab_sandbox::state::node_dir(dir, name).join("docker.sock");
-        tokio::spawn(watch::node(name.clone(), socket, reported.clone()));
+        tokio::spawn(watch::node(name.clone(), socket, report_sender.clone()));
     }
-    drop(reported);
+    drop(report_sender);
 
     let mut views: BTreeMap<String, NodeView> = BTreeMap::new();
     let mut listeners = Listeners {

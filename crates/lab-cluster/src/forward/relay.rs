@@ -83,20 +83,20 @@ impl Relay {
     ) -> io::Result<Self> {
         let mut tasks = JoinSet::new();
         // If `port` is 0, the first address gets any free port, and the others reuse it.
-        let mut bound = port;
-        let mut missing = None;
+        let mut bound_port = port;
+        let mut unavailable_error = None;
         for address in addresses {
-            let local_addr = SocketAddr::new(*address, bound);
+            let local_addr = SocketAddr::new(*address, bound_port);
             match spawn(&mut tasks, local_addr, protocol, published, Arc::clone(targets), context.clone()) {
-                Ok(port) => bound = port,
-                Err(error) if is_address_unavailable(&error) => missing = Some(error),
+                Ok(port) => bound_port = port,
+                Err(error) if is_address_unavailable(&error) => unavailable_error = Some(error),
                 Err(error) => return Err(error),
             }
         }
 
-        match missing {
+        match unavailable_error {
             Some(error) if tasks.is_empty() => Err(error),
-            _ => Ok(Self { _tasks: tasks, port: bound }),
+            _ => Ok(Self { _tasks: tasks, port: bound_port }),
         }
     }
 }
@@ -199,6 +199,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
     loop {
         let received = tokio::select! {
             received = socket.recv_from(&mut bytes) => received,
+            // A reply task returns its client's address when it ends.
             Some(finished) = reply_tasks.join_next() => {
                 if let Ok(client) = finished {
                     clients.remove(&client);
@@ -213,17 +214,15 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
         if !clients.contains_key(&from) {
             make_room(&mut clients);
             let Some(target) = order(&targets).first().copied() else { continue };
-            match dialer.udp(target, published).await {
-                Ok(node) => {
-                    let node = Arc::new(node);
-                    let task = reply_tasks.spawn(relay_replies(Arc::clone(&node), Arc::clone(&socket), from));
-                    clients.insert(from, Client { node, task, last_active: Instant::now() });
-                }
+            let node = match dialer.udp(target, published).await {
+                Ok(node) => Arc::new(node),
                 Err(why) => {
                     eprintln!("port {published}/udp: {why}");
                     continue;
                 }
-            }
+            };
+            let task = reply_tasks.spawn(relay_replies(Arc::clone(&node), Arc::clone(&socket), from));
+            clients.insert(from, Client { node, task, last_active: Instant::now() });
         }
 
         if let Some(client) = clients.get_mut(&from) {

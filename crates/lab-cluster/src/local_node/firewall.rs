@@ -40,10 +40,12 @@ impl Exceptions {
             }
         }
 
-        for (program, tables) in LEGACY {
-            // Running the program would create the table.
-            let is_used = std::fs::read_to_string(tables).is_ok_and(|names| names.lines().any(|name| name == "filter"));
-            if is_used && Iptables(program).drops() && !exceptions.add_with(Iptables(program)) {
+        for (program, table_list) in LEGACY {
+            // Check the kernel's list first, because running the program would create the `filter` table.
+            let table_names = std::fs::read_to_string(table_list).unwrap_or_default();
+            let has_filter_table = table_names.lines().any(|name| name == "filter");
+            let needs_exception = has_filter_table && Iptables(program).drops();
+            if needs_exception && !exceptions.add_with(Iptables(program)) {
                 exceptions.advise(&[format!("{program} -P FORWARD ACCEPT")]);
             }
         }

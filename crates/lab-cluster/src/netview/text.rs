@@ -124,10 +124,11 @@ fn table(page: &mut String, table: &Table) {
     for set in &table.sets {
         let kind = if set.map { "map" } else { "set" };
         let mut block = format!("    {kind} {} {{\n        type {}\n", set.name, set.holds);
-        for (at, element) in set.elements.iter().enumerate() {
-            let head = if at == 0 { "elements = {" } else { "            " };
-            let tail = if at + 1 == set.elements.len() { " }" } else { "," };
-            let _ = writeln!(block, "        {head} {element}{tail}");
+        if !set.elements.is_empty() {
+            // Each element has its own line, and is aligned with the first one.
+            let opening = "        elements = { ";
+            let separator = format!(",\n{}", " ".repeat(opening.len()));
+            let _ = writeln!(block, "{opening}{} }}", set.elements.join(&separator));
         }
         blocks.push(format!("{block}    }}\n"));
     }

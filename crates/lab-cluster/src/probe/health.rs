@@ -39,6 +39,7 @@ pub async fn try_out(container: &Container) -> io::Result<HealthCheck> {
     container.enter_files()?;
     withhold_capabilities()?;
 
+    // Against a server that reports itself as unhealthy, the check must request `PATH` and must not pass.
     let unhealthy = mock::run(&mut command, &exposed_ports(&image), &UNHEALTHY, TIMEOUT)?;
     let asked = unhealthy.requested.iter().any(|path| path == PATH);
     match unhealthy.exit {
@@ -49,8 +50,9 @@ pub async fn try_out(container: &Container) -> io::Result<HealthCheck> {
         _ => {}
     }
 
-    let down = mock::run(&mut command, &[], &[], TIMEOUT)?;
-    if down.exit.is_some_and(|exit| exit.success()) {
+    // It must not pass either if no server listens at all.
+    let without_server = mock::run(&mut command, &[], &[], TIMEOUT)?;
+    if without_server.exit.is_some_and(|exit| exit.success()) {
         return Ok(HealthCheck::PassesWithoutServer);
     }
     Ok(if detection_time(settings) > MAX_DETECTION { HealthCheck::TooSlow } else { HealthCheck::Effective })

@@ -68,9 +68,10 @@ impl Machines for Containers {
         // The lab's directories reach a node in two steps: Docker mounts them in its container, and the sandbox mounts
         // them from there.
         let mut parts = switch::parts(&self.dir)?;
-        for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
-            let target = Path::new(BIND_ROOT).join(number.to_string());
-            parts.shown.push((std::mem::replace(outside, target.clone()), target));
+        for (number, (source, _)) in spec.binds.iter_mut().enumerate() {
+            let in_container = Path::new(BIND_ROOT).join(number.to_string());
+            let on_host = std::mem::replace(source, in_container.clone());
+            parts.shown.push((on_host, in_container));
         }
 
         // The cache's files have this user's IDs, which the nodes don't share, so the nodes get copies of the layers.

@@ -215,27 +215,27 @@ impl State {
             ApiCall::Info => self.forward(&method, &target, Bytes::new()).await,
             ApiCall::List(kind) => self.list(kind, &target).await,
             ApiCall::Create(kind) => self.create(kind, target, body).await,
-            ApiCall::Object(kind, name, rest) => {
+            ApiCall::Object(kind, name, action) => {
                 // Look the object up first, to see whether it is the lab's.
-                let forwarded_query = if method == Method::GET { query.as_str() } else { "" };
-                let lookup = format!("{version}/{}/{name}{forwarded_query}", kind.path());
+                let lookup_query = if method == Method::GET { query.as_str() } else { "" };
+                let lookup = format!("{version}/{}/{name}{lookup_query}", kind.path());
                 let (mut object, owned) = self.find(kind, &lookup, name).await?;
                 if !owned && method != Method::GET {
                     return Err(unknown(kind, name));
                 }
 
                 // The lookup already answers an `inspect`.
-                if method == Method::GET && rest.is_empty() {
+                if method == Method::GET && action.is_empty() {
                     rules::strip_run_label(&mut object);
                     return Ok(text(StatusCode::OK, &object));
                 }
 
-                let spec = if rest == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
-                let rest = if rest.is_empty() { String::new() } else { format!("/{rest}") };
+                let spec = if action == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
+                let action_suffix = if action.is_empty() { String::new() } else { format!("/{action}") };
                 // Use the object's ID in the request, because the name may have been reused for a different object
                 // since the lookup.
-                let path = format!("{version}/{}/{}{rest}{query}", kind.path(), kind.id(&object));
-                self.forward(&method, &path, spec).await
+                let target_by_id = format!("{version}/{}/{}{action_suffix}{query}", kind.path(), kind.id(&object));
+                self.forward(&method, &target_by_id, spec).await
             }
         }
     }
@@ -307,6 +307,7 @@ impl State {
             rules::with_run_label(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why.to_string()))?;
 
         for network in networks {
+            // The name becomes part of a URL, in which these patterns would change the meaning.
             if ["..", "/", "%", "?", "#", " "].iter().any(|pattern| network.contains(pattern)) {
                 return Err(unknown(Kind::Network, &network));
             }
@@ -346,16 +347,16 @@ impl State {
 
     /// Deletes the objects at `paths`. If an object is still in use, waits briefly and returns `false`.
     async fn remove(&self, paths: &[String], deadline: Instant) -> Result<bool, RemoteError> {
-        let mut used = None;
+        let mut last_refusal = None;
         for path in paths {
             let (status, response) = self.swarm.ask(&Method::DELETE, path, Bytes::new()).await?;
             if !status.is_success() && status != StatusCode::NOT_FOUND {
                 let message = response["message"].as_str().unwrap_or("refused").to_owned();
-                used = Some(RemoteError::InUse { path: path.clone(), message });
+                last_refusal = Some(RemoteError::InUse { path: path.clone(), message });
             }
         }
 
-        match used {
+        match last_refusal {
             None => Ok(true),
             Some(why) if Instant::now() > deadline => Err(why),
             Some(_) => {

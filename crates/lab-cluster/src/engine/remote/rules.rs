@@ -103,31 +103,32 @@ pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
         return None;
     }
 
+    // A path has the form `/COLLECTION[/OBJECT[/ACTION]]`.
     let mut parts = path.trim_start_matches('/').splitn(3, '/');
-    let first = parts.next()?;
-    let second = parts.next();
-    let rest = parts.next().unwrap_or_default();
+    let collection = parts.next()?;
+    let object = parts.next();
+    let action = parts.next().unwrap_or_default();
 
-    let reads = matches!(method, "GET" | "HEAD");
-    match (first, second) {
-        ("_ping" | "version" | "info" | "nodes", None) if reads => return Some(ApiCall::Info),
+    let is_read = matches!(method, "GET" | "HEAD");
+    match (collection, object) {
+        ("_ping" | "version" | "info" | "nodes", None) if is_read => return Some(ApiCall::Info),
         // These requests are read-only. The CLI needs `distribution` to resolve an image's digest.
-        ("nodes", Some(_)) if reads && rest.is_empty() => return Some(ApiCall::Info),
-        ("distribution", Some(_)) if reads => return Some(ApiCall::Info),
+        ("nodes", Some(_)) if is_read && action.is_empty() => return Some(ApiCall::Info),
+        ("distribution", Some(_)) if is_read => return Some(ApiCall::Info),
         _ => {}
     }
 
-    let kind = Kind::from_segment(first)?;
-    match (method, second, rest) {
+    let kind = Kind::from_segment(collection)?;
+    match (method, object, action) {
         ("GET", None, _) => Some(ApiCall::List(kind)),
         ("POST", Some("create"), "") if kind != Kind::Task => Some(ApiCall::Create(kind)),
         ("GET", Some(name), "") => Some(ApiCall::Object(kind, name, "")),
         ("GET", Some(name), "logs") if matches!(kind, Kind::Service | Kind::Task) => {
-            Some(ApiCall::Object(kind, name, rest))
+            Some(ApiCall::Object(kind, name, action))
         }
         ("DELETE", Some(name), "") if kind != Kind::Task => Some(ApiCall::Object(kind, name, "")),
         ("POST", Some(name), "update") if !matches!(kind, Kind::Task | Kind::Network) => {
-            Some(ApiCall::Object(kind, name, rest))
+            Some(ApiCall::Object(kind, name, action))
         }
         _ => None,
     }
