@@ -51,16 +51,16 @@ impl Cache {
                 self.restore_owners(diff_id)?;
             }
 
-            let tagged = image.tag.is_some().then(|| ImageReference { digest: None, ..image.clone() }.to_string());
-            let name = tagged.clone().unwrap_or_else(|| index::key(image, &description.manifest.digest));
+            let tagged_name = image.tag.is_some().then(|| ImageReference { digest: None, ..image.clone() }.to_string());
+            let name = tagged_name.clone().unwrap_or_else(|| index::key(image, &description.manifest.digest));
             attachment.images.push((name, description.documents().to_vec()));
 
             // An image with several names is archived once.
             match archived.iter_mut().find(|known| known.config_json == description.config_json()) {
-                Some(known) => known.names.extend(tagged),
+                Some(known) => known.names.extend(tagged_name),
                 None => archived.push(ArchivedImage {
                     config_json: description.config_json().into(),
-                    names: tagged.into_iter().collect(),
+                    names: tagged_name.into_iter().collect(),
                 }),
             }
         }
@@ -112,7 +112,8 @@ impl Cache {
 
         for (name, description) in &named {
             self.store_description(description)?;
-            self.add(name, description, true)?;
+            let is_from_archive = true;
+            self.add(name, description, is_from_archive)?;
         }
         Ok(named.into_iter().map(|(name, _)| name).collect())
     }

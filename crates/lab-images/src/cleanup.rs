@@ -126,12 +126,14 @@ impl Cache {
         let (evictable, kept): (Vec<_>, Vec<_>) =
             index.images.iter().partition(|(_, entry)| !entry.loaded && !is_linked(entry, linked));
 
+        // A layer can be freed only if no kept image shares it.
         let mut freeable: BTreeSet<&String> = evictable.iter().flat_map(|(_, entry)| &entry.layers).collect();
         for diff_id in kept.iter().flat_map(|(_, entry)| &entry.layers) {
             freeable.remove(diff_id);
         }
         freeable.retain(|diff_id| !needed.contains(diff_id) && !is_layer_linked(diff_id, linked));
-        if self.size_of(|diff_id| !freeable.contains(diff_id)) > limit {
+        let size_after_evicting_all = self.size_of(|diff_id| !freeable.contains(diff_id));
+        if size_after_evicting_all > limit {
             return None;
         }
 
@@ -152,11 +154,13 @@ impl Cache {
             lab_sandbox::state::remove(&dir).map_err(io_error("remove", &dir))?;
         }
 
+        // While an archive is being loaded, it's unknown which layers it needs, so none may be deleted.
         if !locks.try_take(LOADING) {
             return Ok(freed);
         }
 
-        // The locks come first: whoever holds one adds its layer to the index or to a node before releasing it.
+        // Lock the layers that the index doesn't list. Another process adds its layer to the index or links it to a node
+        // before it releases the lock, so only a check under the lock is reliable.
         let index = self.index()?;
         let mut candidates = Vec::new();
         for layers in self.all_layers() {

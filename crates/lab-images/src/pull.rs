@@ -162,7 +162,7 @@ impl Puller {
 
     /// Finds the documents that a name refers to, in the cache or in the registry.
     async fn resolve(&self, image: &ImageReference, login: Option<&Login>) -> Result<Description> {
-        // Nodes ask at the same moment, and all but the first can use its answer.
+        // Nodes often ask for the same name at once. They take turns, so that the later ones reuse the first answer.
         let _turn = self.lock(image.to_string()).await?;
         let index = self.cache.index()?;
         let for_node = self.access.is_some();
@@ -176,6 +176,7 @@ impl Puller {
             return Ok(cached);
         }
 
+        // Only a node's request falls back to the cached image, for example when the registry is unavailable.
         let fallback = if for_node { cached } else { None };
         let answer = self.look_up(&index, image, login, fallback.is_some()).await;
         match (answer, fallback) {
@@ -207,6 +208,7 @@ impl Puller {
         unless_just_refused(&self.failed_lookups, image, login, request).await
     }
 
+    /// Asks the registry about a name. If the cache `has_fallback` for it, the registry gets only a short time to answer.
     async fn ask_registry(
         &self,
         remote: &Remote,
@@ -218,17 +220,25 @@ impl Puller {
         let began = Instant::now();
         let limit = if has_fallback { REVALIDATION_TIMEOUT } else { Duration::MAX };
         let ask = |repository| self.ask_repository(repository, image, platform);
-        let answer = tokio::time::timeout(limit, remote.try_each(image, login, ask)).await;
+        let timed_answer = tokio::time::timeout(limit, remote.try_each(image, login, ask)).await;
 
         // After a timeout, the cached image counts as the answer, so that the nodes in the queue don't each wait. The registry
         // may only be slow, so that isn't an outage.
-        let answer = match answer {
+        let answer = match timed_answer {
             Ok(answer) => answer,
-            Err(_) => Ok(self.cached(image)?.ok_or_else(|| unavailable("the registry isn't responding".into()))?),
+            Err(_timed_out) => {
+                Ok(self.cached(image)?.ok_or_else(|| unavailable("the registry isn't responding".into()))?)
+            }
         };
 
-        // Remember the tag's digest, or that the network was slow to fail. A registry's own refusal concerns only this image.
-        match &answer {
+        self.record_answer(image, &answer, began)?;
+        answer
+    }
+
+    /// Records the tag's digest, or an outage if the network was slow to fail the request that `began` at that time. A
+    /// registry's own refusal is no outage, because it concerns only this image.
+    fn record_answer(&self, image: &ImageReference, answer: &Result<Description>, began: Instant) -> Result<()> {
+        match answer {
             Ok(description) if image.digest.is_none() => self
                 .cache
                 .edit(|index| {
@@ -244,7 +254,7 @@ impl Puller {
             }
             _ => {}
         }
-        answer
+        Ok(())
     }
 
     /// Downloads and stores an image's documents, unless its tag points to documents that are already stored.
@@ -254,7 +264,7 @@ impl Puller {
         image: &ImageReference,
         platform: &Platform,
     ) -> Result<Description> {
-        // Only a request for the manifest itself counts toward Docker Hub's limit.
+        // Ask for the tag's digest with HEAD first, because only a manifest download counts toward Docker Hub's limit.
         if image.digest.is_none()
             && let Some(tag) = &image.tag
         {
@@ -339,6 +349,7 @@ impl Puller {
         let fetched = unless_just_refused(&self.failed_downloads, image, login, fetch).await;
 
         if let Err(mut error) = fetched {
+            // A layer may be missing only because it was cached with file owners that this user can no longer map.
             let [with_owners, _] = self.cache.all_layers();
             let is_unreadable = |diff_id| with_owners.get(diff_id).is_some() && layers.get(diff_id).is_none();
             if missing.iter().any(|(_, diff_id)| is_unreadable(diff_id)) {
@@ -404,10 +415,10 @@ impl Puller {
         progress: &Progress,
     ) -> Result<()> {
         let name = short(&blob.digest);
-        let mut turn = Locks::new(&self.cache.dir)?;
-        if !turn.try_take(&format!("download {diff_id}")) {
+        let mut download_lock = Locks::new(&self.cache.dir)?;
+        if !download_lock.try_take(&format!("download {diff_id}")) {
             progress.step(&name, "Waiting").await;
-            turn = self.lock(format!("download {diff_id}")).await?;
+            download_lock = self.lock(format!("download {diff_id}")).await?;
         }
 
         // Whoever held the lock may have downloaded the layer.
@@ -425,7 +436,7 @@ impl Puller {
                 let job = Job::Extract { layers, scratch: scratch.path.clone(), diff_id, max_bytes };
                 let result = job.run(input.into(), Stdio::null());
                 // This thread owns the lock and the directory, because it continues if the pull is canceled.
-                drop((turn, scratch));
+                drop((download_lock, scratch));
                 result
             });
             extracted.await.map_err(|error| {
