@@ -88,12 +88,14 @@ fn prepare(request: &OpenRequest<'_>) -> Result<Prepared, CliError> {
 
     // These are the last chances to fail before a cluster is changed.
     engine::by_name(&engine_name)?;
-    if target.at.is_some() && !request.fresh && !is_unfinished(lab, &previous) {
+    let starts_over_at_step = target.at.is_some();
+    if starts_over_at_step && !request.fresh && !is_unfinished(lab, &previous) {
         request.consent.confirm_loss(&user_objects::of_lab(lab, &previous))?;
     }
 
     if replaced.is_some() {
-        close(false)?;
+        let discard_disks = false;
+        close(discard_disks)?;
     }
     if plan == Plan::Rebuild
         && let Some(cluster) = &running
@@ -362,8 +364,8 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     let progress_file = ProgressFile::load()?;
 
     // The disks of a lab that is already closed can still be discarded.
-    let stopped = progress_file.last().filter(|last| discard && is_stopped(&last.chapter));
-    let chapter = match stopped {
+    let stopped_to_discard = progress_file.last().filter(|last| discard && is_stopped(&last.chapter));
+    let chapter = match stopped_to_discard {
         Some(stopped) => stopped.chapter.clone(),
         None => progress_file.open()?.chapter.clone(),
     };
@@ -383,7 +385,7 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             cluster.halt()?;
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
         }
-        None if stopped.is_some() => format!("Deleted the cluster of {chapter}; your progress is kept."),
+        None if stopped_to_discard.is_some() => format!("Deleted the cluster of {chapter}; your progress is kept."),
         None => format!("The cluster of {chapter} was not running."),
     };
 

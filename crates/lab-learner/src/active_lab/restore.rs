@@ -102,10 +102,10 @@ pub fn build(
     active.edit(|progress_file, _| progress_file.set_unfinished(true))?;
     let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
-    let entry = Entry::of(&active.lab, steps, fixtures).filter(|_| active.engine == "embedded");
+    let cache_entry = Entry::of(&active.lab, steps, fixtures).filter(|_| active.engine == "embedded");
 
-    if let Some(entry) = &entry
-        && restore(active, &spec, entry, steps.last(), next)?
+    if let Some(cache_entry) = &cache_entry
+        && restore(active, &spec, cache_entry, steps.last(), next)?
     {
         return finish(active, steps);
     }
@@ -117,8 +117,9 @@ pub fn build(
         replay(active, steps)?;
     }
 
-    if let Some(entry) = entry.filter(|_| began.elapsed() > WORTH_SAVING)
-        && let Err(error) = entry.save(&*active.cluster()?, steps)
+    if let Some(cache_entry) = cache_entry
+        && began.elapsed() > WORTH_SAVING
+        && let Err(error) = cache_entry.save(&*active.cluster()?, steps)
     {
         eprintln!("Couldn't save a snapshot of the lab to speed up the next start: {error}");
     }

@@ -57,7 +57,7 @@ fn match_history(
     lab: &Lab,
     state: &dyn Fn(&Step) -> StepState,
     step: &Step,
-    history: &mut dyn FnMut(&str) -> String,
+    history_of: &mut dyn FnMut(&str) -> String,
 ) -> Typed {
     let mut matches = Vec::new();
     for command in step.commands.iter().filter(|command| command.node != LAB_NODE) {
@@ -66,7 +66,7 @@ fn match_history(
         let is_same = |other: &&lab::Command| other.node == command.node && command_prefix(&other.line) == prefix;
         let earlier_runs = done_before.flat_map(|step| &step.commands).filter(is_same).count();
 
-        let history = history(&command.node);
+        let history = history_of(&command.node);
         let runs = history.lines().filter(|line| command_prefix(line).starts_with(&prefix)).count();
 
         matches.push(if runs <= earlier_runs {
@@ -102,6 +102,7 @@ mod tests {
         let chapter = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
         let text = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
         let lab = lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap();
+        // This step's command is `docker node ls`.
         let look = lab.step("look").unwrap();
         let typed = |history: &str, state: StepState| {
             match_history(&lab, &|_| state, look, &mut |_| history.to_owned()) > Typed::No
@@ -109,13 +110,15 @@ mod tests {
         assert!(typed("docker info\ndocker node ls -q\n", StepState::Open));
         assert!(!typed("docker node inspect self\n", StepState::Open));
 
-        let mut again = lab.clone();
-        again.steps.insert(0, look.clone());
-        again.steps[1].number = 2;
-        let typed = |history: &str| {
-            match_history(&again, &|_| StepState::Done, &again.steps[1], &mut |_| history.to_owned()) > Typed::No
+        // If a completed step has the same command, the learner has to run it a second time.
+        let mut repeating_lab = lab.clone();
+        repeating_lab.steps.insert(0, look.clone());
+        repeating_lab.steps[1].number = 2;
+        let typed_again = |history: &str| {
+            match_history(&repeating_lab, &|_| StepState::Done, &repeating_lab.steps[1], &mut |_| history.to_owned())
+                > Typed::No
         };
-        assert!(!typed("docker node ls\n"), "that run counts for the earlier step");
-        assert!(typed("docker node ls\ndocker ps\ndocker node ls\n"));
+        assert!(!typed_again("docker node ls\n"), "that run counts for the earlier step");
+        assert!(typed_again("docker node ls\ndocker ps\ndocker node ls\n"));
     }
 }

@@ -65,10 +65,11 @@ pub fn follow(lab: &Lab) {
         }
 
         let Ok(progress_file) = ProgressFile::load() else { continue };
-        let open = progress_file.open().is_ok_and(|open| open.chapter == lab.id);
-        let Some(student) = progress_file.student(now()).filter(|_| open) else {
+        let is_lab_open = progress_file.open().is_ok_and(|open| open.chapter == lab.id);
+        let Some(student) = progress_file.student(now()).filter(|_| is_lab_open) else {
             // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
             classless_mtime = mtime.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL));
+            // If the student comes back, their state must be sent again even if it hasn't changed.
             if let Some(reporter) = &mut reporter {
                 reporter.last_sent = None;
             }

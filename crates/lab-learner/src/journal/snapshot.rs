@@ -76,10 +76,12 @@ impl Snapshot {
         let mut remaining = MAX_ENTRIES;
 
         while let Some(folder) = folders.pop_front() {
-            for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(remaining) {
+            let Ok(entries) = fs::read_dir(folder) else { continue };
+            for entry in entries.flatten().take(remaining) {
                 remaining -= 1;
                 let Ok(metadata) = entry.metadata() else { continue };
-                if metadata.dev() != device || entry.file_name().to_str().is_none_or(is_ignored) {
+                let is_on_other_file_system = metadata.dev() != device;
+                if is_on_other_file_system || entry.file_name().to_str().is_none_or(is_ignored) {
                     continue;
                 }
 

@@ -218,17 +218,17 @@ impl Journal {
         let mut opened = edited_files(line, cwd);
         opened.extend(edited_files(line, &std::env::current_dir().unwrap_or_default()));
 
-        // Files written by a script that was piped into a shell don't count as edited by hand. The grader recreates
-        // them by running the same script.
+        // After an interactive command, every changed file counts as edited by hand. The exception is a script that was
+        // piped into a shell, because the grader recreates its files by running it again.
         if is_interactive && !has_piped_input {
             return self.scan(Vec::new(), opened, |_| true);
         }
 
         // An editor in another terminal may have saved any file except the command's own outputs.
-        let is_editing = editor_is_open();
+        let has_open_editor = editor_is_open();
         let outputs: Vec<_> = calls.iter().flat_map(|call| &call.outputs).collect();
         let is_output = |path: &str| outputs.iter().any(|output| Path::new(path).ends_with(output));
-        self.scan(Vec::new(), opened, |path| is_editing && !is_output(path))
+        self.scan(Vec::new(), opened, |path| has_open_editor && !is_output(path))
     }
 
     /// Records the changed files that `filter` accepts. Only the usual directories are scanned, plus two lists of files

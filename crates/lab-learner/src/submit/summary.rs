@@ -15,6 +15,12 @@ use lab_runner::replay::Replayed;
 use lab_runner::report::Paint;
 use lab_runner::say;
 
+// ANSI colour codes.
+const RED: &str = "31";
+const GREEN: &str = "32";
+const YELLOW: &str = "33";
+const CYAN: &str = "36";
+
 /// Prints the summary of one exercise. `solved` is whether `swarmlab check` has passed for it in the student's lab.
 pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) {
     let paint = Paint::stdout();
@@ -32,13 +38,13 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
 
     for command in &answer.commands {
         let (line, _) = facts::split(&command.line);
-        say!("  {} {}", paint.with(&format!("{}$", command.node), "36"), line.replace('\n', "\n  > "));
+        say!("  {} {}", paint.with(&format!("{}$", command.node), CYAN), line.replace('\n', "\n  > "));
     }
     print_origin(id, answer.origin, work);
 
     let gaps = gaps(answer.origin, work);
     for gap in &gaps {
-        say!("  {} {gap}", paint.with("Warning:", "33"));
+        say!("  {} {gap}", paint.with("Warning:", YELLOW));
     }
     print_verdict(choice, solved, !gaps.is_empty());
 }
@@ -126,7 +132,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     }
 
     let failed: Vec<_> = replay.checks.iter().filter(|check| check.status == Status::Fail).collect();
-    let verdict = if failed.is_empty() { paint.with("solved", "32") } else { paint.with("not solved", "31") };
+    let verdict = if failed.is_empty() { paint.with("solved", GREEN) } else { paint.with("not solved", RED) };
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
 
     for check in &failed {
@@ -141,11 +147,10 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
 /// Returns the most likely reason why an answer failed on a fresh cluster although `swarmlab check` passed in the
 /// student's lab.
 fn likely_cause(origin: Origin, replay: &Replay, has_gaps: bool) -> String {
-    // The lab has no exit codes for commands that were written by hand.
+    // A command that was written into the sheet by hand has no exit code from the lab, so any failure is suspect.
+    let is_handwritten = !matches!(origin, Origin::Attempt(_));
     let has_failed = |ran: &&Ran| ran.end != End::Exit(0) && Annotation::of(&ran.command).is_none();
-    if !matches!(origin, Origin::Attempt(_))
-        && let Some(ran) = replay.commands.iter().find(has_failed)
-    {
+    if is_handwritten && let Some(ran) = replay.commands.iter().find(has_failed) {
         return format!(
             "`{}` failed in the replay: {}",
             ran.command.lines().next().unwrap_or_default(),

@@ -145,7 +145,7 @@ impl<'a> Watch<'a> {
     }
 
     fn run(mut self, control: &Control) {
-        let mut serial = 0;
+        let mut handled_serial = 0;
 
         loop {
             let request = *control.lock();
@@ -156,8 +156,8 @@ impl<'a> Watch<'a> {
             if self.focus.as_ref().map(Focus::index) != request.step {
                 self.focus = request.step.and_then(|at| self.active.lab.steps.get(at)).map(Focus::new);
             }
-            if serial != request.serial {
-                serial = request.serial;
+            if handled_serial != request.serial {
+                handled_serial = request.serial;
                 // Forget what was last sent, so that a new request gets a result even if that result hasn't changed.
                 self.status = None;
             }
@@ -166,7 +166,7 @@ impl<'a> Watch<'a> {
             if let Err(error) = self.poll() {
                 self.send(WatchEvent::Error(error.to_string()));
             }
-            self.wait_for_next_poll(control, serial, began.elapsed());
+            self.wait_for_next_poll(control, handled_serial, began.elapsed());
         }
     }
 

@@ -87,15 +87,18 @@ mod tests {
             cache.read(&path, stamp, 100).unwrap().content
         };
 
+        // A file that had only just changed when it was cached is read again, which yields a new allocation.
         fs::write(&path, "tea").unwrap();
         let recent = read_at_age(Duration::ZERO);
         let settled = read_at_age(TIME_RESOLUTION * 2);
         assert!(!std::sync::Arc::ptr_eq(&recent, &settled));
 
+        // Once it is old enough, every read returns the cached allocation.
         for _ in 0..3 {
             assert!(std::sync::Arc::ptr_eq(&settled, &read_at_age(TIME_RESOLUTION * 2)));
         }
 
+        // A change invalidates the cached content.
         fs::write(&path, "coffee").unwrap();
         assert_eq!(read_at_age(TIME_RESOLUTION * 2).as_slice(), b"coffee");
     }

@@ -229,7 +229,9 @@ impl Notes {
 
         // Exit code 2 means that the node runs release 0.1.0, which has no `swarmlab journal` subcommand. Read the
         // node's shell history instead.
-        if cursor.is_none() && (result.exit_code == 2 || self.seen.contains_key(node)) {
+        let lacks_journal = result.exit_code == 2;
+        let was_reading_history = self.seen.contains_key(node);
+        if cursor.is_none() && (lacks_journal || was_reading_history) {
             self.read_history(cluster, node);
         }
 
@@ -247,12 +249,13 @@ impl Notes {
 
         // Once a journal is over its limit, the cursor stops advancing.
         let mut end = offset;
-        let is_within_limit = offset < MAX_JOURNAL;
-        for line in lines.filter(|_| is_within_limit) {
-            end += line.len() as u64;
-            // A power cut can leave a truncated event.
-            if let Ok(event) = serde_json::from_slice(line) {
-                self.apply(exercise, node, event);
+        if offset < MAX_JOURNAL {
+            for line in lines {
+                end += line.len() as u64;
+                // A power cut can leave a truncated event.
+                if let Ok(event) = serde_json::from_slice(line) {
+                    self.apply(exercise, node, event);
+                }
             }
         }
 

@@ -108,26 +108,28 @@ pub fn answer(lines: &[Line]) -> Vec<Entry> {
     let claim = claim(lines, &replayed);
 
     let mut entries = Vec::new();
-    let mut last_change = lines.iter().filter_map(|line| line.at).min();
+    let mut last_change_at = lines.iter().filter_map(|line| line.at).min();
     for (index, (source, line)) in replayed.iter().enumerate() {
         let typed = |text| Typed { node: line.node.clone(), line: text };
+
+        // If the student changed to another of the node's shells, the replay has to follow.
         if let Some(number) = shells.entry(&line.node).or_default().switch_for(line) {
             entries.push(Entry { typed: typed(annotation::switch_to_shell(number)), source: *source, solves: false });
         }
 
         let next = replayed.get(index + 1).map(|(_, next)| next);
         let (text, mut facts) = without_keyboard(line, next);
-        if let Some((claimed_after, claim)) = claim
-            && claimed_after == index
+        if let Some((verdict_index, verdict)) = claim
+            && verdict_index == index
         {
-            facts.claim = Some(claim);
+            facts.claim = Some(verdict);
         }
 
-        // The timing of a command that changes nothing doesn't matter.
+        // Record how long the student paused since the last change. That matters only for a command that changes something.
         if line.file.is_none() && !classify::only_reads(&line.line) {
-            facts.pause = last_change.zip(line.at).map_or(Duration::ZERO, |(from, to)| between(from, to));
+            facts.pause = last_change_at.zip(line.at).map_or(Duration::ZERO, |(from, to)| between(from, to));
             facts.converged = line.converged;
-            last_change = line.ended.or(line.at);
+            last_change_at = line.ended.or(line.at);
         }
 
         let solves = facts.claim.is_some_and(|claim| claim.failed == 0);
@@ -228,9 +230,13 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
         timed.extend(parts.into_iter().filter(is_replayed).map(|part| (part.at.unwrap_or(time), source, part)));
     }
     timed.sort_by_key(|(time, ..)| *time);
+    without_overwritten_saves(timed)
+}
 
-    // If a file was saved several times with no command in between, keep only the last version. Going backwards, that
-    // is the first one that we see after a command on its node.
+/// Keeps only the last version of a file that was saved several times with no command on its node in between. `timed`
+/// holds each line with its time and its index in the recording, in chronological order.
+fn without_overwritten_saves(timed: Vec<(u64, usize, Line)>) -> Vec<(usize, Line)> {
+    // Going backwards, the first version that appears for a node and path is the one to keep. All its lines have the same time.
     let mut last_saved: BTreeMap<(String, String), u64> = BTreeMap::new();
     let mut kept = Vec::new();
     for (time, source, line) in timed.into_iter().rev() {
@@ -240,6 +246,7 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
                 continue;
             }
         } else {
+            // This command may have read the versions that were saved before it.
             last_saved.retain(|(node, _), _| *node != line.node);
         }
         kept.push((source, line));
@@ -361,6 +368,7 @@ mod tests {
 
     #[test]
     fn each_command_gets_the_version_of_a_file_that_it_read() {
+        // `ran` takes the shell, the start and end in seconds, the exit code and the command. `saved` takes a time too.
         let lines = [
             ran("a", (1, 9), 0, "cd app && vi a && deploy 2"),
             saved(2, "write 0"),
@@ -386,6 +394,7 @@ mod tests {
 
     #[test]
     fn commands_are_ordered_by_time_and_keep_their_interruptions_and_pauses() {
+        // `ran` takes the shell, the start and end in seconds, the exit code and the command.
         let lines = [
             ran("a", (1, 3), 130, "docker service create a"),
             ran("a", (4, 4), 127, "sudo docker service rm a"),
@@ -406,6 +415,8 @@ mod tests {
             "sleep 999  # Ctrl-C after 10.0 s",
         ];
         assert_eq!(texts(&lines), expected);
+
+        // The pause lasts from the fault at 5 s to `node rm` at 25 s.
         assert_eq!(answer(&lines)[2].typed.line, "docker node rm worker1\n#: exit 0, 20 s later");
     }
 
