@@ -122,11 +122,11 @@ impl Class {
             let keys = [&row.ids[..], &[email.clone(), name.clone()]].concat();
 
             if self.directory.find_any(&keys).is_none()
-                && let Some(at) = self.directory.find(name).one()
+                && let Some(namesake) = self.directory.find(name).one()
             {
                 let found = format!(
                     "`{name}` has the address {email} here, but {} in the roster",
-                    self.roster.students[at].email
+                    self.roster.students[namesake].email
                 );
                 book.notes.push(Diagnostic::new(
                     &book.file,
@@ -144,7 +144,7 @@ impl Class {
         // Anonymous rows are linked later, through their sheets.
         let is_anonymous = book.is_anonymous();
         for (row, link) in book.students.iter().zip(links) {
-            let Some(at) = link else {
+            let Some(roster_index) = link else {
                 if is_anonymous {
                     continue;
                 }
@@ -165,7 +165,7 @@ impl Class {
             if let Some(columns) = book.moodle()
                 && let Some(time) = read_time(&row.cells[columns.submitted], self.assignment.due.as_ref())
             {
-                self.times.insert(*at, time);
+                self.times.insert(*roster_index, time);
             }
         }
     }

@@ -63,16 +63,17 @@ pub fn book_of_handout(folder: &Path) -> Result<Option<Book>, Diagnostic> {
     let mut files = Files::new();
     files.add(name, name, bytes)?;
     let ids = Assignment::labs_named_in(&files);
-    let by_first_line = RELEASES.into_iter().zip(FIRST_LINES).find(|(_, line)| toml.starts_with(line));
-    let release = by_first_line.map(|(release, _)| release).or_else(|| stamp_in(folder)?.handed_out_by);
+    let mut first_lines = RELEASES.into_iter().zip(FIRST_LINES);
+    let by_first_line = first_lines.find(|(_, line)| toml.starts_with(line)).map(|(release, _)| release);
+    let release = by_first_line.or_else(|| stamp_in(folder)?.handed_out_by);
     if let Some(release) = release {
         return Ok(Some(book(release, &ids)));
     }
 
-    // Failing that, the edition is a digest of the exercises' texts, which may fit only one release's book.
+    // The handout's edition is a digest of its exercises' texts. As a last resort, use the one book that gives that digest.
     let books = RELEASES.into_iter().map(|release| book(release, &ids));
-    let has_its_texts = |book: &Book| Assignment::draft(&files, book).is_ok_and(|draft| draft.is_named_after_texts());
-    let mut fitting: Vec<Book> = books.filter(has_its_texts).collect();
+    let matches_edition = |book: &Book| Assignment::draft(&files, book).is_ok_and(|draft| draft.is_named_after_texts());
+    let mut fitting: Vec<Book> = books.filter(matches_edition).collect();
     Ok(if fitting.len() == 1 { fitting.pop() } else { None })
 }
 

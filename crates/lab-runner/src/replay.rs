@@ -244,35 +244,35 @@ impl<'a> Replayer<'a> {
         (replayed, timing)
     }
 
-    /// Runs an answer up to [`ATTEMPTS`] times, each time on a fresh cluster. `start` accumulates the time spent on
+    /// Runs an answer up to [`ATTEMPTS`] times, each time on a fresh cluster. `total_setup` accumulates the time spent on
     /// reaching the exercise's starting state.
-    fn replay_until_reliable(&self, answer: &Answer<'_>, pace: Pace, start: &mut Duration) -> Replayed {
+    fn replay_until_reliable(&self, answer: &Answer<'_>, pace: Pace, total_setup: &mut Duration) -> Replayed {
         let step = step_with_all_checks(answer.exercise);
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
-        let undoubted = |replay| Replayed { replay, doubt: None };
+        let without_doubt = |replay| Replayed { replay, doubt: None };
 
-        let mut last = undoubted(blank.clone());
+        let mut last = without_doubt(blank.clone());
         for _ in 0..ATTEMPTS {
-            let attempt = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, setup_time| {
-                *start += setup_time;
+            let outcome = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, setup_time| {
+                *total_setup += setup_time;
                 copy_submitted_files(cluster, answer)?;
                 Ok(attempt(executor, answer, &step, pace))
             });
 
-            match attempt {
+            match outcome {
                 Ok(Attempt::Reliable(replayed)) => return replayed,
                 Ok(Attempt::Unreliable(replayed)) => last = replayed,
                 Err(StartError::Unsupported(reason)) => {
                     let skipped = |check| CheckReport::new(check, CheckResult::skipped(check, &reason));
-                    return undoubted(Replay { checks: step.checks.iter().map(skipped).collect(), ..blank });
+                    return without_doubt(Replay { checks: step.checks.iter().map(skipped).collect(), ..blank });
                 }
-                Err(error) => last = undoubted(Replay { trouble: Some(error.to_string()), ..blank.clone() }),
+                Err(error) => last = without_doubt(Replay { trouble: Some(error.to_string()), ..blank.clone() }),
             }
         }
 
         // The student's cluster is gone by now, so it can't be what slows the machine down.
         if let Some(note) = too_slow() {
-            return undoubted(Replay { trouble: Some(note), ..blank });
+            return without_doubt(Replay { trouble: Some(note), ..blank });
         }
 
         // A check that couldn't run in any attempt was broken by the answer.

@@ -73,9 +73,9 @@ impl Samples {
     /// Returns the samples after a run. If one is missing or stale, all that ran are replaced, so that they describe the
     /// same cluster.
     pub fn updated(&self, lab: &Lab, outputs: &[NewOutput]) -> Self {
-        let mut kept = BTreeMap::new();
-        let mut fresh = BTreeMap::new();
-        let mut to_recorded = Vec::new();
+        let mut still_valid = BTreeMap::new();
+        let mut from_this_run = BTreeMap::new();
+        let mut live_to_recorded = Vec::new();
 
         for step in &lab.steps {
             for (index, command) in step.commands.iter().enumerate() {
@@ -85,29 +85,30 @@ impl Samples {
                 if let Some(sample) = self.0.get(&key)
                     && fits(sample)
                 {
-                    kept.insert(key.clone(), sample.clone());
+                    still_valid.insert(key.clone(), sample.clone());
                 }
 
-                // The rest of the chapter refers to objects by their recorded ids.
                 let Some(ran) = outputs.iter().find(|ran| ran.step == step.id && ran.command == index) else {
                     continue;
                 };
                 let observed = tidy(&ran.output);
-                to_recorded
-                    .extend(bindings(&recording.text, &observed).into_iter().map(|(recorded, live)| (live, recorded)));
 
-                let sample = substitute(&observed, &to_recorded) + "\n";
+                // Put the recorded ids in the sample, because the rest of the chapter refers to objects by those.
+                for (recorded, live) in bindings(&recording.text, &observed) {
+                    live_to_recorded.push((live, recorded));
+                }
+                let sample = substitute(&observed, &live_to_recorded) + "\n";
                 if fits(&sample) {
-                    fresh.insert(key, sample);
+                    from_this_run.insert(key, sample);
                 }
             }
         }
 
-        let has_missing_sample = fresh.keys().any(|key| !kept.contains_key(key));
+        let has_missing_sample = from_this_run.keys().any(|key| !still_valid.contains_key(key));
         if has_missing_sample {
-            kept.extend(fresh);
+            still_valid.extend(from_this_run);
         }
-        Self(kept)
+        Self(still_valid)
     }
 }
 

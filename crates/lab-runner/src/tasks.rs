@@ -70,20 +70,23 @@ impl<'a> Tasks<'a> {
             return Ok((current?, Basis::Draft));
         }
 
-        let mut earlier: Vec<_> =
+        // The candidates are the earlier releases whose book fits the assignment.
+        let mut candidates: Vec<_> =
             RELEASES.into_iter().filter_map(|release| Some((release, self.of_release(release).ok()?))).collect();
 
-        let shown_by = |stamps: &BTreeSet<Stamp>| releases_shown_by(stamps, current.as_ref().ok(), &earlier);
+        // Narrow them down with the first source of sheets that points to a release.
+        let shown_by = |stamps: &BTreeSet<Stamp>| releases_shown_by(stamps, current.as_ref().ok(), &candidates);
         let shown = shown_by(&self.handouts()).or_else(|| shown_by(sheets)).or_else(|| shown_by(&self.last_graded()));
         match shown {
-            Some(shown) => earlier.retain(|(release, _)| shown.contains(release)),
-            None if current.is_ok() => earlier.clear(),
+            Some(shown) => candidates.retain(|(release, _)| shown.contains(release)),
+            // Without a record, today's book is preferred if it fits.
+            None if current.is_ok() => candidates.clear(),
             // Without a record, an assignment that doesn't fit today's book is from a release whose book it fits.
             None => {}
         }
 
-        let releases: Vec<&str> = earlier.iter().map(|(release, _)| *release).collect();
-        match earlier.into_iter().next() {
+        let releases: Vec<&str> = candidates.iter().map(|(release, _)| *release).collect();
+        match candidates.into_iter().next() {
             Some((release, assignment)) if releases.len() == 1 => Ok((assignment, Basis::Release(release))),
             Some((_, mut assignment)) => {
                 assignment.doubt_release(&releases);
@@ -198,6 +201,7 @@ fn releases_shown_by(
         return None;
     }
 
+    // Prefer the releases that all sheets voted for. If there are none, any release with a vote is possible.
     let agreed: Vec<&str> =
         RELEASES.into_iter().filter(|release| votes.iter().all(|vote| vote.contains(release))).collect();
     Some(if agreed.is_empty() { votes.concat() } else { agreed })

@@ -16,30 +16,31 @@ pub fn columns() -> usize {
 /// Wraps Markdown text at word boundaries, preserving paragraphs, lists and code blocks.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut words: Vec<&str> = Vec::new();
+    let mut paragraph: Vec<&str> = Vec::new();
     let mut is_in_code = false;
 
     for line in text.lines() {
-        let fence = line.trim_start().starts_with("```");
-        if fence {
+        let is_fence = line.trim_start().starts_with("```");
+        if is_fence {
             is_in_code = !is_in_code;
         }
 
-        let verbatim = is_in_code || fence || line.trim().is_empty() || line.starts_with('|');
-        let continues_item = words.first() == Some(&"-") && !line.trim_start().starts_with("- ");
+        let is_verbatim = is_in_code || is_fence || line.trim().is_empty() || line.starts_with('|');
+        let is_in_list_item = paragraph.first() == Some(&"-");
+        let continues_item = is_in_list_item && !line.trim_start().starts_with("- ");
         let starts_block = line.starts_with(['-', '>', ' ']) && !continues_item;
-        if verbatim || starts_block {
-            lines.extend(wrap_paragraph(&std::mem::take(&mut words), columns));
+        if is_verbatim || starts_block {
+            lines.extend(wrap_paragraph(&std::mem::take(&mut paragraph), columns));
         }
 
-        if verbatim {
+        if is_verbatim {
             lines.push(line.to_owned());
         } else {
-            words.extend(line.split_whitespace());
+            paragraph.extend(line.split_whitespace());
         }
     }
 
-    lines.extend(wrap_paragraph(&words, columns));
+    lines.extend(wrap_paragraph(&paragraph, columns));
     lines
 }
 

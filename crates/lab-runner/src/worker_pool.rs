@@ -138,6 +138,7 @@ fn run_with_idle_test<T: Sync, R: Send>(
     let next_item = &AtomicUsize::new(0);
     let extra_jobs = &AtomicUsize::new(0);
     let (sender, receiver) = mpsc::channel();
+    // Claims one item, runs it and sends its result. Returns `None` once no item is left.
     let run_next = &|sender: &mpsc::Sender<_>| {
         let item = items.get(next_item.fetch_add(1, Ordering::SeqCst))?;
         sender.send((item, work(item))).ok()
@@ -201,7 +202,8 @@ mod tests {
         let mut seen = Vec::new();
         let work = |item: &usize| {
             let _permit = semaphore.acquire();
-            peak.fetch_max(active.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+            let now_active = active.fetch_add(1, Ordering::SeqCst) + 1;
+            peak.fetch_max(now_active, Ordering::SeqCst);
             std::thread::yield_now();
             active.fetch_sub(1, Ordering::SeqCst);
             item * 2

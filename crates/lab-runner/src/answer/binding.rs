@@ -149,6 +149,18 @@ impl Bindings {
             }
         }
 
+        let unpaired = self.pair_up(words_by_candidates, command);
+        unbound.or(unpaired)
+    }
+
+    /// Pairs each group of words with its candidate values, if there are equally many of both and their order doesn't
+    /// matter. Returns the first word that is left without a value.
+    fn pair_up(
+        &mut self,
+        words_by_candidates: BTreeMap<BTreeSet<String>, BTreeSet<&str>>,
+        command: &Command,
+    ) -> Option<Unbound> {
+        let mut unbound = None;
         // If one call names two of two containers, it doesn't matter which is which.
         let is_one_call = classroom::shell::calls(&command.line).len() == 1;
         for (candidates, words) in words_by_candidates {
@@ -172,37 +184,28 @@ impl Bindings {
         inventory: &Inventory,
     ) -> Option<BTreeSet<String>> {
         let word = mention.word;
-        let named_nothing = facts::pasted_output(command).any(|(_, line)| missing_objects(line).contains(&word));
-        if named_nothing || self.given.contains(word) || inventory.is_name(word) {
+        let was_reported_missing = facts::pasted_output(command).any(|(_, line)| missing_objects(line).contains(&word));
+        if was_reported_missing || self.given.contains(word) || inventory.is_name(word) {
             return None;
         }
+
+        // Pasted output that has the word is the best evidence.
         if let Some(shown) = self.shown(mention) {
-            // Output can differ without naming an object, as a random password does.
-            let is_object = |value: &String| inventory.objects().any(|object| object.value.starts_with(value));
-            let is_foreign_address = Shape::of(word) == Some(Shape::Address) && !shown.contains(word);
-            let may_name_object = shown.is_empty() || is_foreign_address || shown.iter().any(is_object);
-            return may_name_object.then_some(shown);
+            return may_name_object(word, &shown, inventory).then_some(shown);
+        }
+        if !mention.looks_copied() {
+            return None;
         }
 
         // Some values are the same everywhere, such as the IDs of the built-in images.
         let shape = Shape::of(word);
         let may_be_constant = mention.is_distinctive() && shape != Some(Shape::Address);
-        if !mention.looks_copied() {
-            return None;
-        }
         if may_be_constant && inventory.identified_by(mention, &command.node).is_some() {
             return None;
         }
 
-        // Where any text may stand, nothing says what kind of object is meant. An address or a name may also be the student's own
-        // choice, unless the answer printed one.
         if mention.kinds.is_empty() {
-            let printed: BTreeSet<_> = self.printed.iter().filter(|value| Shape::of(value) == shape).cloned().collect();
-            let was_replaced = facts.is_from_earlier_release && shape != Some(Shape::Address);
-            if printed.is_empty() && matches!(shape, Some(Shape::Address | Shape::GeneratedName)) {
-                return None;
-            }
-            return Some(if was_replaced { printed } else { BTreeSet::new() });
+            return self.candidates_in_free_text(shape, facts);
         }
 
         // A word that resembles the name of an object is a typo.
@@ -218,6 +221,19 @@ impl Bindings {
         }
 
         Some(self.narrow_down(objects, word, command, facts))
+    }
+
+    /// Like [`Self::candidates`], for a word whose position in the command doesn't show what kind of object is meant.
+    fn candidates_in_free_text(&self, shape: Option<Shape>, facts: &Facts) -> Option<BTreeSet<String>> {
+        let printed: BTreeSet<_> = self.printed.iter().filter(|value| Shape::of(value) == shape).cloned().collect();
+
+        // An address or a name may be the student's own choice, unless the answer printed one.
+        if printed.is_empty() && matches!(shape, Some(Shape::Address | Shape::GeneratedName)) {
+            return None;
+        }
+
+        let may_use_printed = facts.is_from_earlier_release && shape != Some(Shape::Address);
+        Some(if may_use_printed { printed } else { BTreeSet::new() })
     }
 
     /// Returns the values of those `objects` that the student is likely to have meant by `word`.
@@ -249,6 +265,14 @@ impl Bindings {
     fn was_printed(&self, object: &Object) -> bool {
         self.printed.contains(&object.value) || object.value.get(..SHORT_ID).is_some_and(|id| self.printed.contains(id))
     }
+}
+
+/// Returns whether `word` may name an object, given the values that the replay has `shown` in its place. Output can differ
+/// without naming an object, as a random password does.
+fn may_name_object(word: &str, shown: &BTreeSet<String>, inventory: &Inventory) -> bool {
+    let is_object = |value: &String| inventory.objects().any(|object| object.value.starts_with(value));
+    let is_foreign_address = Shape::of(word) == Some(Shape::Address) && !shown.contains(word);
+    shown.is_empty() || is_foreign_address || shown.iter().any(is_object)
 }
 
 /// Returns the objects that don't exist according to a line of Docker's output.

@@ -196,6 +196,7 @@ mod tests {
 
     #[test]
     fn lines_are_classified_by_the_programs_that_they_run() {
+        // Each call has a predicate, the lines that it must accept, and the lines that it must reject.
         assert_classifies(
             |line| shell::calls(line).iter().any(edits),
             &["vi a", "cd x && /usr/bin/vim.basic a", "cat > a", "cat >>a", "tee a", "$EDITOR a"],

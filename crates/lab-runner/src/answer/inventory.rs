@@ -61,7 +61,8 @@ impl Inventory {
     pub fn refresh(&mut self, cluster: &dyn Cluster, timeout: Duration) {
         let off = cluster.broken().unwrap_or_default().nodes;
         let names = cluster.nodes().iter().map(|node| node.name.as_str());
-        let running = names.filter(|name| off.iter().all(|node| node.name != *name));
+        let is_off = |name: &str| off.iter().any(|node| node.name == name);
+        let running = names.filter(|name| !is_off(name));
         let sockets: Vec<_> = running.filter_map(|name| Some((name, cluster.socket(name).ok()?))).collect();
 
         // Ask at the same time, because each manager without a quorum uses up the timeout.
@@ -81,6 +82,7 @@ impl Inventory {
         for (node, answer) in answers {
             match answer {
                 Ok(section) => {
+                    // A manager answers for the swarm only if there is a leader.
                     let is_swarm_section = node.is_none();
                     self.has_leader |= is_swarm_section;
                     self.insert(section);
@@ -259,13 +261,13 @@ impl Section {
         let state = if is_up { "running" } else { "stopped" };
 
         let has_own_name = service.is_empty() && stable_name(name) == name;
-        let description = match service {
-            _ if has_own_name => format!("the container {name}"),
-            "" => {
-                let image = text(container, "/Image").split('@').next().unwrap_or_default();
-                format!("the {state} container from {image}")
-            }
-            _ => format!("the {state} container of {service}"),
+        let description = if has_own_name {
+            format!("the container {name}")
+        } else if service.is_empty() {
+            let image = text(container, "/Image").split('@').next().unwrap_or_default();
+            format!("the {state} container from {image}")
+        } else {
+            format!("the {state} container of {service}")
         };
 
         for (network, endpoint) in container["NetworkSettings"]["Networks"].as_object().into_iter().flatten() {
@@ -277,6 +279,7 @@ impl Section {
         if has_own_name {
             object.name = name.to_owned();
         } else {
+            // A generated name differs between clusters, like an ID, so it's an object of its own.
             self.add(Kind::Container, name, format!("the name of {description}")).is_up = is_up;
         }
     }

@@ -168,7 +168,7 @@ fn operands(text: &str) -> Vec<(Range<usize>, &'static [Kind])> {
 fn kinds_of_words(root: &Command, words: &[String]) -> Vec<&'static [Kind]> {
     let mut kinds: Vec<&[Kind]> = vec![&[]; words.len()];
     let mut command = root;
-    let mut position = 0;
+    let mut operand_position = 0;
 
     let mut rest = words.iter().enumerate().skip(1);
     while let Some((index, word)) = rest.next() {
@@ -177,12 +177,13 @@ fn kinds_of_words(root: &Command, words: &[String]) -> Vec<&'static [Kind]> {
                 rest.next();
             }
         } else if command.is_group() {
-            let is_named = |next: &&Command| next.name == word || next.aliases.contains(&word.as_str());
-            let Some(next) = command.commands.iter().find(is_named) else { break };
-            command = next;
+            let is_named =
+                |subcommand: &&Command| subcommand.name == word || subcommand.aliases.contains(&word.as_str());
+            let Some(subcommand) = command.commands.iter().find(is_named) else { break };
+            command = subcommand;
         } else {
-            kinds[index] = kinds_of_operand(command, position, word);
-            position += 1;
+            kinds[index] = kinds_of_operand(command, operand_position, word);
+            operand_position += 1;
         }
     }
     kinds

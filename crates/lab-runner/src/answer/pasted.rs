@@ -43,16 +43,18 @@ impl Listing {
         };
         let occurrences: Vec<(&Row, &(Shape, String))> =
             self.pasted.iter().filter_map(|row| Some((row, row.values.iter().find(is_meant)?))).collect();
-        let (_, first) = *occurrences.first()?;
-        let (shape, value) = first;
+        let (_, first_match) = *occurrences.first()?;
+        let (shape, value) = first_match;
 
-        // A word that both clusters print, such as `datacenter01`, is no ID. Addresses come from a small pool, though.
-        if *shape != Shape::Address && self.replayed.iter().any(|row| row.values.contains(first)) {
+        // A word that both clusters print, such as `datacenter01`, is no ID and stands for itself. An address is an
+        // exception, because the pool is so small that both clusters may use it for different objects.
+        if *shape != Shape::Address && self.replayed.iter().any(|row| row.values.contains(first_match)) {
             return Some([word.to_owned()].into());
         }
 
         // A prefix of two different IDs is ambiguous.
-        if occurrences.iter().any(|(_, (_, other))| !other.starts_with(value) && !value.starts_with(other)) {
+        let is_same_id = |other: &str| other.starts_with(value) || value.starts_with(other);
+        if !occurrences.iter().all(|(_, (_, other))| is_same_id(other)) {
             return Some(BTreeSet::new());
         }
 

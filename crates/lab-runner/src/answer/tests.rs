@@ -22,11 +22,13 @@ fn cluster(starts: [&str; 5]) -> Inventory {
         json!({"Id": format!("{id:0<64}"), "Names": [format!("/{service}.1.{id:y<25}")], "State": "running",
                "Labels": {"com.docker.swarm.service.name": service}})
     };
+    // Clusters get different addresses if their services' prefixes differ in length.
+    let virtual_ip = format!("10.0.1.{}/24", service.len());
     let get = |path: &str| {
         Ok(match path {
             "/nodes" => json!([node(down, "down", 2025), node(ready, "ready", 2026)]),
             "/services" => json!([{"ID": format!("{service:x<25}"), "Spec": {"Name": "web"},
-                                   "Endpoint": {"VirtualIPs": [{"Addr": format!("10.0.1.{}/24", service.len())}]}}]),
+                                   "Endpoint": {"VirtualIPs": [{"Addr": virtual_ip}]}}]),
             "/swarm" => {
                 json!({"JoinTokens": {"Worker": format!("SWMTKN-1-{ready}"), "Manager": format!("SWMTKN-1-{down}")}})
             }
@@ -56,6 +58,8 @@ fn replay(line: &str, below: &str, (pasted, replayed): (&str, &str)) -> Bound {
 
 #[test]
 fn a_recorded_word_names_the_same_object_in_the_replay() {
+    // These are the ID prefixes of a ready node, a down node, a service and two containers. In the replay, the same objects
+    // have r1, d1, s1, a1 and b1. The service's address is 10.0.1.3 here and 10.0.1.2 there.
     let lab = cluster(["q5w8", "z3x6", "3k7", "4be1", "80aa"]);
     for (typed, replayed) in [
         ("docker stop 4be100000000", "docker stop a10000000000"),
@@ -119,6 +123,8 @@ fn a_pasted_join_command_gets_the_replays_token_and_address() {
 
 #[test]
 fn a_word_without_evidence_is_left_alone_and_reported() {
+    // A listing is an earlier command's output, first as the student pasted it and then as the replay printed it.
+    // In each line, the last word is the one to report.
     let bare_ids = ("4be19c07d2a3\ne07a55c1b9f2", "a10000000000\nb10000000000");
     for (line, listing) in [
         ("docker stop 4be19c07d2a3", ("", "")),
@@ -136,6 +142,8 @@ fn a_word_without_evidence_is_left_alone_and_reported() {
         let word = line.rsplit(' ').next().unwrap().to_owned();
         assert_eq!(replay(line, "", listing), Bound { line: line.into(), unbound: Some(Unbound::Unknown(word)) });
     }
+
+    // Typos and ordinary text aren't reported.
     for line in ["docker node rm worker9", "docker service rm wbe", "echo datacenter02 10.0.9.0"] {
         assert_eq!(replay(line, "", ("", "")), Bound { line: line.into(), unbound: None });
     }

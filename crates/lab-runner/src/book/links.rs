@@ -176,6 +176,7 @@ mod tests {
         write("deep/é.html", "");
 
         let report = check(folder.path()).unwrap();
+        // `b.html` has four links, and `a.html` two: external links and those in comments or scripts don't count.
         assert_eq!((report.pages, report.links), (3, 6));
         let broken: Vec<&str> = report.broken.iter().map(String::as_str).collect();
         assert_eq!(

@@ -52,6 +52,8 @@ const HEARTBEAT: Duration = Duration::from_millis(1500);
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 /// The exit code of a command that was interrupted by Ctrl-C. Higher codes mean other signals.
 const INTERRUPTED: i32 = 130;
+/// A shell's exit code for a command that doesn't exist.
+const NOT_FOUND: i32 = 127;
 /// How many bytes of a command's output are stored.
 const MAX_STORED_OUTPUT: usize = 16 << 10;
 
@@ -142,7 +144,8 @@ impl Executor<'_> {
         let nodes: Vec<&str> = self.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
         let mut bindings = Bindings::new(&format!("{} {}", step.task, nodes.join(" ")), self.bindings.clone());
         let mut inventory = Inventory::default();
-        let uses_values = commands.iter().any(|command| bindings.needs_inventory(command, &Facts::of(command)));
+        let answer_names_objects =
+            commands.iter().any(|command| bindings.needs_inventory(command, &Facts::of(command)));
 
         let mut budget = Budget::new(step, commands);
         let mut answered = Answered::default();
@@ -154,16 +157,18 @@ impl Executor<'_> {
                 continue;
             }
 
-            // Someone who copies a value waits until a listing shows it.
-            let may_be_copied = uses_values && index > 0 && facts.status.is_none();
-            self.catch_up(step, &facts, may_be_copied, pace, &mut budget);
-            if index > 0 {
+            // A student who copies an ID waits until a listing shows it. If the command has no recorded exit code, assume
+            // that they waited for the swarm to converge.
+            let is_first = index == 0;
+            let must_converge = answer_names_objects && !is_first && facts.status.is_none();
+            self.catch_up(step, &facts, must_converge, pace, &mut budget);
+            if !is_first {
                 budget.wait(ROLE_CHANGE_TIMEOUT, || convergence::pending_role_change(self.cluster).is_none());
             }
 
-            // After a fault, the node that knows a value may no longer answer.
+            // Also refresh before a `lab$` command: after a fault, the node that knows an object may no longer answer.
             let needs_inventory =
-                bindings.needs_inventory(command, &facts) || (uses_values && command.node == LAB_NODE);
+                bindings.needs_inventory(command, &facts) || (answer_names_objects && command.node == LAB_NODE);
 
             // Replace the student's IDs with this cluster's. An object that they name may take a moment to appear.
             let mut bound = Bound { line: command.line.clone(), unbound: None };
@@ -176,7 +181,8 @@ impl Executor<'_> {
             });
 
             let began = Instant::now();
-            let timeout = budget.timeout_for(command, index + 1 == commands.len());
+            let is_last = index + 1 == commands.len();
+            let timeout = budget.timeout_for(command, is_last);
             let done = self.run_like_lab(command, &bound, &facts, timeout).unwrap_or_else(|error| {
                 answered.was_disturbed = true;
                 let reason = format!("cannot run the command on {}: {error}", command.node);
@@ -186,6 +192,7 @@ impl Executor<'_> {
                 budget.commands = budget.commands.saturating_sub(began.elapsed());
             }
 
+            // Record how the result differs from the student's, and keep the output for later commands.
             answered.was_disturbed |= ran_into_election(&facts, &done);
             let unbound = bound.unbound.or_else(|| bindings.overlooked(command, &facts, &done.output));
             answered.differences.extend(Difference::of(index, unbound.as_ref(), &facts, &done));
@@ -218,18 +225,14 @@ impl Executor<'_> {
         facts: &Facts,
         timeout: Duration,
     ) -> Result<Ran, EngineError> {
-        let pause = match Annotation::of(&command.line) {
-            _ if bound.unbound.is_some() => None,
-            Some(Annotation::Waited(pause)) => Some(pause),
-            _ if facts.status == Some(0) && classify::can_be_repeated(&command.line) => Some(facts.pause),
-            _ => None,
-        };
-        let retry_for = pause.map_or(Duration::ZERO, |pause| pause.saturating_add(WAIT_MARGIN).min(timeout));
+        let retry_for = retry_period(command, bound, facts).min(timeout);
 
         let began = Instant::now();
         loop {
             let done = retry_transient(|| self.once(command, &bound.line, timeout), |done| &done.output)?;
-            if !matches!(done.end, End::Exit(1..)) || began.elapsed() + RETRY_DELAY >= retry_for {
+            let has_failed = matches!(done.end, End::Exit(1..));
+            let is_out_of_time = began.elapsed() + RETRY_DELAY >= retry_for;
+            if !has_failed || is_out_of_time {
                 return Ok(done);
             }
             std::thread::sleep(RETRY_DELAY);
@@ -256,17 +259,17 @@ impl Executor<'_> {
         if !self.cluster.nodes().iter().any(|node| node.name == command.node) {
             let known: Vec<&str> = self.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
             let output = format!("no node `{}` in this cluster; the nodes are {}\n", command.node, known.join(", "));
-            return Ok(ran(command, End::Exit(127), output));
+            return Ok(ran(command, End::Exit(NOT_FOUND), output));
         }
 
         let env = self.saved.clone().into_iter().chain([monitor_env()]).collect();
-        let interrupt = interrupt_after(line, timeout);
-        let timeout = interrupt.map_or(timeout, |after| after + INTERRUPT_GRACE);
+        let ctrl_c_after = interrupt_after(line, timeout);
+        let timeout = ctrl_c_after.map_or(timeout, |after| after + INTERRUPT_GRACE);
         let options =
             ExecOptions { timeout, env, output_limit: answer_shell::MAX_OUTPUT_BYTES + 1, ..ExecOptions::default() };
 
         let mut argv = vec!["swarmlab".to_owned(), answer_shell::MODE.to_owned()];
-        if let Some(after) = interrupt {
+        if let Some(after) = ctrl_c_after {
             argv.extend([answer_shell::INTERRUPT.to_owned(), after.as_millis().to_string()]);
         }
         argv.push(line.to_owned());
@@ -276,9 +279,23 @@ impl Executor<'_> {
         let result = result?;
 
         let end =
-            if interrupt.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { outcome(&result, timeout) };
+            if ctrl_c_after.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { outcome(&result, timeout) };
         Ok(ran(command, end, answer_shell::plain_text(&result.output)))
     }
+}
+
+/// Returns how long a command may be repeated while it fails, which is zero if it must run only once.
+fn retry_period(command: &Command, bound: &Bound, facts: &Facts) -> Duration {
+    if bound.unbound.is_some() {
+        return Duration::ZERO;
+    }
+
+    let student_pause = match Annotation::of(&command.line) {
+        Some(Annotation::Waited(pause)) => pause,
+        _ if facts.status == Some(0) && classify::can_be_repeated(&command.line) => facts.pause,
+        _ => return Duration::ZERO,
+    };
+    student_pause.saturating_add(WAIT_MARGIN)
 }
 
 /// Returns the facts about a command. Docker's refusal in the pasted output is one of them.

@@ -139,15 +139,17 @@ fn forward_output(terminal: &mut Terminal, child: &mut Child) -> std::io::Result
         // A background process may keep the terminal open forever, so the shell's exit ends the command.
         let has_exited = child.try_wait()?.is_some();
         let mut fds = [PollFd::new(terminal.master.as_fd(), PollFlags::POLLIN)];
-        let ready = match poll(&mut fds, PollTimeout::from(if has_exited { 0u8 } else { 25 })) {
+        let timeout_ms: u8 = if has_exited { 0 } else { 25 };
+        let has_output = match poll(&mut fds, PollTimeout::from(timeout_ms)) {
             Err(nix::errno::Errno::EINTR) => continue,
-            ready => ready?,
+            ready_count => ready_count? != 0,
         };
 
-        if ready == 0 {
+        if !has_output {
             if has_exited {
                 break;
             }
+            // A silent command may be waiting for input, which nobody will type.
             if quiet_since.elapsed() >= INPUT_WAIT {
                 terminal.end_input()?;
                 quiet_since = Instant::now();

@@ -73,19 +73,21 @@ impl Snapshot {
             std::thread::sleep(POLL);
         }
 
-        let Summary(before) = Summary::of(cluster, true);
+        let with_swarm = true;
+        let Summary(before) = Summary::of(cluster, with_swarm);
         if !cluster.snapshot(&dir.join(DISKS))? {
             return Ok(None);
         }
 
         // Summarize the cluster again, and keep only the facts that were true both before and after the disks were
         // copied. A change during the copy may or may not be in the snapshot.
-        let Summary(after) = Summary::of(cluster, true);
+        let Summary(after) = Summary::of(cluster, with_swarm);
 
         // The book assumes that the first manager is the leader until a fault is injected. After that, any manager may
         // be the leader.
         let any_may_lead = steps.iter().flat_map(|step| step.commands_to_run()).any(|command| command.node == LAB_NODE);
-        let facts = before.intersection(&after).filter(|fact| !(any_may_lead && fact.ends_with(LEADS)));
+        let may_change = |fact: &str| any_may_lead && fact.ends_with(LEADS);
+        let facts = before.intersection(&after).filter(|fact| !may_change(fact));
         fs::write(dir.join(SUMMARY), facts.map(|fact| format!("{fact}\n")).collect::<String>())
             .map_err(|source| SandboxError::Io { what: format!("write {}", dir.display()), source })?;
         Ok(Self::open(dir))

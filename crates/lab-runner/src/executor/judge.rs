@@ -73,13 +73,16 @@ impl Executor<'_> {
             let round = self.round(&mut judge, step);
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
-            if round.results.iter().any(|result| !matches!(result.status, Status::Pass | Status::Skip)) {
+            let is_passing = round.results.iter().all(|result| matches!(result.status, Status::Pass | Status::Skip));
+            if !is_passing {
+                // A slow machine gets more time before the step fails.
                 judge.set_slowdown(speed::stretch());
             }
 
             match judge.observe(round) {
                 Standing::Passed => break None,
                 Standing::Failed => break activity,
+                // An exercise that fails on a converged swarm has stalled, and the grader polls it less and less often.
                 Standing::Waiting if step.kind == StepKind::Exercise && activity.is_none() => {}
                 Standing::Confirming | Standing::Waiting => stalled_since = Instant::now(),
             }
@@ -152,7 +155,7 @@ impl Executor<'_> {
 
         // For an exercise, find out first whether the swarm is still converging, and only then run the checks. Their
         // results only count if the swarm had already converged when they ran.
-        let before = (step.kind == StepKind::Exercise).then(timed_activity);
+        let activity_before_checks = (step.kind == StepKind::Exercise).then(timed_activity);
 
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> =
@@ -163,7 +166,7 @@ impl Executor<'_> {
             }
         }
 
-        let (activity, latency) = match before {
+        let (activity, latency) = match activity_before_checks {
             Some(measured) => measured,
             None if judge.needs_activity(&results) => timed_activity(),
             None => (None, Duration::ZERO),

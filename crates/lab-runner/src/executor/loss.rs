@@ -55,18 +55,20 @@ impl Executor<'_> {
                 .filter(|node| is_off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
                 .map(|node| text(node, "/ID"))
                 .collect();
+            if unnoticed.is_empty() {
+                return;
+            }
+
             let result = unnoticed.iter().try_for_each(|id| {
                 api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
             });
-
-            // After a success, the next round confirms that no node is left unnoticed.
-            // A 404 means that the engine doesn't support the request, so give up. Retry after any other error, such as
-            // one from a demoted manager.
-            if unnoticed.is_empty() || matches!(result, Err(ApiError::Refused { status: 404, .. })) {
-                return;
-            }
-            if result.is_err() {
-                std::thread::sleep(POLL_INTERVAL);
+            match result {
+                // The next round confirms that no node is left unnoticed.
+                Ok(()) => {}
+                // The engine doesn't support the request.
+                Err(ApiError::Refused { status: 404, .. }) => return,
+                // Retry after any other error, such as one from a demoted manager.
+                Err(_) => std::thread::sleep(POLL_INTERVAL),
             }
         }
     }

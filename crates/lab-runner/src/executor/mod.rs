@@ -222,14 +222,15 @@ impl<'a> Executor<'a> {
 
         for (index, command) in step.commands_to_run().iter().enumerate() {
             let is_last = index + 1 == command_count;
-            let settle = step.settle.filter(|_| is_last);
+            let settle = if is_last { step.settle } else { None };
             let finished = self.until_settled(step, command, settle, listen)?;
             listen(Event::CommandDone(&finished.done));
 
-            let differs = finished.compared.as_ref().is_some_and(|result| result.status != Status::Pass);
+            let output_differs = finished.compared.as_ref().is_some_and(|result| result.status != Status::Pass);
+            let has_failed = finished.done.exit != command.exit || output_differs;
             let passed_so_far = report.checks.iter().all(|check| check.status == Status::Pass);
             if let Some(refusal) = self.refusal.take()
-                && (finished.done.exit != command.exit || differs)
+                && has_failed
                 && passed_so_far
             {
                 report.commands.push(finished.done);
@@ -277,14 +278,17 @@ impl<'a> Executor<'a> {
             add_check(implied("retry", RETRIED, retry), report, listen);
         }
 
-        let mut exit = lab::judge_exit(command, done.exit, timed_out, stretched(step.timeout));
+        let mut exit_check = lab::judge_exit(command, done.exit, timed_out, stretched(step.timeout));
         if timed_out && let Some(note) = too_slow() {
-            exit = CheckResult { status: Status::Error, seen: format!("{}; {note}", exit.seen), ..exit };
+            // The machine is to blame for the timeout, so this is an error instead of a failure.
+            exit_check.status = Status::Error;
+            exit_check.seen = format!("{}; {note}", exit_check.seen);
         }
+
         let accepts_any_exit = step.continue_on_error && !timed_out;
-        let exit_ok = accepts_any_exit || exit.status == Status::Pass;
+        let exit_ok = accepts_any_exit || exit_check.status == Status::Pass;
         if !accepts_any_exit {
-            add_check(implied("exit", "The command exits as expected.", exit), report, listen);
+            add_check(implied("exit", "The command exits as expected.", exit_check), report, listen);
         }
 
         if let Some(recording) = &command.recording
@@ -310,7 +314,7 @@ impl<'a> Executor<'a> {
         rule: Option<lab::Eventually>,
         listen: &mut Listener<'_>,
     ) -> Result<Finished, EngineError> {
-        let unrecorded = rule.is_some() && command.recording.as_ref().is_some_and(|r| r.text.is_empty());
+        let awaits_first_recording = rule.is_some() && command.recording.as_ref().is_some_and(|r| r.text.is_empty());
         let rule = rule.map(|rule| lab::Eventually { timeout: stretched(rule.timeout), ..rule });
         let mut watch = Watch::new(rule);
         let mut last_progress = Instant::now();
@@ -320,7 +324,7 @@ impl<'a> Executor<'a> {
             listen(Event::Command(&command.node, &self.line_to_run(command)));
             // The checks run first, so that the output to record shows the state in which they passed.
             let is_ready_to_record =
-                unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
+                awaits_first_recording && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
 
             // Discard any earlier refusal, so that only this command's counts.
             self.cluster.take_refusal();
@@ -337,8 +341,9 @@ impl<'a> Executor<'a> {
             if !is_stuck {
                 last_progress = Instant::now();
             }
-            let is_hopeless = self.refusal.is_some() || last_progress.elapsed() >= lab::PROPAGATION;
-            if is_ready_to_record || is_hopeless {
+            let was_refused = self.refusal.is_some();
+            let is_stuck_for_too_long = last_progress.elapsed() >= lab::PROPAGATION;
+            if is_ready_to_record || was_refused || is_stuck_for_too_long {
                 return Ok(Finished { done, timed_out, compared: Some(compared) });
             }
 

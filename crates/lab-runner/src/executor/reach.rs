@@ -201,23 +201,26 @@ mod tests {
     fn remote_swarm_runs_only_the_steps_that_need_no_node_access() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../");
         let (_, lab) = crate::content::Content::Folder(root.into()).lab("chapter-3").unwrap();
-        let skip_reason = |id: &str, same_machines| {
-            remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines, lab_forms_swarm: false })
-        };
+        let same_nodes = ExternalSwarm { same_machines: true, lab_forms_swarm: false };
+        let other_nodes = ExternalSwarm { same_machines: false, lab_forms_swarm: false };
+        let skip_reason = |id: &str, swarm| remote_skip_reason(lab.step(id).unwrap(), swarm);
 
+        // These steps run on any swarm.
         for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
-            assert_eq!(skip_reason(id, false), None, "{id}");
+            assert_eq!(skip_reason(id, other_nodes), None, "{id}");
         }
 
+        // These need the nodes that the lab describes.
         for id in ["spread", "global", "ready", "pending"] {
-            assert!(skip_reason(id, false).unwrap().contains("number or names"), "{id}");
-            assert_eq!(skip_reason(id, true), None, "{id}");
+            assert!(skip_reason(id, other_nodes).unwrap().contains("number or names"), "{id}");
+            assert_eq!(skip_reason(id, same_nodes), None, "{id}");
         }
 
+        // These need access to a node, so they never run.
         for (id, reason) in
             [("kill-one", "a shell on worker1"), ("kill-node", "own machines"), ("granted", "`docker node update`")]
         {
-            assert!(skip_reason(id, true).unwrap().contains(reason), "{id}");
+            assert!(skip_reason(id, same_nodes).unwrap().contains(reason), "{id}");
         }
     }
 }

@@ -90,6 +90,7 @@ impl EarlyPassDetector {
 
     /// Describes what is wrong with the exercise `step` just before `current` starts.
     fn problem(&mut self, executor: &Executor<'_>, step: &Step, current: &Step) -> Option<String> {
+        // An exercise can only count as solved once its starting state has been seen.
         if !self.begun.contains(&step.id) {
             if step.id == current.id {
                 // Wait for the starting state, which may take time to appear. For example, the managers may still have
@@ -98,6 +99,7 @@ impl EarlyPassDetector {
                     return Some("the exercise's starting state wasn't reached: a [[step.given]] check fails".into());
                 }
             } else if executor.first_failing(&step.given).is_some() {
+                // This is a later exercise, whose starting state isn't due yet.
                 return None;
             }
             self.begun.insert(step.id.clone());

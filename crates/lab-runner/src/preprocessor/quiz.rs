@@ -51,7 +51,19 @@ fn questions(chapter: &str) -> Vec<Question> {
     chapter.match_indices(OPEN).filter_map(|(open, _)| question(chapter, open)).collect()
 }
 
-/// Parses the question whose answer starts at the offset `open`.
+/// Parses the question whose answer starts at the offset `open`. The Markdown looks like this:
+///
+/// ```text
+/// - a) A wrong choice
+/// - b) The right choice
+///
+/// <details><summary>Answer</summary>
+///
+/// **b.** Why b is right.
+///
+/// - a) Why a is wrong.
+/// </details>
+/// ```
 fn question(chapter: &str, open: usize) -> Option<Question> {
     // The choices are the last list before the answer, unless that belongs to an earlier question.
     let start = chapter[..open].rfind("\n- a) ")? + 1;
@@ -67,8 +79,8 @@ fn question(chapter: &str, open: usize) -> Option<Question> {
     // The answer's list explains the wrong choices, and the paragraph before it explains the right one.
     let mut reasons = items(answer);
     let paragraph_end = reasons.first().map_or(answer.len(), |first| first.offset);
-    let (_, right) = answer[..paragraph_end].split_once(".**")?;
-    reasons.push(Item { offset: 0, letter: key, text: right.to_owned() });
+    let (_, why_right) = answer[..paragraph_end].split_once(".**")?;
+    reasons.push(Item { offset: 0, letter: key, text: why_right.to_owned() });
 
     let mut choices = Vec::new();
     for Item { letter, text, .. } in items(list) {

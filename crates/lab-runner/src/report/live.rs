@@ -167,23 +167,19 @@ impl Live {
 
     fn check(&mut self, check: &CheckReport) {
         let mark = self.mark(check.status);
+        // The executor adds these checks for a step's commands. The lab's author didn't write them.
+        let is_implied = matches!(check.kind.as_str(), "exit" | "recording");
+
         match check.status {
             Status::Pass if check.kind == "retry" => {
                 self.line(&format!("    {} {} {}", self.paint("retry", "33"), check.words, check.seen));
             }
+            Status::Pass if self.brief && is_implied => {}
+            Status::Pass if self.brief => self.line(&format!("    {mark} {}", check.words)),
+            Status::Pass if is_implied => self.line(&format!("    {mark} {}: {}", check.kind, check.seen)),
             Status::Pass => {
-                let text = match check.kind.as_str() {
-                    "exit" | "recording" if self.brief => return,
-                    _ if self.brief => check.words.clone(),
-                    "exit" | "recording" => format!("{}: {}", check.kind, check.seen),
-                    _ => format!(
-                        "{}  expected {}; seen {}",
-                        check.words,
-                        check.expected,
-                        check.seen.replace('\n', "\\n")
-                    ),
-                };
-                self.line(&format!("    {mark} {text}"));
+                let seen = check.seen.replace('\n', "\\n");
+                self.line(&format!("    {mark} {}  expected {}; seen {seen}", check.words, check.expected));
             }
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
             Status::Fail | Status::Error => self.failed_check(check),
