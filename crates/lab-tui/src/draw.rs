@@ -137,16 +137,18 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
 
     // The first row is a rule that contains the heading, and says if the text above it continues.
     let has_more_text = model.top + model.page.seen < model.page.lines;
-    let below = if has_more_text { format!(" {} more ", symbols.below) } else { String::new() };
+    let more_marker = if has_more_text { format!(" {} more ", symbols.below) } else { String::new() };
     // The heading needs a space and at least one piece of the rule on each side.
-    let room = usize::from(first_row.width).saturating_sub(columns(&below) + 4);
-    let heading = format!(" {} ", cut(&panel::heading(model), room, symbols.cut));
-    let trailing_rule_width = usize::from(first_row.width).saturating_sub(columns(&heading) + columns(&below) + 1);
+    let heading_room = usize::from(first_row.width).saturating_sub(columns(&more_marker) + 4);
+    let heading = format!(" {} ", cut(&panel::heading(model), heading_room, symbols.cut));
+    let leading_rule_width = 1;
+    let used_width = leading_rule_width + columns(&heading) + columns(&more_marker);
+    let trailing_rule_width = usize::from(first_row.width).saturating_sub(used_width);
     let line = Line::from(vec![
         Span::styled(symbols.across, theme::FAINT),
         Span::styled(heading, theme::STRONG),
         Span::styled(symbols.across.repeat(trailing_rule_width), theme::FAINT),
-        Span::styled(below, theme::FAINT),
+        Span::styled(more_marker, theme::FAINT),
     ]);
     buffer.set_line(first_row.x, first_row.y, &line, first_row.width);
 

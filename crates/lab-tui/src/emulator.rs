@@ -321,15 +321,16 @@ mod tests {
 
     #[test]
     fn random_input_does_not_crash_the_emulator() {
-        // A fixed seed keeps the test deterministic.
+        // This is a xorshift generator. Its fixed seed keeps the test deterministic.
         let mut seed = 7u64;
-        let mut next = |below: u64| {
+        let mut random_below = |limit: u64| {
             seed ^= seed << 13;
             seed ^= seed >> 7;
             seed ^= seed << 17;
-            seed % below
+            seed % limit
         };
 
+        // The escape sequences switch or clear the screen, and insert, delete or scroll lines.
         let parts = [
             "\x1b[?1049h",
             "\x1b[?1049l",
@@ -346,20 +347,24 @@ mod tests {
 
         let (mut emulator, _answered) = emulator((5, 20));
         for _ in 0..4_000 {
-            match next(10) {
-                0 => emulator.resize((next(12) as u16, next(40) as u16)),
-                1 => emulator.scroll(next(20) as i32 - 10),
+            match random_below(10) {
+                0 => emulator.resize((random_below(12) as u16, random_below(40) as u16)),
+                1 => emulator.scroll(random_below(20) as i32 - 10),
                 2 => emulator.scroll(i32::MAX),
-                3 => emulator.select_from((next(50) as u16, next(20) as u16)),
-                4 => emulator.select_to((next(50) as u16, next(20) as u16)),
-                5 => emulator.print(&[next(256) as u8]),
-                6 => emulator.print(format!("\x1b[{};{}r\x1b[{}S", next(9), next(20), next(30)).as_bytes()),
-                part => emulator.print(parts[(part + next(7)) as usize % parts.len()].as_bytes()),
+                3 => emulator.select_from((random_below(50) as u16, random_below(20) as u16)),
+                4 => emulator.select_to((random_below(50) as u16, random_below(20) as u16)),
+                5 => emulator.print(&[random_below(256) as u8]),
+                // Set a scrolling region, and scroll it.
+                6 => emulator.print(
+                    format!("\x1b[{};{}r\x1b[{}S", random_below(9), random_below(20), random_below(30)).as_bytes(),
+                ),
+                part => emulator.print(parts[(part + random_below(7)) as usize % parts.len()].as_bytes()),
             }
             let _ = emulator.selected();
             drawn(&emulator, 20, 5);
         }
 
+        // After a full reset (ESC c), the emulator still prints.
         emulator.print(b"\x1bcstill here");
         assert!(emulator.text().contains("still here"));
     }

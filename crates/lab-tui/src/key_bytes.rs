@@ -142,7 +142,8 @@ pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), modes: Modes) -> Vec
         };
     }
 
-    // This is xterm's SGR encoding.
+    // This is xterm's SGR encoding. Motion adds 32 to the button's code, the wheel is buttons 64 and 65, a final `m` means
+    // release, and cells count from 1.
     let (code, last) = match event.kind {
         MouseEventKind::Down(button) => (button_code(button), 'M'),
         MouseEventKind::Up(button) => (button_code(button), 'm'),

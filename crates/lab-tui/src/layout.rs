@@ -22,9 +22,12 @@ pub fn fit(window: Rect, model: &mut Model, symbols: &Symbols) -> (Areas, Vec<Li
     let areas = areas::divide(window, model, rows);
 
     let has_new_hint = std::mem::take(&mut model.has_new_hint);
-    if has_new_hint && rows > areas.step.height && model.focus == Focus::Book && model.dialog.is_none() {
+    let is_cut_off = rows > areas.step.height;
+    if has_new_hint && is_cut_off && model.focus == Focus::Book && model.dialog.is_none() {
         model.dialog = Some(Dialog::Details(details::newest_hint(model, window, symbols)));
     }
+
+    // Don't let the details scroll past their last line.
     if let Some(Dialog::Details(top)) = model.dialog {
         let last_top = details::lines(model, window, symbols).len().saturating_sub(details::rows(window));
         model.dialog = Some(Dialog::Details(top.min(last_top)));

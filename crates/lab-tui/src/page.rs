@@ -249,24 +249,25 @@ impl Reader {
     fn html(&mut self) {
         let html = std::mem::take(&mut self.html);
         let mut rest = html.as_str();
-        while let Some((before, after)) = rest.split_once('<') {
-            if self.folded && !before.trim().is_empty() {
-                self.put(Block::Text(vec![Run { text: plain(before), style: TextStyle::Plain }]));
+        while let Some((text, from_tag)) = rest.split_once('<') {
+            if self.folded && !text.trim().is_empty() {
+                self.put(Block::Text(vec![Run { text: plain(text), style: TextStyle::Plain }]));
             }
 
-            rest = if after.starts_with(char::is_whitespace) { after } else { skip_tag(after) };
-            if after.starts_with("/details") {
+            // A `<` that is followed by whitespace doesn't start a tag.
+            rest = if from_tag.starts_with(char::is_whitespace) { from_tag } else { skip_tag(from_tag) };
+            if from_tag.starts_with("/details") {
                 self.folded = false;
-            } else if after.starts_with("summary") {
-                let summary = between(after, ">", "</summary>");
+            } else if from_tag.starts_with("summary") {
+                let summary = between(from_tag, ">", "</summary>");
                 // The summary stays visible, and what follows it is folded.
                 self.folded = false;
                 self.put(Block::Fold(inline(summary.unwrap_or_default())));
                 self.folded = true;
-                rest = after.split_once("</summary>").map_or("", |(_, rest)| rest);
-            } else if after.starts_with("figure") {
-                self.put(Block::Picture(describe_figure(after)));
-                rest = after.split_once("</figure>").map_or("", |(_, rest)| rest);
+                rest = from_tag.split_once("</summary>").map_or("", |(_, rest)| rest);
+            } else if from_tag.starts_with("figure") {
+                self.put(Block::Picture(describe_figure(from_tag)));
+                rest = from_tag.split_once("</figure>").map_or("", |(_, rest)| rest);
             }
         }
     }

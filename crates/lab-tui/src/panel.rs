@@ -66,8 +66,11 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
 
     let indent = || vec![("  ".to_owned(), theme::PLAIN)];
     for (index, check) in step.checks.iter().enumerate() {
-        let status = model.checks.get(index).map_or(Status::Fail, |report| report.status);
-        let status = if is_unseen(step, model.state(model.at)) { Status::Fail } else { status };
+        // A check is shown as failing until it has a result, and in a read-only demo until the learner has run it.
+        let status = match model.checks.get(index) {
+            Some(report) if !is_unseen(step, model.state(model.at)) => report.status,
+            _ => Status::Fail,
+        };
         let (sign, style) = sign(status, symbols);
         lines.extend(wrap(&inline(&check.words, symbols), width, &vec![(format!("{sign} "), style)], &indent()));
     }
@@ -78,7 +81,8 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
     if let Some(busy) = &model.busy {
         lines.extend(wrap(&[(busy.clone(), theme::FAINT)], width, &indent(), &indent()));
     }
-    if model.state(model.at) == StepState::Done && !model.checks.iter().all(is_satisfied) && model.busy.is_none() {
+    let no_longer_passes = model.state(model.at) == StepState::Done && !model.checks.iter().all(is_satisfied);
+    if no_longer_passes && model.busy.is_none() {
         lines.extend(wrap(&[(MOVED_ON.to_owned(), theme::FAINT)], width, &indent(), &indent()));
     }
     lines.extend(hint(model, width, symbols));

@@ -133,6 +133,7 @@ impl Reader {
             "step" => self.go_to(find_step(&self.active.lab, rest)?.number - 1),
             "check" if self.active.optional().get(self.step()).is_some() => self.print_notice(),
             "check" if self.hidden.contains(self.step()) => print_line(PREDICT),
+            // The watcher has no results yet, so they are printed when they arrive.
             "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.check_requested = true,
             "check" => self.print_checks(),
             "hint" => self.run("hint", &id),

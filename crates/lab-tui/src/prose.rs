@@ -63,7 +63,8 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
     let width = options.width.min(MAX_WIDTH);
     let mut introduction_start = 0;
 
-    for item in items.iter().filter(|item| options.fold.is_none() || !item.folded) {
+    let is_collapsed = |item: &Item| item.folded && options.fold.is_some();
+    for item in items.iter().filter(|item| !is_collapsed(item)) {
         if !item.is_tight && !sheet.lines.is_empty() {
             sheet.lines.push(Line::default());
         }
@@ -77,6 +78,7 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
             if let Some(lines) = sheet.steps.get_mut(at) {
                 *lines = StepLines { from: introduction_start.min(head), head, end };
             }
+            // The next step's introduction starts after the blank line that follows this step.
             introduction_start = end + 1;
         } else {
             sheet.lines.extend(block(item, width, options.symbols));
@@ -116,8 +118,11 @@ pub fn pieces(runs: &[Run], style: Style, symbols: &Symbols) -> Pieces {
 }
 
 fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let list_indent = item.depth.saturating_sub(1) * 2;
+    let quote_indent = if item.quoted { 2 } else { 0 };
+    let margin = list_indent + quote_indent;
+
     // The first line has the list marker, and the following lines hang below its text.
-    let margin = item.depth.saturating_sub(1) * 2 + if item.quoted { 2 } else { 0 };
     let marker = item.marker.as_ref().map_or_else(String::new, |marker| format!("{marker} "));
     let hang = if item.depth > 0 { columns(&marker).max(2) } else { 0 };
     let first_prefix = vec![(format!("{}{marker:hang$}", " ".repeat(margin)), theme::PLAIN)];

@@ -282,8 +282,8 @@ impl Workbook {
     /// Starts the shell for a tab.
     fn open(&mut self, tab: usize, window: Rect) {
         let Some(kind) = self.model.tabs.get(tab).map(|tab| tab.kind.clone()) else { return };
-        let shell = areas::divide(window, &self.model, areas::MIN_STEP_ROWS).shell;
-        let size = if shell.is_empty() { (window.height, window.width) } else { (shell.height, shell.width) };
+        let pane = areas::divide(window, &self.model, areas::MIN_STEP_ROWS).shell;
+        let size = if pane.is_empty() { (window.height, window.width) } else { (pane.height, pane.width) };
 
         let active = self.active.clone();
         let tools = self.tools.clone();
