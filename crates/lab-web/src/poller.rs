@@ -93,10 +93,15 @@ impl LabPoller {
         self.publish_lab(app, active.as_ref(), state);
 
         // Nothing is followed while swarmlab prepares the lab, so that the learner isn't credited with its changes.
-        let active = active.filter(|_| state == LabState::On);
-        self.watchers.take_if(|watchers| active.as_ref().is_none_or(|active| !watchers.follow(active)));
-        if let Some(active) = &active {
-            self.watchers.get_or_insert_with(|| Watchers::new(app, active)).update(app, active, &look, actions);
+        let running_lab = active.filter(|_| state == LabState::On);
+        match &running_lab {
+            Some(active) => {
+                // Drop the watchers of a lab that was open earlier.
+                self.watchers.take_if(|watchers| !watchers.follow(active));
+                let watchers = self.watchers.get_or_insert_with(|| Watchers::new(app, active));
+                watchers.update(app, active, &look, actions);
+            }
+            None => self.watchers = None,
         }
 
         if let Some(chapter) = &look.chapter {

@@ -28,17 +28,20 @@ pub fn first_problem(text: &str) -> Option<Problem> {
         return None;
     }
 
+    // The shell's variables are unknown here, so all of them get the same trial value.
     let [value, other_values @ ..] = VARIABLE_VALUES;
     let whole = load(text, value).ok();
     let error = check(text, value, whole.as_ref()).err()?;
-    let fails_alike =
+    let prefix_has_same_error =
         |end: usize, value: &str| check(&text[..end], value, whole.as_ref()).is_err_and(|found| found == error);
 
     // The wrong line is the last one of the shortest prefix that gives the same error.
     let line_ends = text.match_indices('\n').map(|(at, _)| at + 1).chain([text.len()]);
-    let (index, end) = line_ends.enumerate().find(|(_, end)| fails_alike(*end, value))?;
+    let (index, end) = line_ends.enumerate().find(|(_, end)| prefix_has_same_error(*end, value))?;
+
+    // If another trial value changes the result, the line may be right with the variable's real value.
     let has_variable = text.lines().nth(index)?.contains('$');
-    let depends_on_value = has_variable && other_values.iter().any(|other| !fails_alike(end, other));
+    let depends_on_value = has_variable && other_values.iter().any(|other| !prefix_has_same_error(end, other));
     if depends_on_value {
         return None;
     }
@@ -95,6 +98,7 @@ secrets:
 
     #[test]
     fn each_mistake_is_found_at_its_line() {
+        // Each row replaces `right` with `wrong` in `STACK`, and expects an error at `line` that contains `words`.
         for (right, wrong, line, words) in [
             ("replicas:", "replica:", 9, "replica"),
             ("${REPLICAS:-2}", "two", 9, "integer"),

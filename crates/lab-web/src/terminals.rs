@@ -64,8 +64,9 @@ impl Cursor {
         // A frame holds either new output or output that a browser has already shown, never both. The browser needs
         // to tell them apart, so that it doesn't answer terminal queries (escape sequences that request a reply) a
         // second time.
-        let max_len = if self.sent < self.old {
-            usize::try_from(self.old - self.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
+        let already_shown_end = self.old;
+        let max_len = if self.sent < already_shown_end {
+            usize::try_from(already_shown_end - self.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
         } else {
             MAX_FRAME_BYTES
         };
@@ -76,7 +77,8 @@ impl Cursor {
             self.shown = self.shown.max(from);
         }
         self.sent = from + bytes.len() as u64;
-        Some(super::message::printed(number, from, from < self.old, &bytes))
+        let was_already_shown = from < already_shown_end;
+        Some(super::message::printed(number, from, was_already_shown, &bytes))
     }
 }
 

@@ -20,8 +20,8 @@ type Tree = BTreeMap<String, Vec<u8>>;
 /// Turns a built book into the online book. `source` is the directory that has its `book/` and `labs/`.
 pub fn publish(book: &Path, source: &Path, machine: &Machine) -> io::Result<()> {
     let front_end: Tree = files::front_end().map(|(path, text)| (path, text.into())).collect();
-    let live = format!("live-{}", hash(&front_end));
-    let mut site: Tree = front_end.into_iter().map(|(path, bytes)| (format!("{live}/{path}"), bytes)).collect();
+    let live_dir = format!("live-{}", hash(&front_end));
+    let mut site: Tree = front_end.into_iter().map(|(path, bytes)| (format!("{live_dir}/{path}"), bytes)).collect();
     let scripts: Vec<String> = site.keys().filter(|path| path.ends_with("js")).cloned().collect();
 
     let labs = labs::select(source)?;
@@ -30,7 +30,7 @@ pub fn publish(book: &Path, source: &Path, machine: &Machine) -> io::Result<()> 
     site.extend(machine.files.iter().map(|(path, bytes)| (format!("{}/{path}", machine::DIRECTORY), bytes.clone())));
 
     // A service worker controls only the directory that it's in.
-    site.insert("service-worker.js".into(), format!("import \"./{live}/online/worker.js\";\n").into());
+    site.insert("service-worker.js".into(), format!("import \"./{live_dir}/online/worker.js\";\n").into());
     site.extend(files::read_tree(book)?);
 
     let id = hash(&site);
@@ -40,7 +40,7 @@ pub fn publish(book: &Path, source: &Path, machine: &Machine) -> io::Result<()> 
     for (name, bytes) in site {
         let path = book.join(&name);
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(path, files::inject_scripts(&name, bytes, &live, Some(&id)))?;
+        fs::write(path, files::inject_scripts(&name, bytes, &live_dir, Some(&id)))?;
     }
     Ok(())
 }

@@ -142,15 +142,17 @@ impl<'a> Follower<'a> {
         })
     }
 
-    /// Sleeps for up to a tick, and then does whatever is due.
+    /// Sleeps for up to a tick, and then does whatever is due. Returns `None` once the lab is gone.
     fn turn(&mut self, requests: &Receiver<Option<PictureRequest>>) -> Option<()> {
-        let tick = if self.swarm.is_running() && !self.seen.is_leaderless() { BUSY_TICK } else { TICK };
+        let expects_answer_soon = self.swarm.is_running() && !self.seen.is_leaderless();
+        let tick = if expects_answer_soon { BUSY_TICK } else { TICK };
         let changed_nodes = self.events.wait(self.schedule.delay(Instant::now()).min(tick));
         if self.notice_activity()? || self.notice_faults()? || !changed_nodes.is_empty() {
             self.stale.extend(changed_nodes);
             self.schedule.trigger(Instant::now());
         }
 
+        // If the managers have answered an earlier query, show that. Otherwise, start a new query when one is due.
         let is_due = self.schedule.delay(Instant::now()).is_zero();
         if let Some((answer, took)) = self.swarm.take(Duration::ZERO) {
             let was_leaderless = self.seen.is_leaderless();
@@ -158,6 +160,7 @@ impl<'a> Follower<'a> {
             // Waiting for a leader costs no CPU time.
             let cost = if was_leaderless || self.seen.is_leaderless() { Duration::ZERO } else { took };
             let picture_changed = self.publish()?;
+            // A query that was due is skipped in this turn. Counting that as a change keeps the next interval short.
             self.schedule.record(Instant::now(), cost, picture_changed || is_due);
         } else if is_due {
             let began = Instant::now();
@@ -265,10 +268,10 @@ impl<'a> Follower<'a> {
 
     /// Sends the learner's requests, one at a time.
     fn update_trace(&mut self, requests: &Receiver<Option<PictureRequest>>) {
-        let is_allowed = self.shown.layers.contains(&Layer::Requests);
+        let shows_requests = self.shown.layers.contains(&Layer::Requests);
         let request = if self.response.is_running() { None } else { requests.try_iter().flatten().next() };
         match request {
-            _ if !is_allowed => self.trace = None,
+            _ if !shows_requests => self.trace = None,
             Some(PictureRequest::Clear) => self.trace = None,
             Some(PictureRequest::Send { node, route }) => {
                 let mut trace = Trace::new(&node, route, self.trace.take());
@@ -277,6 +280,7 @@ impl<'a> Follower<'a> {
                 self.response.start(move || probe?.send(&*cluster));
                 self.trace = Some(trace);
             }
+            // An earlier request is still in flight, so look for its response below.
             None if self.response.is_running() => {}
             None => return,
         }

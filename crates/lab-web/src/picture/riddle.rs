@@ -98,6 +98,14 @@ fn hide_services(picture: &mut Picture, riddle: &Riddle, title: &str) {
         }
     }
 
+    hide_stores(picture, riddle, covers);
+    if riddle.also.contains(&Clue::Availability) {
+        picture.nodes.iter_mut().for_each(|node| node.availability = None);
+    }
+}
+
+/// Hides which stores the riddle's services use. `covers` returns whether a name is one of those services.
+fn hide_stores(picture: &mut Picture, riddle: &Riddle, covers: impl Fn(&str) -> bool) {
     for store in &mut picture.stores {
         // Hide the holders that only the riddle's services use, and remove those services from the others.
         store.holders.retain(|holder| holder.users.is_empty() || holder.users.iter().any(|user| !covers(user)));
@@ -105,12 +113,12 @@ fn hide_services(picture: &mut Picture, riddle: &Riddle, title: &str) {
             holder.users.retain(|user| !covers(user));
         }
     }
-    let shows_volumes = !riddle.also.contains(&Clue::Volumes);
-    picture.stores.retain(|store| store.kind != StoreKind::Volume || (shows_volumes && !store.holders.is_empty()));
 
-    if riddle.also.contains(&Clue::Availability) {
-        picture.nodes.iter_mut().for_each(|node| node.availability = None);
-    }
+    let hides_all_volumes = riddle.also.contains(&Clue::Volumes);
+    picture.stores.retain(|store| {
+        let is_hidden = store.kind == StoreKind::Volume && (hides_all_volumes || store.holders.is_empty());
+        !is_hidden
+    });
 }
 
 fn matches(pattern: &str, name: &str) -> bool {

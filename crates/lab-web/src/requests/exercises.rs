@@ -47,10 +47,10 @@ pub fn check(app: &Arc<AppState>, address: &StepAddress) -> Result<Verdict> {
     let cluster = active.cluster()?;
     active.report(ProgressEvent::Selected(&step))?;
     let mut judged = active.judge(&*cluster, &step, active.wait_policy(&step)?, &mut |_| {});
-    let (is, mut text) = describe(active.conclude(&*cluster, &step, &judged)?);
+    let (standing, mut text) = describe(active.conclude(&*cluster, &step, &judged)?);
     app.record_action();
 
-    if is == Standing::Unsolved {
+    if standing == Standing::Unsolved {
         for down in active.unexpected_down_nodes(&*cluster, &step) {
             text += &format!(" {} is down, and Reset switches it on.", down.name);
         }
@@ -60,7 +60,7 @@ pub fn check(app: &Arc<AppState>, address: &StepAddress) -> Result<Verdict> {
     for check in &mut judged.checks {
         check.hint = check.hint.as_ref().map(|hint| with_local_ports(&*cluster, hint));
     }
-    Ok(Verdict { is, text, checks: judged.checks.iter().map(check_view).collect() })
+    Ok(Verdict { is: standing, text, checks: judged.checks.iter().map(check_view).collect() })
 }
 
 fn describe(outcome: Outcome) -> (Standing, String) {

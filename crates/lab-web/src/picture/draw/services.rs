@@ -26,6 +26,7 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
         let name = container.service().unwrap_or(container.name());
         let key = (is_standalone, name);
 
+        // The managers know nothing of standalone containers, and their view of an unreachable node is stale.
         if is_standalone || !is_reported(seen, node) {
             let kind = if is_standalone { Kind::Container } else { Kind::Replicated };
             let row = rows.entry(key).or_insert_with(|| Service { name: name.into(), kind, ..Service::default() });
@@ -38,8 +39,10 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
 
     for row in rows.values_mut() {
         row.actual.get_or_insert(row.tasks.len());
-        // Sort by slot, with the unassigned tasks last.
-        row.tasks.sort_by(|a, b| (a.node.is_none(), a.slot, &a.id).cmp(&(b.node.is_none(), b.slot, &b.id)));
+        row.tasks.sort_by(|a, b| {
+            let unassigned_last = a.node.is_none().cmp(&b.node.is_none());
+            unassigned_last.then(a.slot.cmp(&b.slot)).then_with(|| a.id.cmp(&b.id))
+        });
         row.ports.truncate(if layers.contains(&Layer::Ports) { MAX_PORTS } else { 0 });
     }
 
@@ -125,12 +128,17 @@ fn task(seen: &Observation, swarm: &Swarm, task: &docker::Task, template: &docke
     }
 
     let is_unwanted = matches!(&*task.desired_state, "shutdown" | "remove");
-    let state = match task.status.state.as_str() {
-        state if task.has_ended() => state,
-        _ if node.as_ref().is_some_and(|node| seen.is_off(node)) => "lost",
-        "running" if is_unwanted => "stopping",
-        _ if is_unwanted => return None,
-        state => state,
+    let reported_state = task.status.state.as_str();
+    let state = if task.has_ended() {
+        reported_state
+    } else if node.as_ref().is_some_and(|node| seen.is_off(node)) {
+        "lost"
+    } else if is_unwanted && reported_state == "running" {
+        "stopping"
+    } else if is_unwanted {
+        return None;
+    } else {
+        reported_state
     };
     let reason = if state == "pending" && task.status.err.is_empty() { &task.status.message } else { &task.status.err };
 
