@@ -27,6 +27,7 @@ impl Engine {
             }
 
             self.cancel_restart(&entry);
+            // A manual start resets the state of the restart policy.
             let was_stopped = std::mem::take(&mut entry.record().stopped_by_user);
             let restarts = std::mem::take(&mut entry.record().restart_count);
             if was_stopped || restarts > 0 {
@@ -38,7 +39,7 @@ impl Engine {
         // Auto-remove the container even if it failed to start, because `docker run --rm` waits for the removal.
         if result.is_err()
             && entry.should_auto_remove()
-            && let Err(error) = self.remove(id, true, true).await
+            && let Err(error) = self.remove(id, /* force */ true, /* volumes */ true).await
         {
             tracing::warn!(container = %id, "failed to remove the container after a failed start: {error}");
         }

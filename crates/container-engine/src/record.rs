@@ -113,14 +113,15 @@ impl Record {
 
         // First list the environment variables from the client, including those without a value. Then list the image's
         // variables.
-        let name = |entry: &String| entry.split('=').next().unwrap_or_default().to_owned();
+        let name_of = |variable: &String| variable.split('=').next().unwrap_or_default().to_owned();
         let container_env = &config.env;
-        let image_env = inspect.env.iter().filter(|entry| container_env.iter().all(|known| name(known) != name(entry)));
+        let is_overridden = |variable: &String| container_env.iter().any(|own| name_of(own) == name_of(variable));
+        let image_env = inspect.env.iter().filter(|variable| !is_overridden(variable));
         settings["Env"] = json!(container_env.iter().chain(image_env).collect::<Vec<_>>());
 
         settings["User"] = json!(inspect.user);
-        settings["WorkingDir"] =
-            json!(if inspect.working_dir == "/" && config.working_dir.is_none() { "" } else { &inspect.working_dir });
+        let has_default_dir = inspect.working_dir == "/" && config.working_dir.is_none();
+        settings["WorkingDir"] = json!(if has_default_dir { "" } else { &inspect.working_dir });
         settings["Labels"] = json!(inspect.labels);
         settings
     }

@@ -122,7 +122,7 @@ impl Engine {
 
             let policy = entry.record().restart;
             let count = entry.record().restart_count;
-            if !restarts(policy, error.exit_code(), false, count) {
+            if !restarts(policy, error.exit_code(), /* stopped_by_user */ false, count) {
                 return;
             }
             delay = delay.saturating_mul(2).min(MAX_BACKOFF);

@@ -44,12 +44,14 @@ pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
 /// Validates a log driver's options and converts them to log size limits. Whichever driver is chosen, the container
 /// runtime stores the logs itself.
 pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<LogLimits> {
+    const MIN_LOG_BYTES: u64 = 4096;
+
     if !driver.is_empty() && !logging::DRIVERS.contains(&driver) {
         return Err(invalid(format!("logger: no log driver named '{driver}' is registered")));
     }
     if driver == "none" {
         // The shim always writes a log. Nobody can read this one.
-        return Ok(LogLimits { max_size: 4096, max_files: 1 });
+        return Ok(LogLimits { max_size: MIN_LOG_BYTES, max_files: 1 });
     }
 
     let is_remote = logging::Destination::read(driver, options)?.is_some();
@@ -60,19 +62,12 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
         }
 
         let invalid_value = || invalid(format!("invalid value for log opt {key}: {value:?}"));
-        // A driver that sends the log elsewhere keeps a local copy, whose options require a prefix.
-        let name = match key.strip_prefix("cache-") {
-            Some(name) if is_remote => name,
-            None if is_remote && ["max-size", "max-file", "compress"].contains(&key.as_str()) => {
-                return Err(unknown_option(driver, key));
-            }
-            _ => key,
-        };
+        let name = if is_remote { local_copy_option(driver, key)? } else { key.as_str() };
 
         match name {
             "max-size" => {
                 let size = bytes(value).and_then(|size| u64::try_from(size).ok());
-                limits.max_size = size.filter(|size| *size >= 4096).ok_or_else(invalid_value)?;
+                limits.max_size = size.filter(|size| *size >= MIN_LOG_BYTES).ok_or_else(invalid_value)?;
             }
             "max-file" => limits.max_files = value.parse().ok().filter(|files| *files > 0).ok_or_else(invalid_value)?,
             "mode" if ["blocking", "non-blocking"].contains(&value.as_str()) => {}
@@ -90,6 +85,15 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
         }
     }
     Ok(limits)
+}
+
+/// Strips `cache-` from an option of a driver that sends the log elsewhere. Such a driver keeps a local copy of the
+/// log, and the options for that copy require the prefix.
+fn local_copy_option<'a>(driver: &str, key: &'a str) -> Result<&'a str> {
+    if ["max-size", "max-file", "compress"].contains(&key) {
+        return Err(unknown_option(driver, key));
+    }
+    Ok(key.strip_prefix("cache-").unwrap_or(key))
 }
 
 fn unknown_option(driver: &str, key: &str) -> Error {

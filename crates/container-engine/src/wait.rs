@@ -54,13 +54,15 @@ impl Wait {
     pub async fn done(self) -> i32 {
         let Self { engine, id, condition, mut state, mut gone, previous_exit } = self;
         let restarting = engine.entry(&id).is_ok_and(|entry| entry.is_restarting());
-        // A container that is waiting to be restarted counts as running, until it exits again.
-        let reached = |state: &State| match condition {
-            WaitCondition::NotRunning => {
-                (state.status != Status::Running && !restarting) || state.finished_at != previous_exit
+        let reached = |state: &State| {
+            let has_new_exit = state.finished_at != previous_exit;
+            // A container that is waiting to be restarted counts as running, until it exits again.
+            let counts_as_running = state.status == Status::Running || restarting;
+            match condition {
+                WaitCondition::NotRunning => has_new_exit || !counts_as_running,
+                WaitCondition::NextExit => has_new_exit && state.status == Status::Exited,
+                WaitCondition::Removed => false,
             }
-            WaitCondition::NextExit => state.status == Status::Exited && state.finished_at != previous_exit,
-            WaitCondition::Removed => false,
         };
 
         tokio::select! {

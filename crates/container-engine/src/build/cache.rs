@@ -120,11 +120,14 @@ mod tests {
         step(&mut image, &cache, "3", "c", None);
         cache.images = vec![image.clone()];
 
+        // A hit is the step's creation time and its layer.
         assert_eq!(cache.find(&base, "b"), Some(("2".into(), Some("layer".into()))));
         assert_eq!(cache.find(&base, "c"), None, "step b can't be skipped");
-        assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
-        assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
-        assert_eq!(cache.find(&image, "d"), None);
+        let other_layers = Draft { layers: vec!["other".into()], ..base.clone() };
+        assert_eq!(cache.find(&other_layers, "b"), None);
+        let other_history = Draft { history: vec![json!({})], ..base.clone() };
+        assert_eq!(cache.find(&other_history, "b"), None);
+        assert_eq!(cache.find(&image, "d"), None, "step d was never built");
 
         // Replace the layer but keep the cache entry's keyed hash. The entry must no longer match.
         cache.images[0].layers[1] = "forged".into();

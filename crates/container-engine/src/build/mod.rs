@@ -158,25 +158,25 @@ fn label_step(labels: &[(String, String)]) -> dockerfile::Step {
     dockerfile::Step { line: 0, text: format!("LABEL {}", shown.join(" ")), command: Command::Label(labels) }
 }
 
-/// Drops all steps after the target stage.
+/// Drops all steps after the target stage, which is given by its name or number.
 fn truncate_to_target(file: &mut Dockerfile, target: &str) -> Result<()> {
     if target.is_empty() {
         return Ok(());
     }
 
     let mut stage_number = 0;
-    let mut reached = false;
+    let mut in_target_stage = false;
     for (index, step) in file.steps.iter().enumerate() {
         let Command::From { name, .. } = &step.command else { continue };
-        if reached {
+        if in_target_stage {
             file.steps.truncate(index);
             break;
         }
-        reached = name.as_deref() == Some(target) || stage_number.to_string() == target;
+        in_target_stage = name.as_deref() == Some(target) || stage_number.to_string() == target;
         stage_number += 1;
     }
 
-    if !reached {
+    if !in_target_stage {
         return Err(Error::new(Kind::InvalidArgument, format!("failed to reach build target {target} in Dockerfile")));
     }
     Ok(())

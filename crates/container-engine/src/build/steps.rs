@@ -233,9 +233,10 @@ impl Build {
         let program = draft.settings.program(call);
         let line = program.join(" ");
         // An `ENV` variable takes precedence over a build argument of the same name.
-        let build_args = arguments.iter().filter(|(name, _)| draft.settings.variable(name).is_none());
-        let build_args: Vec<String> = build_args.map(|(name, value)| format!("{name}={value}")).collect();
+        let visible_arguments = arguments.iter().filter(|(name, _)| draft.settings.variable(name).is_none());
+        let build_args: Vec<String> = visible_arguments.map(|(name, value)| format!("{name}={value}")).collect();
 
+        // Docker's history format puts the build arguments first: `|2 A=1 B=2 COMMAND`.
         let created_by = match build_args.len() {
             0 => line.clone(),
             count => format!("|{count} {} {line}", build_args.join(" ")),
@@ -255,7 +256,7 @@ impl Build {
             Err(error) => Err(error),
         };
 
-        if let Err(error) = self.engine.remove(&id, true, true).await {
+        if let Err(error) = self.engine.remove(&id, /* force */ true, /* volumes */ true).await {
             tracing::warn!(container = %id, "failed to remove a build container: {error}");
         }
         done?;
@@ -291,10 +292,11 @@ impl Build {
     /// Runs a container, forwards its output, and returns its exit code.
     async fn run_container(&self, id: &ContainerId) -> Done<i32> {
         self.print(format!(" ---> Running in {}\n", id.short())).await?;
-        let attached = self.engine.attach(id, false, true, true).await?;
+        // Attach and begin waiting before the start, so that neither output nor the exit is missed.
+        let attaching = self.engine.attach(id, /* stdin */ false, /* stdout */ true, /* stderr */ true).await?;
         let wait = self.engine.begin_wait(id, WaitCondition::NextExit)?;
         self.engine.start(id).await?;
-        let mut attached = attached.await.map_err(|_| "failed to attach to the build container".to_owned())?;
+        let mut attached = attaching.await.map_err(|_| "failed to attach to the build container".to_owned())?;
 
         loop {
             let output = tokio::select! {

@@ -191,8 +191,11 @@ fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<SubnetConfig>> {
     let mut errors = Vec::new();
     let mut given = Vec::new();
     for config in configs {
-        let nothing = config.subnet.is_empty() && config.range.is_empty() && config.gateway.is_empty();
-        if nothing && config.reserved.is_empty() {
+        let is_blank = config.subnet.is_empty()
+            && config.range.is_empty()
+            && config.gateway.is_empty()
+            && config.reserved.is_empty();
+        if is_blank {
             continue;
         }
 
@@ -313,7 +316,8 @@ impl Options<'_> {
         for unsupported in
             ["bridge.gateway_mode_ipv4", "bridge.gateway_mode_ipv6", "bridge.inhibit_ipv4", "container_iface_prefix"]
         {
-            if self.get(unsupported).is_some_and(|value| !["", "nat", "false"].contains(&value)) {
+            let is_default = self.get(unsupported).is_none_or(|value| ["", "nat", "false"].contains(&value));
+            if !is_default {
                 return Err(invalid(format!("network option {PREFIX}{unsupported} is not supported by this engine")));
             }
         }
@@ -322,11 +326,11 @@ impl Options<'_> {
         bridge.masquerade = self.boolean("bridge.enable_ip_masquerade", true)?;
 
         if let Some(name) = self.get("bridge.name").filter(|name| !name.is_empty()) {
-            let fits = name.len() <= MAX_INTERFACE_NAME_LEN
+            let is_valid = name.len() <= MAX_INTERFACE_NAME_LEN
                 && !name.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control())
                 && name != "."
                 && name != "..";
-            if !fits {
+            if !is_valid {
                 return Err(invalid(format!(
                     "invalid bridge name {name:?}: use at most {MAX_INTERFACE_NAME_LEN} characters, without spaces or slashes"
                 )));

@@ -74,12 +74,12 @@ impl Networks {
         let before = self.filter.lock().await.set_ingress(rules.clone());
 
         let ingress_address = rules.as_ref().and_then(|rules| rules.to.first().copied());
-        let old = before.map(|rules| rules.ports).unwrap_or_default();
-        let new = rules.map(|rules| rules.ports).unwrap_or_default();
-        for (protocol, port) in old.difference(&new) {
+        let old_ports = before.map(|rules| rules.ports).unwrap_or_default();
+        let new_ports = rules.map(|rules| rules.ports).unwrap_or_default();
+        for (protocol, port) in old_ports.difference(&new_ports) {
             self.ports.release_port(INGRESS, *protocol, *port);
         }
-        for (protocol, port) in new.difference(&old) {
+        for (protocol, port) in new_ports.difference(&old_ports) {
             let everywhere = PortAllocator::any_address();
             let wanted = HostPorts::Range(*port, *port);
             if let Err(error) = self.ports.reserve(INGRESS, *protocol, &everywhere, wanted) {

@@ -70,6 +70,8 @@ impl Engine {
         if running && record.network.starts_with("container:") {
             return Err(invalid(SHARED));
         }
+
+        // `local` is `None` for a swarm network or an unknown one.
         let local = self.find_network(&wanted.network)?;
         if let Some(local) = &local {
             local.check_connectable()?;
@@ -80,8 +82,11 @@ impl Engine {
 
         if !running {
             // As in Docker, accept an unknown network, because it may be created before the container starts.
-            let wanted = local.map_or(wanted.clone(), |local| ResolvedNetwork::Local(local).named(&wanted));
-            return self.record_attachment(&id, &entry, wanted, options);
+            let attachment = match local {
+                Some(local) => ResolvedNetwork::Local(local).named(&wanted),
+                None => wanted,
+            };
+            return self.record_attachment(&id, &entry, attachment, options);
         }
 
         let selector = NetworkSelector { name: &name, term: &name, local: local.as_ref() };
@@ -95,13 +100,13 @@ impl Engine {
         let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
         let pid = pid.ok_or_else(|| internal("cannot connect the container to the network: its PID is unknown"))?;
         let network = self.find_for(&id, &entry, &wanted).await?;
-        let name = network.name().to_owned();
+        let resolved_name = network.name().to_owned();
         let interface = options.interface().unwrap_or_default();
         let planned = PlannedEndpoint { attachment: network.named(&wanted), network, interface };
 
-        lock(&entry.network_options).set(&name, options);
+        lock(&entry.network_options).set(&resolved_name, options);
         let joined = self.join_one(&id, &entry, pid, planned).await;
-        joined.inspect_err(|_| lock(&entry.network_options).remove(&name, ""))
+        joined.inspect_err(|_| lock(&entry.network_options).remove(&resolved_name, ""))
     }
 
     /// Records an attachment, which takes effect when the container next starts. An existing attachment to the same
@@ -218,11 +223,12 @@ impl Engine {
         // If the container is stopped or the network is gone, only the container's record changes.
         let network_is_gone = local.is_none() && endpoint.is_none();
         if inspect.state.status != Status::Running || (network_is_gone && force) {
-            let attachments = selector.others(record.attachments());
-            if attachments.len() == record.attachments().len() {
+            let remaining = selector.others(record.attachments());
+            let was_connected = remaining.len() < record.attachments().len();
+            if !was_connected {
                 return Err(internal(format!("container {id} is not connected to the network {name}")));
             }
-            entry.record().attachments = Some(attachments);
+            entry.record().attachments = Some(remaining);
             lock(&entry.network_options).remove(name, local.as_ref().map_or("", |local| &local.id));
             return self.save(&id);
         }

@@ -22,10 +22,11 @@ impl Engine {
         self.write_hosts(id, entry)?;
 
         // Rewrite `hosts` in every container that has links, because one may point to this container's old address.
-        for (other, linking) in self.inner.runtime.all_metadata() {
-            if !linking.options_on("bridge", "").links.is_empty() {
+        for (other_id, other_entry) in self.inner.runtime.all_metadata() {
+            let has_links = !other_entry.options_on("bridge", "").links.is_empty();
+            if has_links {
                 // The other container may be in the middle of its removal.
-                let _ = self.write_hosts(&other, &linking);
+                let _ = self.write_hosts(&other_id, &other_entry);
             }
         }
 
@@ -67,14 +68,14 @@ impl Engine {
         let mut links = Vec::new();
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.has_names()) {
             let options = entry.options_on(&endpoint.network, &endpoint.network_id);
-            links.extend(
-                options.links().map(|(target, alias)| (endpoint.network_id.clone(), target.into(), alias.into())),
-            );
+            for (target, alias) in options.links() {
+                links.push((endpoint.network_id.clone(), target.into(), alias.into()));
+            }
         }
         self.dns().update(|names| names.set_links(id.as_str(), links));
 
-        // The container's links are searched first, as a network with its ID. Then, as in Docker, swarm networks are
-        // searched before local ones.
+        // List the ID and name of each network in search order. The container's links come first: they form a
+        // pseudo-network that has the container's ID. Then, as in Docker, swarm networks precede local ones.
         let (swarm, local): (Vec<_>, Vec<_>) =
             endpoints.iter().filter(|endpoint| endpoint.has_names()).partition(|endpoint| endpoint.is_swarm());
         let mut networks = vec![(id.to_string(), id.to_string())];

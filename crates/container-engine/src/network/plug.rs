@@ -201,7 +201,7 @@ impl Engine {
     ) -> Result<Vec<Endpoint>> {
         // Bridges are joined one by one. Overlays are collected, and then joined in a single request.
         let mut endpoints = Vec::new();
-        let mut swarm = Vec::new();
+        let mut overlays = Vec::new();
         for PlannedEndpoint { attachment, network, interface } in wanted {
             let info = match network {
                 ResolvedNetwork::Local(network) if network.driver == "bridge" => {
@@ -212,7 +212,7 @@ impl Engine {
                 }
                 ResolvedNetwork::Local(_) => None,
                 ResolvedNetwork::Swarm(attachment) => {
-                    swarm.push((attachment.clone(), interface.clone()));
+                    overlays.push((attachment.clone(), interface.clone()));
                     info_of(attachment)
                 }
             };
@@ -227,16 +227,17 @@ impl Engine {
             });
         }
 
-        if swarm.is_empty() {
+        if overlays.is_empty() {
             return Ok(endpoints);
         }
-        let needs_gateway = swarm.iter().any(|(attachment, _)| !attachment.internal);
-        self.join_swarm(id, entry, pid, swarm, serving).await?;
+        let needs_gateway = overlays.iter().any(|(attachment, _)| !attachment.internal);
+        self.join_swarm(id, entry, pid, overlays, serving).await?;
 
-        let before = entry.record().endpoints.clone();
-        let has_gateway = endpoints.iter().chain(&before).any(Endpoint::has_gateway);
+        // Overlays have no route to the outside, so add one unless another endpoint provides it.
+        let existing = entry.record().endpoints.clone();
+        let has_gateway = endpoints.iter().chain(&existing).any(Endpoint::has_gateway);
         if needs_gateway && !has_gateway {
-            let used: Vec<String> = endpoints.iter().chain(&before).map(|one| one.interface.clone()).collect();
+            let used: Vec<String> = endpoints.iter().chain(&existing).map(|one| one.interface.clone()).collect();
             endpoints.push(self.join_gateway(id, pid, free_interface(&used)).await?);
         }
         Ok(endpoints)

@@ -21,13 +21,14 @@ pub struct Description {
 }
 
 impl Description {
-    /// Verifies the documents, which are in the order given above.
+    /// Verifies an image's documents, in this order: its index if it has one, its manifest, and its configuration.
     ///
     /// # Errors
     /// Fails if a document is invalid or isn't the one that its predecessor refers to.
     pub fn new(documents: Vec<String>) -> Result<Self> {
         let invalid = |why: &str| Error::new(Kind::Internal, format!("invalid image manifest: {why}"));
         let parse = |text: &str| Manifest::from_bytes(text.into());
+        // `top` is the document that the image's name points to.
         let (top, image, config_json) = match &documents[..] {
             [image, config] => (parse(image), parse(image), config),
             [index, image, config] => (parse(index), parse(image), config),

@@ -166,18 +166,20 @@ impl Engine {
                 return self.look_up_directly(image, login.as_ref()).await.map_err(|failure| failure.error);
             }
             Route::Either(gateway) => {
+                // Fall back to the gateway. If that fails too, report the direct attempt's error.
                 return match self.look_up_directly(image, login.as_ref()).await {
-                    Err(failure) if failure.is_unavailable => {
-                        look_up_through(gateway, image, login).await.map_err(|_| failure.error)
+                    Ok(found) => Ok(found),
+                    Err(direct) if direct.is_unavailable => {
+                        look_up_through(gateway, image, login).await.map_err(|_| direct.error)
                     }
-                    found => found.map_err(|failure| failure.error),
+                    Err(direct) => Err(direct.error),
                 };
             }
             Route::Gateway(gateway) => look_up_through(gateway, image, login).await,
             Route::None => Err(no_access(image)),
         };
 
-        // Only the outcome for an outside image is remembered, for `warning_for_image`.
+        // Only registries outside the lab get this far. Remember their outcome for `warning_for_image`.
         self.registries().remember(image, found.as_ref().err());
         found.map_err(|Failure { error, is_unavailable }| match is_unavailable {
             true => Error::new(Kind::Forbidden, error.message),

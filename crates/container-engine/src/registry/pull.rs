@@ -35,14 +35,13 @@ impl Engine {
 
         let pulled = match self.registries().route_to(image).await {
             Route::Direct => {
-                return self
-                    .pull_directly(image, login.as_ref(), &platform, progress)
-                    .await
-                    .map_err(|failure| failure.error);
+                let pulled = self.pull_directly(image, login.as_ref(), &platform, progress).await;
+                return pulled.map_err(|failure| failure.error);
             }
             Route::Either(gateway) => match self.pull_directly(image, login.as_ref(), &platform, progress).await {
-                Err(failure) if failure.is_unavailable => {
-                    self.pull_through(gateway, image, login, &platform, progress).await.map_err(|_| failure)
+                // Fall back to the gateway. If that fails too, report the direct attempt's failure.
+                Err(direct) if direct.is_unavailable => {
+                    self.pull_through(gateway, image, login, &platform, progress).await.map_err(|_| direct)
                 }
                 pulled => pulled,
             },

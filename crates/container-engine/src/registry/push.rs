@@ -100,8 +100,9 @@ impl Push<'_> {
             let config = image.config_json.clone().into_bytes();
             self.repository.upload_bytes(&image.id, config).await.map_err(refused)?;
         }
-        let size = image.config_json.len() as u64;
-        let config = Descriptor { media_type: CONFIG.into(), size, digest: image.id.clone(), platform: None };
+        let config_size = image.config_json.len() as u64;
+        let config =
+            Descriptor { media_type: CONFIG.into(), size: config_size, digest: image.id.clone(), platform: None };
 
         let manifest =
             encode_manifest(&Manifest { schema_version: 2, media_type: MANIFEST, config, layers: layers.clone() })?;
@@ -110,7 +111,7 @@ impl Push<'_> {
         self.repository.put_manifest(tag, MANIFEST, manifest).await.map_err(refused)?;
         self.record_push(image, &digest, layers).await?;
 
-        self.engine.runtime().emit_transfer(&format!("{}:{tag}", self.image.familiar_name()), true);
+        self.engine.runtime().emit_transfer(&format!("{}:{tag}", self.image.familiar_name()), /* pushed */ true);
         self.progress.status(format!("{tag}: digest: {digest} size: {size}")).await;
         let aux = json!({"Tag": tag, "Digest": digest, "Size": size});
         self.progress.line(json!({"progressDetail": {}, "aux": aux})).await;

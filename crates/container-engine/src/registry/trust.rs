@@ -55,20 +55,23 @@ pub(super) fn server(registry: &str, insecure: &[String], plain: Option<bool>, h
     on_host(host, || configure(registry, insecure, plain))?
 }
 
+/// Builds a registry's server from the node's TLS settings. `url_is_http` is `None` if the registry was named without a
+/// URL scheme.
 fn configure(registry: &str, insecure: &[String], url_is_http: Option<bool>) -> Result<Server> {
     let settings = parse_settings(&read(Path::new(SETTINGS)).unwrap_or_default())?;
     let own_files = list(&Path::new(CERTS_DIR).join(registry));
     let mut roots: Vec<_> = with_extension(&own_files, "crt").filter_map(|path| read(path)).collect();
 
-    let is_listed = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
-    // If `certs.d` has certificates for this registry, always verify it.
-    let skip_verification = match url_is_http {
-        _ if !roots.is_empty() => false,
+    let is_listed_insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
+    let may_skip_verification = match url_is_http {
         // Plain HTTP has no verification to skip.
         Some(true) => false,
-        Some(false) => is_listed,
-        None => is_listed || Trust::by_name(registry).plain,
+        Some(false) => is_listed_insecure,
+        None => is_listed_insecure || Trust::by_name(registry).plain,
     };
+    // If `certs.d` has certificates for this registry, always verify it.
+    let skip_verification = may_skip_verification && roots.is_empty();
+    // Without a URL scheme, only an unverified registry may use plain HTTP.
     let plain = url_is_http.unwrap_or(skip_verification);
 
     match system_roots() {

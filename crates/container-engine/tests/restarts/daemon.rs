@@ -40,7 +40,7 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
         let info = record.endpoints.first().and_then(|endpoint| endpoint.info.as_ref());
         let found = json!({
             "name": inspect.name, "status": inspect.state.status, "task": record.task, "volumes": record.anonymous.len(),
-            "waits": record.restart == RestartPolicy::UnlessStopped, "pid": inspect.state.pid,
+            "has_restart_policy": record.restart == RestartPolicy::UnlessStopped, "pid": inspect.state.pid,
             "stopped": record.stopped_by_user,
             "address": info.and_then(|info| info.ipv4()).map(|(ip, _)| ip),
         });
@@ -50,7 +50,7 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
     print_line("ready");
     if seed == 0 {
         for (inspect, ..) in engine.list() {
-            engine.remove(&inspect.id, true, true).await?;
+            engine.remove(&inspect.id, /* force */ true, /* volumes */ true).await?;
         }
         print_line("all removed");
         return Ok(());
@@ -72,12 +72,15 @@ fn print_line(line: &str) {
     writeln!(out, "{line}").and_then(|()| out.flush()).unwrap();
 }
 
-/// Performs random actions until the process is killed.
+/// Performs random actions on the containers of one `lane` until the process is killed.
 async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
     loop {
-        let own = engine.list().into_iter().filter(|(inspect, ..)| inspect.name.starts_with(&format!("lane{lane}-")));
-        let own: Vec<(ContainerId, String, Status)> =
-            own.map(|(inspect, ..)| (inspect.id, inspect.name, inspect.state.status)).collect();
+        let mut own: Vec<(ContainerId, String, Status)> = Vec::new();
+        for (inspect, ..) in engine.list() {
+            if inspect.name.starts_with(&format!("lane{lane}-")) {
+                own.push((inspect.id, inspect.name, inspect.state.status));
+            }
+        }
 
         if own.is_empty() || (own.len() < MAX_PER_LANE && random.below(3) == 0) {
             let name = format!("lane{lane}-{}", container_runtime::now_nanos());
@@ -98,7 +101,7 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
 
         print_line(&format!("begin {action} {name}"));
         match action {
-            "remove" => engine.remove(id, true, true).await?,
+            "remove" => engine.remove(id, /* force */ true, /* volumes */ true).await?,
             "restart" => engine.restart(id, None, no_grace).await?,
             "stop" => drop(engine.stop(id, None, no_grace).await?),
             _ => drop(engine.start(id).await?),

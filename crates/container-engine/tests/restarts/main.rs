@@ -23,6 +23,7 @@ use nix::sched::{CloneFlags, unshare};
 /// How many times the daemon is killed by default. The number is small enough for the regular test suite.
 const KILLS: u64 = 40;
 
+/// Chooses this process's role from its name and arguments: a container's program, a shim, the daemon or the test.
 fn main() -> ExitCode {
     let called_as = std::env::args().next().and_then(|arg0| arg0.rsplit('/').next().map(str::to_owned));
     if let Some(name) = called_as.filter(|name| lab_programs::APPLETS.contains(&name.as_str())) {
@@ -31,22 +32,25 @@ fn main() -> ExitCode {
 
     let mut args = std::env::args().skip(1);
     match args.next().as_deref() {
-        Some("shim") => return container_runtime::shim::main(args),
-        Some("lab-image") => return lab_programs::main(args),
-        Some("daemon") => return daemon::main(&args.collect::<Vec<_>>()),
-        _ => {}
+        Some("shim") => container_runtime::shim::main(args),
+        Some("lab-image") => lab_programs::main(args),
+        Some("daemon") => daemon::main(&args.collect::<Vec<_>>()),
+        Some("inside") => run_tests(),
+        _ => rerun_in_new_namespaces(),
     }
+}
 
-    if std::env::args().nth(1).as_deref() != Some("inside") {
-        if !(test_skip::is_selected() && test_skip::require_root()) {
-            return ExitCode::SUCCESS;
-        }
-        // Use separate namespaces, so that the test doesn't affect the machine and leaves nothing behind.
-        unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS).unwrap();
-        let done = Command::new("/proc/self/exe").arg("inside").status().unwrap();
-        return if done.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+/// Runs the tests in separate namespaces, so that they don't affect the machine and leave nothing behind.
+fn rerun_in_new_namespaces() -> ExitCode {
+    if !(test_skip::is_selected() && test_skip::require_root()) {
+        return ExitCode::SUCCESS;
     }
+    unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS).unwrap();
+    let done = Command::new("/proc/self/exe").arg("inside").status().unwrap();
+    if done.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
 
+fn run_tests() -> ExitCode {
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>).unwrap();
     mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), None::<&str>).unwrap();
 

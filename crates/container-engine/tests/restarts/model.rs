@@ -13,7 +13,7 @@ enum Known {
     Running,
     Stopped,
     /// The daemon was killed while starting the container, so the restart policy may start the container at any time.
-    Coming,
+    AwaitingRestart,
 }
 
 #[derive(Default)]
@@ -57,33 +57,35 @@ impl Model {
             let container: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
             let name = container["name"].as_str().unwrap().to_owned();
 
-            let action = self.in_progress.get(&name).map(String::as_str);
+            let interrupted_action = self.in_progress.get(&name).map(String::as_str);
             let known = self.containers.get(&name).copied();
             assert!(
-                known.is_some() || action == Some("create"),
+                known.is_some() || interrupted_action == Some("create"),
                 "found a container that was never created or was removed: {container}"
             );
-            // Every container that the container runtime knows about must also have a record in the engine.
+            // Every container that the container runtime knows about must also have a record in the engine, with the
+            // settings from `daemon::container`.
             assert!(
-                container["task"] == *name && container["volumes"] == 1 && container["waits"] == true,
+                container["task"] == *name && container["volumes"] == 1 && container["has_restart_policy"] == true,
                 "incomplete container record: {container}"
             );
 
             let state = match container["status"].as_str().unwrap() {
                 "Running" => Known::Running,
                 "Exited" if container["stopped"] == true => Known::Stopped,
-                "Exited" => Known::Coming,
+                "Exited" => Known::AwaitingRestart,
                 _ => Known::Created,
             };
-            let as_before = known == Some(state) || known == Some(Known::Coming);
-            assert!(action.is_some() || as_before, "the state changed unexpectedly from {known:?}: {container}");
+            let may_have_changed = interrupted_action.is_some() || known == Some(Known::AwaitingRestart);
+            assert!(
+                may_have_changed || known == Some(state),
+                "the state changed unexpectedly from {known:?}: {container}"
+            );
 
             if state == Known::Running {
                 let pid = container["pid"].as_i64().unwrap();
-                assert!(
-                    std::path::Path::new(&format!("/proc/{pid}")).exists(),
-                    "a running container has no process: {container}"
-                );
+                let has_process = std::path::Path::new(&format!("/proc/{pid}")).exists();
+                assert!(has_process, "a running container has no process: {container}");
                 let address = container["address"].as_str().unwrap_or_else(|| panic!("no address: {container}"));
                 assert!(addresses.insert(address.to_owned()), "two containers have the same address: {container}");
             }
