@@ -331,17 +331,14 @@ impl ContainerConfig {
         if self.oom_score_adj.is_some_and(|v| !(-1000..=1000).contains(&v)) {
             return Err(Error::invalid("Invalid value, range for oom score adj is [-1000, 1000]"));
         }
-        if self.resources.memory.is_some_and(|m| m > 0 && m < 6 << 20) {
+        if self.resources.memory.is_some_and(|bytes| bytes > 0 && bytes < 6 * 1024 * 1024) {
             return Err(Error::invalid("Minimum memory limit allowed is 6MB"));
         }
 
         if let Some(check) = &self.healthcheck {
+            let is_too_short = |duration: Duration| !duration.is_zero() && duration < Duration::from_millis(1);
             let durations = [check.interval, check.timeout, check.start_period, check.start_interval];
-            if durations
-                .into_iter()
-                .flatten()
-                .any(|duration| !duration.is_zero() && duration < Duration::from_millis(1))
-            {
+            if durations.into_iter().flatten().any(is_too_short) {
                 return Err(Error::invalid("health check durations cannot be less than 1ms"));
             }
         }

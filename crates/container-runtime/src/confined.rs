@@ -63,6 +63,7 @@ mod tests {
 
     use super::*;
 
+    /// openat2(2) returns `EAGAIN` if any file on the machine is renamed while it resolves `..`, so `open` must retry.
     #[test]
     fn concurrent_renames_do_not_fail_lookups() {
         let dir = tempfile::tempdir().unwrap();
@@ -80,10 +81,10 @@ mod tests {
                     std::fs::rename(at("two"), at("one")).unwrap();
                 }
             });
-            let open = |_| open(&root, "a/link", OFlag::O_PATH, Mode::empty()).map(drop);
-            let failed = (0..100_000).map(open).find(Result::is_err);
+            let look_up = || open(&root, "a/link", OFlag::O_PATH, Mode::empty());
+            let first_error = (0..100_000).find_map(|_| look_up().err());
             done.store(true, Ordering::Relaxed);
-            assert_eq!(failed, None);
+            assert_eq!(first_error, None);
         });
     }
 }

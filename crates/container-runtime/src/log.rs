@@ -108,7 +108,7 @@ impl LogWriter {
 
         // Use one write per record, so that readers see whole records and only a crash can truncate one.
         self.record.clear();
-        let stream = slot as u8 + 1;
+        let stream = slot as u8 + 1; // Slots count from 0, and `Stream` counts from 1.
         let flags = if partial { PARTIAL } else { 0 };
         self.record.extend_from_slice(&[MAGIC, stream, flags, 0]);
         self.record.extend_from_slice(&(len as u32).to_le_bytes());
@@ -237,20 +237,24 @@ impl LogReader {
         let mut scan = LogReader::open(dir);
         // Track only the start offsets of the last `lines` lines, so that memory use doesn't grow with the log.
         let mut starts = VecDeque::new();
-        // For each stream, whether its next record continues a line.
-        let mut mid_line = [false; 2];
-        while let Some((entry, start)) = scan.read(false)? {
+        let mut stdout_mid_line = false;
+        let mut stderr_mid_line = false;
+        while let Some((entry, start)) = scan.read(/* payload */ false)? {
             if !keep(&entry) {
                 continue;
             }
-            let slot = entry.stream as usize - 1;
-            if !mid_line[slot] && lines > 0 {
+            // A long line has several records, and only the first counts.
+            let mid_line = match entry.stream {
+                Stream::Stdout => &mut stdout_mid_line,
+                Stream::Stderr => &mut stderr_mid_line,
+            };
+            if !*mid_line && lines > 0 {
                 if starts.len() == lines {
                     starts.pop_front();
                 }
                 starts.push_back(start);
             }
-            mid_line[slot] = entry.partial;
+            *mid_line = entry.partial;
         }
 
         let Some(Position { seq, offset }) = starts.pop_front() else {

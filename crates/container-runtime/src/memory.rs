@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn startup_memory_is_released() {
         #[inline(never)]
-        fn deep() -> u8 {
+        fn use_400_kib_of_stack() -> u8 {
             let bytes = std::hint::black_box([1u8; 400 << 10]);
             bytes[std::hint::black_box(7)]
         }
@@ -61,18 +61,18 @@ mod tests {
         // SAFETY: the child only computes, reads a file and exits.
         match unsafe { nix::unistd::fork() }.unwrap() {
             nix::unistd::ForkResult::Child => {
-                // Use some heap and stack, and then stop using them. `last` keeps the allocator from shrinking the heap.
-                let small: Vec<Vec<u8>> = (0..1000).map(|_| vec![1; 1000]).collect();
-                let last = vec![1u8; 1000];
-                drop(small);
-                assert_eq!(deep(), 1);
+                // Use some heap and stack, and then stop using them. `heap_top` keeps `free` from shrinking the heap.
+                let small_blocks: Vec<Vec<u8>> = (0..1000).map(|_| vec![1; 1000]).collect();
+                let heap_top = vec![1u8; 1000];
+                drop(small_blocks);
+                assert_eq!(use_400_kib_of_stack(), 1);
 
                 let before = resident();
                 give_back();
                 let freed_kib = before.saturating_sub(resident());
-                // Expect at least half of the roughly 1,400 KiB that `small` and `deep` used.
+                // Expect at least half of the roughly 1,400 KiB of heap and stack.
                 let has_failed = freed_kib < 700;
-                drop(last);
+                drop(heap_top);
                 // SAFETY: `_exit` ends the child without running the test harness's exit handlers.
                 unsafe { libc::_exit(i32::from(has_failed)) }
             }

@@ -87,24 +87,27 @@ pub(crate) fn no_such_source(path: &Path) -> Error {
 /// the original paths in its own namespace, because a symlink could lead to the daemon's files.
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
+
+    // Collect each source's path, to be rewritten below, and how far restrictions on its mount reach.
     let reaches: Vec<Reach> = plan.mounts.iter().map(|mount| plan.reach_of(&mount.target)).collect();
-    let mut paths = Vec::new();
+    let mut sources = Vec::new();
     for (mount, reach) in plan.mounts.iter_mut().zip(reaches) {
         if let MountSource::Bind(path) | MountSource::Volume { path, .. } = &mut mount.source {
-            paths.push((path, reach));
+            sources.push((path, reach));
         }
     }
-    if paths.is_empty() {
+    if sources.is_empty() {
         return Ok(());
     }
 
     // The node's mounts are shared, and no mount of the shim's may propagate to them.
     let trees: Vec<_> =
-        host.on(|| paths.iter().map(|(path, reach)| Tree::copy_restricted(path, 0, *reach)).collect())?;
+        host.on(|| sources.iter().map(|(path, reach)| Tree::copy_restricted(path, 0, *reach)).collect())?;
 
     let host_dir = dir.join("host");
     let _ = fs::remove_dir_all(&host_dir);
-    for (number, ((path, _), tree)) in paths.iter_mut().zip(trees).enumerate() {
+    let paths = sources.into_iter().map(|(path, _)| path);
+    for (number, (path, tree)) in paths.zip(trees).enumerate() {
         let what = || format!("failed to mount {} from the host", path.display());
         let tree = match tree {
             Err(Errno::ENOENT) => return Err(no_such_source(path)),
@@ -118,7 +121,7 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
             fs::create_dir_all(&host_dir).and_then(|()| fs::write(&mount_point, "")).context(what)?;
         }
         tree.attach(File::open(&mount_point).context(what)?).context(what)?;
-        **path = mount_point;
+        *path = mount_point;
     }
     Ok(())
 }
@@ -184,14 +187,15 @@ impl Root {
             }
 
             let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-            let (existing, parent) = self.open_longest_prefix(&parts)?;
-            let name = parts[existing];
-            let rest = &parts[existing + 1..];
+            let (existing_len, parent) = self.open_longest_prefix(&parts)?;
+            let existing = &parts[..existing_len];
+            let name = parts[existing_len];
+            let rest = &parts[existing_len + 1..];
 
             // `name` is the first component that can't be opened. Follow or create it, and then try again.
             if let Ok(target) = readlinkat(&parent, name) {
                 let target = target.to_string_lossy();
-                let base = if target.starts_with('/') { &[] } else { &parts[..existing] };
+                let base: &[&str] = if target.starts_with('/') { &[] } else { existing };
                 path = [base, &[&*target], rest].concat().join("/");
             } else if is_folder || !rest.is_empty() {
                 match mkdirat(&parent, name, Mode::from_bits_truncate(mode)) {
@@ -200,12 +204,8 @@ impl Root {
                     Err(error) => return Err(error),
                 }
             } else {
-                return confined::open(
-                    &self.0,
-                    &*path,
-                    OFlag::O_CREAT | OFlag::O_RDONLY,
-                    Mode::from_bits_truncate(0o644),
-                );
+                let file_mode = Mode::from_bits_truncate(0o644);
+                return confined::open(&self.0, &*path, OFlag::O_CREAT | OFlag::O_RDONLY, file_mode);
             }
         }
         Err(Errno::ELOOP)

@@ -113,7 +113,10 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub async fn exec_start(&self, id: &str) -> Result<Attached> {
         let exec = self.exec(id)?;
         let entry = self.entry(&exec.container)?;
-        let is_first_start = exec.state.send_if_modified(|progress| !std::mem::replace(&mut progress.claimed, true));
+        let is_first_start = exec.state.send_if_modified(|progress| {
+            let was_claimed = std::mem::replace(&mut progress.claimed, true);
+            !was_claimed
+        });
         if !is_first_start {
             return Err(Error::conflict(format!("Error: Exec command {id} is already running or has run")));
         }
@@ -134,8 +137,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let started = client::stream(&entry.dir, &Request::Exec(spec)).await;
         let (stream, pid) = started.inspect_err(|error| exec.died(error.exit_code()))?;
 
-        let known_as = self.known_as(pid);
-        exec.state.send_modify(|progress| progress.pid = Some(known_as));
+        let pid_on_node = self.known_as(pid);
+        exec.state.send_modify(|progress| progress.pid = Some(pid_on_node));
         let event = EventKind::ExecStarted { exec: id.to_owned(), command: config.args.join(" ") };
         self.emit(&entry, durable::now_nanos(), event);
         Ok(attach(stream))

@@ -165,15 +165,15 @@ impl<K: ContainerMetadata> Runtime<K> {
         };
 
         entry.shim_gone.send_replace(false);
-        let known_as = self.known_as(pid);
+        let pid_on_node = self.known_as(pid);
         entry.state.send_modify(|state| {
             state.status = Status::SetUp;
             state.pid = Some(pid);
-            state.known_as = Some(known_as);
+            state.known_as = Some(pid_on_node);
             state.error = None;
             state.health = None;
         });
-        self.monitor(entry.clone(), notices, Some(shim), false);
+        self.monitor(entry.clone(), notices, Some(shim), /* started */ false);
         Ok(pid)
     }
 

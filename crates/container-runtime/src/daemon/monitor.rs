@@ -149,6 +149,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             None
         });
         let Some(run) = run else {
+            // No shim has set up the container, so at most there is a failed start to report.
             if let Some((message, code)) = start_error {
                 entry.state.send_modify(|state| {
                     state.error = Some(message);
@@ -166,7 +167,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                 self.resume_monitoring(entry, &run, stream, pid).await;
                 return;
             }
-            // The shim is shutting down. Wait for it to finish, so that we use the exit status that it records.
+            // The shim is shutting down. Give it up to two seconds, so that we use the exit status that it records.
             for _ in 0..100 {
                 if !run.shim.alive() {
                     break;

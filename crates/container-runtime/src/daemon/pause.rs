@@ -93,6 +93,8 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Like [`update`](Self::update), but can also change the limit on memory and swap together, in bytes, or -1 for none.
     pub async fn update_with_swap(&self, id: &ContainerId, change: Resources, total: Option<i64>) -> Result<()> {
+        const UNLIMITED: i64 = -1;
+
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
         let old_limits = entry.record().config.resources.clone();
@@ -103,7 +105,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         // The container's settings store only the swap part of the total.
         let swap_bytes = match (limits.memory, total) {
             (_, None) => None,
-            (_, Some(..0)) => Some(-1),
+            (_, Some(total)) if total < 0 => Some(UNLIMITED),
             (Some(memory), Some(total)) if total >= memory => Some(total - memory),
             _ => {
                 return Err(Error::conflict(format!(

@@ -54,20 +54,20 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
 
         let in_start_period = Instant::now() < start_period_end;
         let probe = probe(runtime, entry, check, timeout).await;
-        let [all, failed] = &runtime.inner.probes;
-        all.fetch_add(1, Ordering::Relaxed);
-        failed.fetch_add(u64::from(probe.exit_code != 0), Ordering::Relaxed);
+        let [all_probes, failed_probes] = &runtime.inner.probes;
+        all_probes.fetch_add(1, Ordering::Relaxed);
+        failed_probes.fetch_add(u64::from(probe.exit_code != 0), Ordering::Relaxed);
 
         let at = probe.end;
-        let mut changed = None;
-        entry.state.send_if_modified(|s| {
-            if s.status != Status::Running {
+        let mut new_status = None;
+        entry.state.send_if_modified(|state| {
+            if state.status != Status::Running {
                 return false;
             }
-            changed = s.health.get_or_insert_with(Health::new).record_probe(probe, retries, in_start_period);
+            new_status = state.health.get_or_insert_with(Health::new).record_probe(probe, retries, in_start_period);
             true
         });
-        if let Some(status) = changed {
+        if let Some(status) = new_status {
             runtime.emit(entry, at, EventKind::Health(status));
         }
     }

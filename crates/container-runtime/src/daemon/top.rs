@@ -142,6 +142,13 @@ fn disk(pid: i32) -> (u64, u64) {
 
 /// Reads a process from `/proc`. Returns `None` if it has exited.
 fn read(pid: i32) -> Option<Process> {
+    // Indexes into the fields that follow the name.
+    const PARENT_PID: usize = 1;
+    const USER_TICKS: usize = 11;
+    const SYSTEM_TICKS: usize = 12;
+    const START_TICKS: usize = 19;
+    const RESIDENT_PAGES: usize = 21;
+
     // The format is `PID (NAME) FIELDS...`, and the name may itself contain parentheses. See proc_pid_stat(5).
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let open = stat.find('(')?;
@@ -156,17 +163,14 @@ fn read(pid: i32) -> Option<Process> {
     let raw = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let words: Vec<_> = raw.split(|b| *b == 0).filter(|w| !w.is_empty()).map(String::from_utf8_lossy).collect();
 
-    let user_ticks = number(11)?;
-    let system_ticks = number(12)?;
-    let resident_pages = number(21)?;
     Some(Process {
         pid,
-        parent: number(1)? as i32,
+        parent: number(PARENT_PID)? as i32,
         uid,
-        cpu_ticks: user_ticks + system_ticks,
-        start_ticks: number(19)?,
+        cpu_ticks: number(USER_TICKS)? + number(SYSTEM_TICKS)?,
+        start_ticks: number(START_TICKS)?,
         command: if words.is_empty() { format!("[{}]", &stat[open + 1..close]) } else { words.join(" ") },
-        resident: resident_pages * crate::memory::page_size() as u64,
+        resident: number(RESIDENT_PAGES)? * crate::memory::page_size() as u64,
     })
 }
 

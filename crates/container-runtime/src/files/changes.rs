@@ -50,9 +50,8 @@ pub(super) fn compare(upper: &Root, below: &Root) -> Result<Vec<Change>> {
 /// Archives the changes as an image layer.
 pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Packer<W>) -> Result<()> {
     for change in changes {
-        let path = change.path.as_os_str().as_bytes();
-        let path = std::str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/'));
-        let path = path.ok_or_else(|| {
+        let utf8_path = std::str::from_utf8(change.path.as_os_str().as_bytes()).ok();
+        let path = utf8_path.and_then(|path| path.strip_prefix('/')).ok_or_else(|| {
             Error::invalid(format!("cannot add a file with a non-UTF-8 name to a layer: {}", change.path.display()))
         })?;
 
@@ -68,8 +67,9 @@ pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Pack
         let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).context(|| reading(&change.path))?;
         packer.add_entry(&folder, OsStr::new(name), path.as_bytes(), &stat)?;
         if kind(&stat) == SFlag::S_IFDIR {
-            let folder = enter(&folder, OsStr::new(name)).context(|| reading(&change.path))?;
-            if change.kind == ChangeKind::Modified && is_opaque(&folder) {
+            // An opaque directory replaces the image's directory, which a layer records with a special whiteout.
+            let subfolder = enter(&folder, OsStr::new(name)).context(|| reading(&change.path))?;
+            if change.kind == ChangeKind::Modified && is_opaque(&subfolder) {
                 packer.mark(format!("{path}/.wh..wh..opq").as_bytes())?;
             }
         }
@@ -100,7 +100,7 @@ struct Content {
 }
 
 impl Comparison<'_> {
-    /// Records the changes in one directory of the writable layer, recursively.
+    /// Records the changes in one directory of the writable layer, recursively, and returns a summary of them.
     fn folder(&mut self, folder: &OwnedFd, path: &Path, depth: usize) -> Result<Content> {
         if depth > MAX_DEPTH {
             return Err(Error::invalid(format!(
@@ -114,6 +114,7 @@ impl Comparison<'_> {
             let Ok(stat) = fstatat(folder, name.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW) else { continue };
             let in_image = self.stat_in_image(&path);
 
+            // Overlayfs marks a deleted file with a character device numbered 0.
             let is_whiteout = kind(&stat) == SFlag::S_IFCHR && stat.st_rdev == 0;
             if is_whiteout {
                 if in_image.is_some() {
@@ -124,14 +125,15 @@ impl Comparison<'_> {
             }
 
             let is_dir = kind(&stat) == SFlag::S_IFDIR;
-            if in_image.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0) {
+            let is_placeholder = in_image.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0);
+            if is_placeholder {
                 content.has_mount_point = true;
                 continue;
             }
 
-            // Add the directory to the list now, so that it comes before its contents. The code below removes that
-            // entry if the directory turns out to be unchanged.
-            let at = self.changes.len();
+            // List the entry now, so that a directory comes before its contents. A directory that turns out to be
+            // unchanged is removed from the list again.
+            let change_index = self.changes.len();
             let changed_as = if in_image.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
             if !is_dir {
@@ -150,7 +152,7 @@ impl Comparison<'_> {
                 content.changed = true;
             } else {
                 content.has_mount_point = true;
-                self.changes.remove(at);
+                self.changes.remove(change_index);
             }
         }
         Ok(content)

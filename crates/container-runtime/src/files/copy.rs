@@ -190,6 +190,7 @@ fn gather(root: &Root, copying: &Copying, into_dir: bool, scratch_dir: &Path) ->
             archives.push(archive);
             continue;
         }
+        // A file that isn't copied into a directory takes the destination's name.
         let name = if into_dir || item.is_dir { &item.name } else { last_component(&copying.to) };
         pack(root, item, name, &mut packer)?;
     }

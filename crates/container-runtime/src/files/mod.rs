@@ -182,18 +182,21 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.entry(&id)?;
         let plan = entry.record().plan(&self.inner.setup)?;
 
+        // A live shim already has the filesystem mounted, so open it through the shim.
         if !*entry.shim_gone.borrow() {
-            let run = durable::read::<RunState>(&entry.dir.join(Paths::RUN)).ok().flatten();
-            let through_shim = run.map(|run| tree::open(&plan, &entry.dir, Some(run.shim.pid), scope));
-            if let Some(Ok(root)) = through_shim {
-                return Ok(root);
+            let mut shim_error = None;
+            if let Ok(Some(run)) = durable::read::<RunState>(&entry.dir.join(Paths::RUN)) {
+                match tree::open(&plan, &entry.dir, Some(run.shim.pid), scope) {
+                    Ok(root) => return Ok(root),
+                    Err(error) => shim_error = Some(error),
+                }
             }
 
-            // The container may be in the middle of exiting.
+            // The container may be in the middle of exiting. The error only counts if the shim stays.
             let mut gone = entry.shim_gone.subscribe();
             let timed_out =
                 Handle::current().block_on(tokio::time::timeout(EXIT_TIMEOUT, gone.wait_for(|gone| *gone))).is_err();
-            if timed_out && let Some(Err(error)) = through_shim {
+            if timed_out && let Some(error) = shim_error {
                 return Err(error);
             }
         }

@@ -92,14 +92,14 @@ struct Found {
 
 /// Looks up a path. A final symlink is followed only if the path is written as `link/` or `link/.`.
 fn find(root: &Root, path: &str) -> Result<Found> {
-    let follows = path.ends_with('/') || path.ends_with("/.");
-    let named = parts(path);
-    let full = match named.split_last() {
-        Some((last, parent)) if !follows => format!("{}/{last}", follow(root, &parent.join("/"))?),
+    let follows_last = path.ends_with('/') || path.ends_with("/.");
+    let components = parts(path);
+    let resolved = match components.split_last() {
+        Some((last, parent)) if !follows_last => format!("{}/{last}", follow(root, &parent.join("/"))?),
         _ => follow(root, path)?,
     };
 
-    let (parent, name) = full.rsplit_once('/').unwrap_or(("", &full));
+    let (parent, name) = resolved.rsplit_once('/').unwrap_or(("", &resolved));
     let name = if name.is_empty() { "." } else { name };
     let folder = root.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
     let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(|error| missing(path, error))?;
@@ -108,7 +108,7 @@ fn find(root: &Root, path: &str) -> Result<Found> {
     if !confined::has_data(&folder) {
         return Err(missing(path, Errno::ENOENT));
     }
-    if follows && kind(&stat) != SFlag::S_IFDIR && !named.is_empty() {
+    if follows_last && kind(&stat) != SFlag::S_IFDIR && !components.is_empty() {
         return Err(missing(path, Errno::ENOTDIR));
     }
     Ok(Found { parent: parent.to_owned(), name: name.to_owned(), stat })

@@ -76,13 +76,15 @@ fn enter_private_mount_namespace() -> nix::Result<()> {
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
 }
 
-/// Does the work of [`open`]. This moves the calling thread to a new mount namespace.
+/// Opens a container's filesystem with `submounts` attached. The overlay comes from the namespace of the process `shim`,
+/// or is mounted here if there is no shim. This moves the calling thread to a new mount namespace.
 fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, Tree)>) -> Result<Root> {
     let what = || "failed to mount the container's files".to_owned();
     let mount_point = match shim {
         None => mount_overlay(plan, dir)?,
         Some(shim) => {
             let shim_namespace = File::open(format!("/proc/{shim}/ns/mnt")).context(what)?;
+            // A thread can't change its mount namespace while it shares its root and working directory with others.
             unshare(CloneFlags::CLONE_FS).context(what)?;
             setns(shim_namespace, CloneFlags::CLONE_NEWNS).context(what)?;
             enter_private_mount_namespace().context(what)?;

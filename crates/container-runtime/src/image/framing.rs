@@ -155,24 +155,25 @@ impl RecordReader {
     /// Reads the next record, or returns `None` at the end.
     fn next(&mut self) -> io::Result<Option<Record>> {
         let invalid_record = || damaged("the file that stores its tar headers has an invalid record");
-        let mut kind = [0];
-        if self.0.read(&mut kind)? == 0 {
+        let mut kind_byte = [0];
+        if self.0.read(&mut kind_byte)? == 0 {
             return Ok(None);
         }
+        let [kind] = kind_byte;
 
         // Only a file record has a file size. Both kinds continue with the length of the rest of the record.
         let mut file_size = [0; 8];
-        if kind == [FILE] {
+        if kind == FILE {
             self.0.read_exact(&mut file_size)?;
         }
         let mut length = [0; 4];
         self.0.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
-        if length > MAX_RECORD_LEN || kind[0] > FILE {
+        if length > MAX_RECORD_LEN || !matches!(kind, BYTES | FILE) {
             return Err(invalid_record());
         }
 
-        if kind == [BYTES] {
+        if kind == BYTES {
             return Ok(Some(Record::Bytes(length.into())));
         }
         let mut path = vec![0; length as usize];
@@ -248,6 +249,7 @@ impl Archive {
 }
 
 impl Read for Archive {
+    /// Reads from the current record, whose bytes are either in one of the layer's files or in the framing file itself.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.left == 0 {
             self.file = None;
@@ -292,10 +294,11 @@ mod tests {
     const NAMES: [&str; 8] = ["a", "b", "d", "d/a", "d/e/a", ".wh.a", "d/.wh..wh..opq", "l/a"];
 
     /// Builds an irregular archive, with entries in any order, duplicate names, extension headers and misplaced
-    /// contents. An entry is an index into `KINDS`, two into `NAMES` for its name and link target, and a length.
+    /// contents. Each entry is `(kind, name, target, length)`: `kind` indexes `KINDS`, and the next two index `NAMES`.
     fn tar(entries: &[(usize, usize, usize, usize)], trailing_junk: usize) -> Vec<u8> {
         const TYPE_FLAG_OFFSET: usize = 156;
         const END_MARKER_LEN: usize = 1024;
+        const JUNK_BYTE: u8 = 9;
 
         let mut tar = Vec::new();
         for (kind, name, target, length) in entries {
@@ -310,13 +313,14 @@ mod tests {
             header.set_cksum();
 
             tar.extend_from_slice(header.as_bytes());
-            tar.extend((0..*length).map(|n| (n * 7 + kind + name) as u8));
+            let arbitrary_content = (0..*length).map(|offset| (offset * 7 + kind + name) as u8);
+            tar.extend(arbitrary_content);
             // Tar padding is usually zeros but doesn't have to be, so test other values too.
             tar.resize(tar.len().next_multiple_of(512), *name as u8);
         }
 
         tar.resize(tar.len() + END_MARKER_LEN, 0);
-        tar.resize(tar.len() + trailing_junk, 9);
+        tar.resize(tar.len() + trailing_junk, JUNK_BYTE);
         tar
     }
 

@@ -134,7 +134,9 @@ impl<'a> Unpacker<'a> {
         }
     }
 
+    /// Extracts every entry of an archive, and returns the total size of its files.
     fn extract_all(mut self, tar: impl Read, limits: &Limits) -> Result<u64> {
+        // The tar reader expects content and padding that some archives leave out. `gap` supplies zeros in their place.
         let gap = Gap::default();
         let mut archive = tar::Archive::new(gap.filling(tar));
         let mut absent_bytes = 0_u64;
@@ -215,6 +217,7 @@ impl<'a> Unpacker<'a> {
         }
     }
 
+    /// Extracts one entry of the archive. In an image layer, a name that starts with `.wh.` marks a deletion.
     fn extract(&mut self, entry: &mut Entry<'_, impl Read>) -> Result<()> {
         let kind = lenient::kind(entry);
         if kind == EntryType::XGlobalHeader {
@@ -222,16 +225,17 @@ impl<'a> Unpacker<'a> {
         }
 
         let sparse = SparseFile::of(entry).map_err(|error| self.invalid(error))?;
-        let path = match &sparse {
+        let archive_path = match &sparse {
             Some(SparseFile { name: Some(real_name), .. }) => self.clean_path(real_name)?,
             _ => self.clean_path(&entry.path_bytes())?,
         };
 
         // An entry for the top directory only carries its attributes.
-        let is_root_entry = path.is_empty();
-        let path = self.placed(path);
+        let is_root_entry = archive_path.is_empty();
+        let path = self.placed(archive_path);
         if is_root_entry {
-            return self.set_attributes(if path.is_empty() { "." } else { &path }, entry.header(), true);
+            let top = if path.is_empty() { "." } else { &path };
+            return self.set_attributes(top, entry.header(), /* directory */ true);
         }
 
         let (dir, name) = split(&path);
@@ -249,7 +253,7 @@ impl<'a> Unpacker<'a> {
         let mode = lenient::number(&header.as_old().mode, header.mode()).map_err(|error| self.invalid(error))?;
         if kind == EntryType::Directory {
             self.create_directory(&to)?;
-            return self.set_attributes(&path, header, true);
+            return self.set_attributes(&path, header, /* directory */ true);
         }
         self.create_non_directory(&to, entry, sparse, Mode::from_bits_truncate(mode & 0o7777))
     }

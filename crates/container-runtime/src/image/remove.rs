@@ -30,18 +30,20 @@ impl Store {
         let image = find(&index, name)?;
 
         // Work out which names to remove. An image ID stands for all of them.
-        let tags: Vec<String> = index.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
-        let (untagged, digests) = match reference_to_untag(name, &image.id, &tags) {
-            Some(reference) => names_to_remove(&reference, &tags, &image.digests),
-            None if tags.len() > 1 && !force => {
+        let all_tags: Vec<String> =
+            index.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
+        let (tags_to_remove, digests_to_remove) = match reference_to_untag(name, &image.id, &all_tags) {
+            Some(reference) => names_to_remove(&reference, &all_tags, &image.digests),
+            None if all_tags.len() > 1 && !force => {
                 return Err(Error::conflict(format!(
                     "conflict: unable to delete {} (must be forced) - image is referenced in multiple repositories",
                     short(&image.id)
                 )));
             }
-            None => (tags.clone(), image.digests.clone()),
+            None => (all_tags.clone(), image.digests.clone()),
         };
-        let removes_all_names = untagged.len() == tags.len() && digests.len() == image.digests.len();
+        let removes_all_names =
+            tags_to_remove.len() == all_tags.len() && digests_to_remove.len() == image.digests.len();
         if removes_all_names
             && !force
             && let Some(container) = used.get(&image.id)
@@ -55,27 +57,28 @@ impl Store {
 
         let mut next = index.clone();
         let mut removed = Vec::new();
-        for tag_name in untagged.iter().chain(&digests) {
-            next.tags.remove(tag_name);
-            removed.push(Removed::Untagged(familiar(tag_name)));
+        for reference in tags_to_remove.iter().chain(&digests_to_remove) {
+            next.tags.remove(reference);
+            removed.push(Removed::Untagged(familiar(reference)));
         }
 
         // An image in use keeps its files and ID. Only its names are removed.
-        let delete = removes_all_names && !used.contains_key(&image.id);
-        if delete {
+        let deletes_image = removes_all_names && !used.contains_key(&image.id);
+        if deletes_image {
             next.images.remove(&image.id);
-            let kept: BTreeSet<&String> = next.images.values().flat_map(|one| &one.config.diff_ids).collect();
-            next.blobs.retain(|layer, _| kept.contains(layer));
+            let remaining_layers: BTreeSet<&String> =
+                next.images.values().flat_map(|one| &one.config.diff_ids).collect();
+            next.blobs.retain(|layer, _| remaining_layers.contains(layer));
             removed.push(Removed::Deleted(image.id.clone()));
-        } else if !digests.is_empty()
+        } else if !digests_to_remove.is_empty()
             && let Some(image) = next.images.get_mut(&image.id)
         {
-            Arc::make_mut(image).digests.retain(|digest| !digests.contains(digest));
+            Arc::make_mut(image).digests.retain(|digest| !digests_to_remove.contains(digest));
         }
 
         self.save(&next)?;
         *index = next;
-        if delete {
+        if deletes_image {
             self.delete_unused_layers(&index, &image.layers);
         }
         Ok(removed)
@@ -108,13 +111,15 @@ fn names_to_remove(
 ) -> (Vec<String>, BTreeSet<String>) {
     let repository = name.repository();
     if let Some(digest) = &name.digest {
-        let digest = format!("{repository}@{digest}");
-        return (Vec::new(), digests.iter().filter(|one| **one == digest).cloned().collect());
+        let named = format!("{repository}@{digest}");
+        return (Vec::new(), digests.iter().filter(|known| **known == named).cloned().collect());
     }
 
     let (untagged, kept): (Vec<String>, Vec<String>) = tags.iter().cloned().partition(|tag| *tag == name.to_string());
-    let in_repository =
-        |name: &String, mark: char| name.strip_prefix(&repository).is_some_and(|rest| rest.starts_with(mark));
+    // A tag is `REPOSITORY:TAG`, and a digest is `REPOSITORY@DIGEST`.
+    let in_repository = |reference: &String, separator: char| {
+        reference.strip_prefix(&repository).is_some_and(|rest| rest.starts_with(separator))
+    };
     let repository_keeps_a_tag = kept.iter().any(|tag| in_repository(tag, ':'));
     if repository_keeps_a_tag {
         return (untagged, BTreeSet::new());

@@ -236,25 +236,28 @@ impl Shim {
 
     /// Removes closed connections and finished execs.
     fn clean_up(&mut self) {
-        let gone: Vec<u64> = self
-            .conns
-            .iter()
-            .filter(|(_, conn)| conn.dead || (conn.finish && conn.backlog() == 0))
-            .map(|(id, _)| *id)
-            .collect();
-        for id in gone {
+        let mut closed = Vec::new();
+        for (id, conn) in &self.conns {
+            let has_sent_everything = conn.finish && conn.backlog() == 0;
+            if conn.dead || has_sent_everything {
+                closed.push(*id);
+            }
+        }
+        for id in closed {
             if let Some(conn) = self.conns.remove(&id) {
                 self.client_left(id, conn.role);
             }
         }
 
-        let done: Vec<(u64, i32)> = self
-            .execs
-            .iter()
-            .filter(|(_, exec)| exec.starting.is_none())
-            .filter_map(|(id, exec)| self.reaped.get(&exec.process.pid).map(|code| (*id, *code)))
-            .collect();
-        for (id, code) in done {
+        let mut exited = Vec::new();
+        for (id, exec) in &self.execs {
+            if exec.starting.is_none()
+                && let Some(code) = self.reaped.get(&exec.process.pid)
+            {
+                exited.push((*id, *code));
+            }
+        }
+        for (id, code) in exited {
             self.exec_ended(id, code);
         }
     }

@@ -66,6 +66,7 @@ fn run_as_pid_1(args: Vec<String>) -> ! {
     unsafe { nix::libc::_exit(code) }
 }
 
+/// Pivots to a new root on a tmpfs, with the machine's programs, the test binary and the state directory.
 fn enter_new_root() {
     let none = None::<&str>;
     let tmpfs = |at: &Path| mount(Some("tmpfs"), at, Some("tmpfs"), MsFlags::empty(), none).unwrap();
@@ -77,7 +78,7 @@ fn enter_new_root() {
     let exe = fs::File::open(std::env::current_exe().unwrap()).unwrap();
     let state_fd = fs::File::open(&state).unwrap();
     let new_root = Path::new("/tmp");
-    let old_fd = fs::File::open("/").unwrap();
+    let old_root = fs::File::open("/").unwrap();
 
     tmpfs(new_root);
     for name in ["usr", "etc", "proc", "sys", "dev", "tmp", "run", "state", "var"] {
@@ -98,14 +99,14 @@ fn enter_new_root() {
     }
 
     fs::write(new_root.join("swarmlab-test"), "").unwrap();
-    let fd = |f: &fs::File| std::path::PathBuf::from(format!("/proc/self/fd/{}", f.as_raw_fd()));
-    bind(&fd(&exe), &new_root.join("swarmlab-test"));
-    bind(&fd(&state_fd), &new_root.join("state"));
+    let path_of = |f: &fs::File| std::path::PathBuf::from(format!("/proc/self/fd/{}", f.as_raw_fd()));
+    bind(&path_of(&exe), &new_root.join("swarmlab-test"));
+    bind(&path_of(&state_fd), &new_root.join("state"));
     mount(Some("proc"), &new_root.join("proc"), Some("proc"), MsFlags::empty(), none).unwrap();
     mount(Some("sysfs"), &new_root.join("sys"), Some("sysfs"), MsFlags::empty(), none).unwrap();
     tmpfs(&new_root.join("sys/fs/cgroup"));
 
-    drop((exe, state_fd, old_fd));
+    drop((exe, state_fd, old_root));
     std::env::set_current_dir(new_root).unwrap();
     // This stacks the old root on top of the new one, so unmounting `.` detaches the old root.
     pivot_root(".", ".").unwrap();

@@ -108,31 +108,25 @@ pub async fn within<T>(f: impl Future<Output = T>) -> T {
 /// Runs the selected cases as root, if possible, and again in a copy of this process inside a user namespace.
 pub fn run(args: Vec<String>) -> ExitCode {
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
-    let inside = has("rootless-inside");
+    let is_rootless_copy = has("rootless-inside");
     if has("--list") {
-        // `cargo nextest` lists ignored tests separately, and runs each test in its own process.
-        for (name, _) in crate::cases::ALL.iter() {
-            let is_ignored = *name == "measure";
-            if is_ignored == has("--ignored") {
-                println!("{name}: test");
-            }
-        }
+        list_cases(has("--ignored"));
         return ExitCode::SUCCESS;
     }
-    if !inside && !test_skip::require(test_skip::Capability::Namespaces) {
+    if !is_rootless_copy && !test_skip::require(test_skip::Capability::Namespaces) {
         return ExitCode::SUCCESS;
     }
 
-    let root = test_skip::Capability::Root.probe();
+    let has_root = test_skip::Capability::Root.probe();
     // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
     let state = tempfile::tempdir().unwrap();
-    let rootless = if inside {
+    let rootless = if is_rootless_copy {
         None
     } else {
-        let again: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
-        Some(crate::sandbox::rootless(&again, state.path()))
+        let copy_args: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
+        Some(crate::sandbox::rootless(&copy_args, state.path()))
     };
-    let results = if root || inside { run_cases(&args, inside) } else { Vec::new() };
+    let results = if has_root || is_rootless_copy { run_cases(&args, is_rootless_copy) } else { Vec::new() };
     let failed = results.iter().filter(|passed| !**passed).count();
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
     println!("\ntest result: {verdict}. {} passed; {failed} failed\n", results.len() - failed);
@@ -145,6 +139,16 @@ pub fn run(args: Vec<String>) -> ExitCode {
         code |= output.status.code().unwrap_or(1);
     }
     ExitCode::from(code as u8)
+}
+
+/// Lists either the ignored cases or the others, for `cargo nextest`, which runs each case in its own process.
+fn list_cases(ignored: bool) {
+    for (name, _) in crate::cases::ALL.iter() {
+        let is_ignored = *name == "measure";
+        if is_ignored == ignored {
+            println!("{name}: test");
+        }
+    }
 }
 
 fn is_selected(name: &str, args: &[String]) -> bool {

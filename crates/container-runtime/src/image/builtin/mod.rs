@@ -164,8 +164,9 @@ pub fn exported(diff_id: &str) -> Result<Vec<(&'static str, String)>> {
 /// Returns the `config` section of a built-in image's configuration file.
 fn container_defaults(builtin: &Builtin) -> serde_json::Value {
     let entrypoint = builtin.program.map_or(vec![], |program| vec![EXE, "lab-image", program]);
+    let path_with_applets_first = crate::program::DEFAULT_PATH.replacen('=', &format!("={APPLETS_DIR}:"), 1);
     let mut config = json!({
-        "Env": [crate::program::DEFAULT_PATH.replacen('=', &format!("={APPLETS_DIR}:"), 1)],
+        "Env": [path_with_applets_first],
         "Entrypoint": entrypoint,
         "Cmd": builtin.args,
         "WorkingDir": "/",

@@ -150,19 +150,22 @@ fn own_cgroups(plan: &Plan, root: &Root) -> Result<()> {
     let Some(group) = &plan.cgroup else { return Ok(()) };
     let group = group.trim_start_matches('/');
     if cgroup::is_unified() {
-        return bind(plan, root, cgroup::ROOT, &Path::new(cgroup::ROOT).join(group), true);
+        return bind(plan, root, cgroup::ROOT, &Path::new(cgroup::ROOT).join(group), /* read_only */ true);
     }
 
+    // Cgroup v1 has a directory for each hierarchy, so mount them side by side on a tmpfs.
     let what = || format!("failed to set up {} in the container", cgroup::ROOT);
     mount_at(root, cgroup::ROOT, Tree::new(c"tmpfs", &[(c"mode", "755")], DATA))?;
-    let top = root.mount_point(cgroup::ROOT, true)?;
+    let top = root.mount_point(cgroup::ROOT, /* folder */ true)?;
     for hierarchy in cgroup::hierarchies() {
-        bind(plan, root, &hierarchy.to_string_lossy(), &hierarchy.join(group), true)?;
+        bind(plan, root, &hierarchy.to_string_lossy(), &hierarchy.join(group), /* read_only */ true)?;
 
         // Programs expect `cpu` even if it is mounted as `cpu,cpuacct`.
         let name = hierarchy.file_name().unwrap_or_default().to_string_lossy();
-        for controller in name.split(',').filter(|controller| *controller != name) {
-            symlinkat(&*name, &top, controller).context(what)?;
+        if name.contains(',') {
+            for controller in name.split(',') {
+                symlinkat(&*name, &top, controller).context(what)?;
+            }
         }
     }
     restrict(&top, MOUNT_ATTR_RDONLY, Reach::Here).context(what)

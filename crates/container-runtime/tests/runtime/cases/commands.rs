@@ -81,18 +81,16 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
     let (code, out) = lab.sh("ping -c 2 -i 0.05 127.0.0.9").await;
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(code, 0, "{out}");
-    assert_eq!(lines[0], "PING 127.0.0.9 (127.0.0.9): 56 data bytes");
-    for (line, start) in lines[1..3].iter().zip(["seq=0", "seq=1"]) {
-        assert!(
-            line.starts_with(&format!("64 bytes from 127.0.0.9: {start} ttl=64 time=")) && line.ends_with(" ms"),
-            "{out}"
-        );
+    let [header, first_reply, second_reply, blank, title, counts, times, ..] = lines[..] else { panic!("{out}") };
+    assert_eq!(header, "PING 127.0.0.9 (127.0.0.9): 56 data bytes");
+    for (seq, reply) in [first_reply, second_reply].into_iter().enumerate() {
+        let start = format!("64 bytes from 127.0.0.9: seq={seq} ttl=64 time=");
+        assert!(reply.starts_with(&start) && reply.ends_with(" ms"), "{out}");
     }
-    assert_eq!(
-        lines[3..6],
-        ["", "--- 127.0.0.9 ping statistics ---", "2 packets transmitted, 2 packets received, 0% packet loss"]
-    );
-    assert!(lines[6].starts_with("round-trip min/avg/max = "), "{out}");
+    assert_eq!(blank, "");
+    assert_eq!(title, "--- 127.0.0.9 ping statistics ---");
+    assert_eq!(counts, "2 packets transmitted, 2 packets received, 0% packet loss");
+    assert!(times.starts_with("round-trip min/avg/max = "), "{out}");
 
     let (code, out) = lab.sh("ping -q -c 1 localhost").await;
     assert!(code == 0 && !out.contains("64 bytes"), "{out}");
@@ -106,6 +104,7 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
         lab.create(ContainerConfig { cmd: Some(["ping", "127.0.0.1"].map(String::from).to_vec()), ..sh("") }).await;
     lab.runtime.start(&id).await.unwrap();
     let mut logs = lab.runtime.logs(&id, LogOptions { follow: true, ..Default::default() }).await.unwrap();
+    // Wait for the first reply.
     while !String::from_utf8_lossy(&within(logs.recv()).await.unwrap().unwrap().bytes).contains("seq=0") {}
     lab.runtime.stop(&id, None, None).await.unwrap();
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.exit_code, 0);

@@ -39,6 +39,7 @@ fn tar_entry(name: &str, text: &str) -> (String, String) {
 }
 
 pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: Lab) -> Lab {
+    // Copy a file in before the start, and overwrite it after the container has printed it.
     let id = lab.create(sh("cat /srv/in; mkdir /srv/d; echo out > /srv/d/f; read never")).await;
     put(&lab, &id, "/srv", Tar::default().file("in", "before").end()).await.unwrap();
     lab.runtime.start(&id).await.unwrap();
@@ -46,6 +47,7 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     put(&lab, &id, "/srv/", Tar::default().file("in", "meanwhile").end()).await.unwrap();
     within(lab.runtime.wait(&id, false)).await.unwrap();
 
+    // Copy out of the exited container. A path that ends in `/.` leaves out the directory's name.
     let all = [
         tar_entry("srv/", ""),
         tar_entry("srv/d/", ""),
@@ -55,6 +57,7 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     assert_eq!(packed(&lab, &id, "/srv").await.unwrap(), all);
     assert_eq!(packed(&lab, &id, "srv/d/.").await.unwrap(), [tar_entry("./", ""), tar_entry("./f", "out\n")]);
 
+    // A missing source, a file as the destination, and a file that would replace a directory are errors.
     let missing = packed(&lab, &id, "/srv/nope").await.unwrap_err();
     assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, "Could not find the file /srv/nope"));
     assert_eq!(put(&lab, &id, "/srv/in", Tar::default().end()).await.unwrap_err().kind, Kind::InvalidArgument);
@@ -111,10 +114,11 @@ pub async fn a_copy_shows_volumes_and_respects_what_is_read_only(lab: Lab) -> La
     std::fs::create_dir(&data).unwrap();
     std::fs::write(data.join("f"), "in the volume").unwrap();
 
-    for (read_only, volume_read_only) in [(true, false), (false, true)] {
+    for root_read_only in [true, false] {
+        let volume_read_only = !root_read_only;
         let source = MountSource::Volume { path: data.clone(), no_copy: true };
         let mounts = vec![Mount { target: "/data".into(), read_only: volume_read_only, source }];
-        let id = lab.create(ContainerConfig { mounts, read_only, ..sh("sleep 1000") }).await;
+        let id = lab.create(ContainerConfig { mounts, read_only: root_read_only, ..sh("sleep 1000") }).await;
         for running in [false, true] {
             if running {
                 lab.runtime.start(&id).await.unwrap();
@@ -122,11 +126,11 @@ pub async fn a_copy_shows_volumes_and_respects_what_is_read_only(lab: Lab) -> La
             assert_eq!(packed(&lab, &id, "/data/f").await.unwrap(), [tar_entry("f", "in the volume")]);
 
             let file = || Tar::default().file("g", "new").end();
-            let root = put(&lab, &id, "/srv", file()).await;
-            let volume = put(&lab, &id, "/data", file()).await;
-            assert_eq!((root.is_err(), volume.is_err()), (read_only, volume_read_only));
+            let copy_to_root = put(&lab, &id, "/srv", file()).await;
+            let copy_to_volume = put(&lab, &id, "/data", file()).await;
+            assert_eq!((copy_to_root.is_err(), copy_to_volume.is_err()), (root_read_only, volume_read_only));
             // Exactly one of the two copies failed.
-            let refused = root.and(volume).unwrap_err();
+            let refused = copy_to_root.and(copy_to_volume).unwrap_err();
             assert!(refused.kind == Kind::Forbidden && refused.message.ends_with("is marked read-only"), "{refused}");
         }
     }

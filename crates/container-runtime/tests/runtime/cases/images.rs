@@ -188,16 +188,19 @@ pub async fn an_image_in_use_is_not_removed_unless_forced(lab: Lab) -> Lab {
     lab.runtime.tag_image("used:1", "used:2").unwrap();
     let id = lab.create(ContainerConfig { image: "used:1".into(), mounts: usr(), ..Default::default() }).await;
 
-    assert_eq!(lab.runtime.remove_image("used:2", false).unwrap(), [image::Removed::Untagged("used:2".into())]);
-    assert_eq!(lab.runtime.remove_image("used:1", false).unwrap_err().kind, Kind::Conflict);
-    assert_eq!(lab.runtime.remove_image("used:1", true).unwrap(), [image::Removed::Untagged("used:1".into())]);
+    // Removing the last tag of an image in use requires force.
+    let remove = |name: &str| lab.runtime.remove_image(name, false);
+    let force_remove = |name: &str| lab.runtime.remove_image(name, true);
+    assert_eq!(remove("used:2").unwrap(), [image::Removed::Untagged("used:2".into())]);
+    assert_eq!(remove("used:1").unwrap_err().kind, Kind::Conflict);
+    assert_eq!(force_remove("used:1").unwrap(), [image::Removed::Untagged("used:1".into())]);
 
     // The container keeps its files, and the image can be deleted once the container is gone.
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(within(lab.runtime.wait(&id, false)).await.unwrap().exit_code, 0);
     lab.runtime.remove(&id, false).await.unwrap();
     let short_id = &loaded[0].id["sha256:".len()..][..12];
-    let gone = lab.runtime.remove_image(short_id, false).unwrap();
+    let gone = remove(short_id).unwrap();
     assert_eq!(gone, [image::Removed::Deleted(loaded[0].id.clone())]);
     assert_eq!(
         std::fs::read_dir(lab.dir.join("images/layers")).unwrap().count(),
@@ -259,28 +262,32 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
     let id = lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap().remove(0).id;
     lab.runtime.tag_image("team/app:1", "team/app:2").unwrap();
 
-    for (sent, kept) in layers().iter().zip(&lab.runtime.images().resolve(&id).unwrap().layers) {
-        let mut back = Vec::new();
-        std::io::Read::read_to_end(&mut lab.runtime.images().layer_archive(&kept.diff_id).unwrap(), &mut back).unwrap();
-        assert!(back == *sent);
+    for (original, stored) in layers().iter().zip(&lab.runtime.images().resolve(&id).unwrap().layers) {
+        let mut reader = lab.runtime.images().layer_archive(&stored.diff_id).unwrap();
+        let mut rebuilt = Vec::new();
+        std::io::Read::read_to_end(&mut reader, &mut rebuilt).unwrap();
+        assert!(rebuilt == *original);
     }
 
     // Saving a repository name without a tag includes all its tags. Saving an image ID includes no tags.
-    for (name, names) in
+    for (name, expected_tags) in
         [("team/app", vec!["team/app:1", "team/app:2"]), ("team/app:2", vec!["team/app:2"]), (&id, vec![])]
     {
         let archive = save(&lab, &[name]);
         lab.runtime.remove_image(&id, true).unwrap();
         let loaded = lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap().remove(0);
-        assert_eq!((&loaded.id, loaded.names), (&id, names.into_iter().map(str::to_owned).collect()), "{name}");
+        assert_eq!(loaded.id, id, "{name}");
+        assert_eq!(loaded.names, expected_tags, "{name}");
+
+        // Restore both tags for the next case.
         for tag in ["team/app:1", "team/app:2"] {
             lab.runtime.tag_image(&id, tag).unwrap();
         }
     }
 
-    for (name, words) in [("nope", "No such image: nope"), ("nope:1", "reference does not exist")] {
+    for (name, message) in [("nope", "No such image: nope"), ("nope:1", "reference does not exist")] {
         let missing = lab.runtime.images().saving(&[name.to_owned()]).err().unwrap();
-        assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, words));
+        assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, message));
     }
     lab
 }
@@ -288,23 +295,24 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
 /// A built-in image must still run after it is saved and loaded, and so must an image built on top of it. The runtime
 /// must recognise such images by their content, not by their labels, name or author.
 pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
-    let archive = save(&lab, &["swarmlab/tools:1.0"]);
+    let tools_archive = save(&lab, &["swarmlab/tools:1.0"]);
 
     // Build an image on top of the built-in one.
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();
     let mut derived: serde_json::Value = serde_json::from_str(&tools.config_json).unwrap();
     let layer = Tar::default().file("etc/greeting", "hi\n").end();
     let mut import = lab.runtime.images().begin_import().unwrap();
-    let id = import.layer(layer.as_slice()).unwrap().diff_id;
-    derived["rootfs"]["diff_ids"].as_array_mut().unwrap().push(id.into());
+    let diff_id = import.layer(layer.as_slice()).unwrap().diff_id;
+    derived["rootfs"]["diff_ids"].as_array_mut().unwrap().push(diff_id.into());
     let name = ImageReference::tagged("team/upon:1").unwrap();
     import.image(derived.to_string().into_bytes(), &[name], Default::default()).unwrap();
     lab.runtime.images().add(import).unwrap();
     let both = save(&lab, &["team/upon:1", "swarmlab/tools:1.0"]);
 
+    // Both images run after they have been removed and loaded again.
     lab.runtime.remove_image("team/upon:1", true).unwrap();
     lab.runtime.remove_image("swarmlab/tools:1.0", true).unwrap();
-    lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
+    lab.runtime.load_images(std::io::Cursor::new(tools_archive)).await.unwrap();
     assert_eq!(lab.sh("echo there").await, (0, "there\n".into()));
     lab.runtime.load_images(std::io::Cursor::new(both)).await.unwrap();
     let config = ContainerConfig { image: "team/upon:1".into(), ..sh("cat /etc/greeting") };

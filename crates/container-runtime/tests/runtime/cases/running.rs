@@ -140,9 +140,16 @@ pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: 
     std::fs::create_dir(&host).unwrap();
     std::fs::create_dir(&volume).unwrap();
     std::fs::write(host.join("f"), "from the host").unwrap();
-    let mut config = sh(
-        "cat /in/f; echo data >/vol/h; echo t >/ram/t && cat /ram/t; df /ram | tail -1 | grep -c tmpfs; echo x >/in/g; echo r >/r; ls /vol",
-    );
+    let script = [
+        "cat /in/f",
+        "echo data >/vol/h",
+        "echo t >/ram/t && cat /ram/t",
+        "df /ram | tail -1 | grep -c tmpfs",
+        "echo x >/in/g",
+        "echo r >/r",
+        "ls /vol",
+    ];
+    let mut config = sh(&script.join("; "));
     config.read_only = true;
     config.mounts = vec![
         Mount { target: "/in".into(), read_only: true, source: MountSource::Bind(host.clone()) },
@@ -239,12 +246,16 @@ pub async fn hosts_and_resolver_can_be_set_while_it_runs(lab: Lab) -> Lab {
     let before = lab.exec(&id, "cat /etc/resolv.conf").await.1;
     assert!(before.starts_with("nameserver 10.0.0.53\n") && before.contains("\nsearch lab\n"), "{before}");
 
-    let made = lab.runtime.set_name_service(&id, NameService::Embedded).unwrap();
-    assert_eq!(made.upstream, ["10.0.0.53:53".parse().unwrap()]);
-    lab.runtime.set_own_addresses(&id, &["10.0.0.3".parse().unwrap(), "fd00::3".parse().unwrap()]).unwrap();
-    let own = lab.exec(&id, "cat /etc/hosts").await.1;
-    assert!(own.contains("10.0.0.9\tdb\n10.0.0.3\tbox.example box\nfd00::3\tbox.example box\n"), "{own}");
+    // The embedded DNS server forwards to the configured one.
+    let resolution = lab.runtime.set_name_service(&id, NameService::Embedded).unwrap();
+    assert_eq!(resolution.upstream, ["10.0.0.53:53".parse().unwrap()]);
 
+    // The container's own addresses follow the extra hosts.
+    lab.runtime.set_own_addresses(&id, &["10.0.0.3".parse().unwrap(), "fd00::3".parse().unwrap()]).unwrap();
+    let hosts = lab.exec(&id, "cat /etc/hosts").await.1;
+    assert!(hosts.contains("10.0.0.9\tdb\n10.0.0.3\tbox.example box\nfd00::3\tbox.example box\n"), "{hosts}");
+
+    // `set_hosts` replaces those addresses, but keeps the extra hosts. 127.0.0.11 is the embedded DNS server.
     let own = HostEntry { address: "10.0.0.2".into(), names: vec!["me".into()] };
     lab.runtime.set_hosts(&id, &[own]).unwrap();
     let out = lab.exec(&id, "cat /etc/hosts /etc/resolv.conf").await.1;

@@ -11,6 +11,8 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     let mut config = sh("sleep 1000");
     config.env = vec!["A=container".into()];
     let id = lab.create(config).await;
+
+    // An exec needs a running container.
     assert!(lab.runtime.exec_create(&id, ExecConfig { args: vec!["true".into()], ..Default::default() }).is_err());
     lab.runtime.start(&id).await.unwrap();
     assert_eq!(lab.exec(&id, "echo $A; echo err >&2; exit 5").await.0, 5);
@@ -38,6 +40,7 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     let (code, out) = output(streams).await;
     assert!(code == 0 && out.contains("/dev/pts/") && out.contains("33 111"), "{code} {out:?}");
 
+    // A missing program or working directory fails the start.
     let exec = lab.runtime.exec_create(&id, ExecConfig { args: vec!["nope".into()], ..Default::default() }).unwrap();
     let error = lab.runtime.exec_start(&exec).await.unwrap_err();
     assert_eq!((error.kind, error.exit_code()), (Kind::CommandNotFound, 127), "{error}");
@@ -111,15 +114,15 @@ pub async fn stdin_reaches_the_container_and_closes_with_the_first_client(lab: L
 }
 
 pub async fn logs_follow_tail_and_filter_in_order(lab: Lab) -> Lab {
-    let lines = "i=0; while [ $i -lt 20 ]; do echo line $i; i=$((i+1)); done; echo bad >&2; read go; echo last";
-    let id = lab.create(sh(lines).tap(|config| config.open_stdin = true)).await;
+    let script = "i=0; while [ $i -lt 20 ]; do echo line $i; i=$((i+1)); done; echo bad >&2; read go; echo last";
+    let id = lab.create(sh(script).tap(|config| config.open_stdin = true)).await;
     lab.runtime.start(&id).await.unwrap();
     let follow = lab.runtime.logs(&id, LogOptions { follow: true, ..Default::default() }).await.unwrap();
 
     // Stdout and stderr lines can be logged in either order, so wait for the stderr line before letting the container
     // print its last line.
     lab.until_log(&id, "bad").await;
-    let streams = lab.runtime.attach(&id, true, false, false).await.unwrap();
+    let streams = lab.runtime.attach(&id, /* stdin */ true, /* stdout */ false, /* stderr */ false).await.unwrap();
     streams.input.send(Input::Data(Bytes::from_static(b"go\n"))).await.unwrap();
     let all = collect(follow).await;
     assert!(all.contains("line 0\nline 1\n") && all.ends_with("last\n"), "{all}");
@@ -131,9 +134,10 @@ pub async fn logs_follow_tail_and_filter_in_order(lab: Lab) -> Lab {
     assert_eq!(get(tail).await, "line 19\nlast\n");
     assert_eq!(get(LogOptions { tail: Some(0), ..Default::default() }).await, "");
 
+    // Filter by time, on either side of the last line.
     let mut lines = lab.runtime.logs(&id, LogOptions { tail: Some(1), ..Default::default() }).await.unwrap();
-    let last = lines.recv().await.unwrap().unwrap().at;
-    assert_eq!(get(LogOptions { since: Some(last), ..Default::default() }).await, "last\n");
-    assert!(!get(LogOptions { until: Some(last - 1), ..Default::default() }).await.contains("last"));
+    let last_line_at = lines.recv().await.unwrap().unwrap().at;
+    assert_eq!(get(LogOptions { since: Some(last_line_at), ..Default::default() }).await, "last\n");
+    assert!(!get(LogOptions { until: Some(last_line_at - 1), ..Default::default() }).await.contains("last"));
     lab
 }

@@ -17,6 +17,7 @@ pub async fn stop_sends_the_configured_signal_and_kills_after_the_grace_period(l
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.exit_code, 7);
     assert_eq!(lab.log(&id).await, "ready\ngot it\n");
 
+    // A container that ignores the signal is killed. 137 is 128 + SIGKILL.
     let id = lab.create(sh("trap '' TERM; echo ready; sleep 1000")).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;
@@ -24,6 +25,8 @@ pub async fn stop_sends_the_configured_signal_and_kills_after_the_grace_period(l
     lab.runtime.stop(&id, None, Some(Duration::from_millis(300))).await.unwrap();
     assert!(began.elapsed() >= Duration::from_millis(300) && began.elapsed() < Duration::from_secs(5));
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.exit_code, 137);
+
+    // Stopping it again is not an error.
     lab.runtime.stop(&id, None, None).await.unwrap();
     lab
 }
@@ -124,10 +127,11 @@ pub async fn the_web_server_becomes_healthy_and_identifies_itself(lab: Lab) -> L
 
     let (code, out) = lab.exec(&id, "/.swarmlab/bin lab-image probe http://127.0.0.1/?format=json").await;
     let me: serde_json::Value = serde_json::from_str(&out).unwrap();
-    assert_eq!(
-        (code, &me["version"], &me["slot"], &me["node"], &me["hostname"]),
-        (0, &"2.0".into(), &"3".into(), &"worker2".into(), &"web-1".into())
-    );
+    assert_eq!(code, 0);
+    assert_eq!(me["version"], "2.0");
+    assert_eq!(me["slot"], "3");
+    assert_eq!(me["node"], "worker2");
+    assert_eq!(me["hostname"], "web-1");
     assert_eq!(lab.exec(&id, "/.swarmlab/bin lab-image probe http://127.0.0.1/nope").await.0, 1);
 
     let began = Instant::now();
