@@ -118,12 +118,13 @@ fn refuse(error: &FormatError) -> SandboxError {
     )
 }
 
+/// Checks that a backup is complete, contains a Raft log, and matches the digests in its manifest.
 fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
     let damaged = |error: io::Error| FORMAT.damaged(path, error);
     let mut tar = tar::Archive::new(BufReader::new(archive));
 
     let mut manifest: Option<Manifest> = None;
-    let mut files = BTreeMap::new();
+    let mut digests = BTreeMap::new();
     let mut bytes = 0u64;
     for entry in tar.entries().map_err(damaged)? {
         let entry = entry.map_err(damaged)?;
@@ -139,7 +140,7 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
         if name == MANIFEST {
             manifest = Some(FORMAT.parse(path, entry)?);
         } else if kind.is_file() || kind.is_gnu_sparse() {
-            files.insert(name, digest(entry).map_err(damaged)?);
+            digests.insert(name, digest(entry).map_err(damaged)?);
         }
     }
 
@@ -148,12 +149,14 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
     if tar.into_inner().read_exact(&mut [0; 512]).is_err() {
         return Err(FORMAT.damaged(path, "the archive is truncated"));
     }
-    if !files.keys().any(|name| name.starts_with("swarm/raft/")) {
+    if !digests.keys().any(|name| name.starts_with("swarm/raft/")) {
         return Err(FORMAT.damaged(path, "the archive contains no Raft log"));
     }
 
-    let Some(Manifest { files: listed, .. }) = manifest else { return Ok(()) };
-    match listed.keys().chain(files.keys()).find(|name| listed.get(*name) != files.get(*name)) {
+    // Backups from swarmlab 0.1.0 have no manifest.
+    let Some(Manifest { files: expected, .. }) = manifest else { return Ok(()) };
+    let mut all_names = expected.keys().chain(digests.keys());
+    match all_names.find(|name| expected.get(*name) != digests.get(*name)) {
         Some(name) => Err(FORMAT.damaged(path, format!("{name} doesn't match its checksum"))),
         None => Ok(()),
     }
@@ -209,6 +212,8 @@ mod tests {
         for length in (0..whole.len()).step_by(256) {
             refused(&whole[..length], "is damaged");
         }
+
+        // A damaged backup may be overwritten, but one from a newer swarmlab may not.
         refused(&whole.replace("entries", "entrees"), "swarm/raft/log doesn't match its checksum");
         check_replaceable(path).unwrap();
         refused(&whole.replace(r#""format_version":1"#, r#""format_version":2"#), "newer swarmlab");

@@ -64,24 +64,26 @@ fn parse(groups: &str, mounts: &str) -> Vec<Hierarchy> {
     found
 }
 
-/// Parses a line of `/proc/self/mountinfo`, if it mounts a hierarchy that `groups`, from `/proc/self/cgroup`, lists.
+/// Parses a line of `/proc/self/mountinfo`. Returns `None` unless it mounts a cgroup hierarchy that appears in `groups`,
+/// the text of `/proc/self/cgroup`.
 fn parse_mount(line: &str, groups: &str) -> Option<Hierarchy> {
-    let (left, right) = line.split_once(" - ")?;
-    let left: Vec<&str> = left.split(' ').collect();
-    let right: Vec<&str> = right.split(' ').collect();
-    let [_, _, _, root, mount, ..] = left[..] else { return None };
-    let [kind @ ("cgroup" | "cgroup2"), _, super_options, ..] = right[..] else { return None };
+    let (mount_part, filesystem_part) = line.split_once(" - ")?;
+    let mount_fields: Vec<&str> = mount_part.split(' ').collect();
+    let filesystem_fields: Vec<&str> = filesystem_part.split(' ').collect();
+    let [_id, _parent_id, _device, root, mount, ..] = mount_fields[..] else { return None };
+    let [kind @ ("cgroup" | "cgroup2"), _source, super_options, ..] = filesystem_fields[..] else { return None };
 
     // Each line of `groups` is `ID:CONTROLLERS:PATH`.
     let mut memberships = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     let (controllers, path) =
         memberships.find(|(controllers, _)| mounts_controllers(kind, super_options, controllers))?;
 
+    // The mount shows only the part of the hierarchy below `root`.
     let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
-    let folder = Path::new(mount)
-        .strip_prefix("/sys/fs/cgroup")
-        .map(|folder| folder.to_string_lossy().into_owned())
-        .unwrap_or_else(|_| controllers.trim_start_matches("name=").to_owned());
+    let folder = match Path::new(mount).strip_prefix("/sys/fs/cgroup") {
+        Ok(folder) => folder.to_string_lossy().into_owned(),
+        Err(_) => controllers.trim_start_matches("name=").to_owned(),
+    };
     Some(Hierarchy {
         folder,
         options: controllers.to_owned(),

@@ -222,10 +222,11 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |names: &[String]| names.join(", ");
-        let with = |peer: &Option<String>| {
+        let between = |peer: &Option<String>| {
             peer.as_ref().map(|peer| format!(" between this node and {peer}")).unwrap_or_default()
         };
 
+        // If the learner has to find the port or node, `among` lists the candidates to show in its place.
         match self {
             Self::Block { node, ports, peer, direction, among } => {
                 let listed = if among.is_empty() { ports } else { among };
@@ -237,14 +238,14 @@ impl fmt::Display for Fault {
                 };
                 let qualifier = if among.is_empty() { "" } else { "one of " };
                 let verb = if ports.len() > 1 { "are" } else { "is" };
-                write!(f, "{node}: {qualifier}{} {verb} blocked{}{direction_text}", names.join(", "), with(peer))
+                write!(f, "{node}: {qualifier}{} {verb} blocked{}{direction_text}", names.join(", "), between(peer))
             }
             Self::Partition { nodes, from } => {
                 let verb = if nodes.len() > 1 { "are" } else { "is" };
                 write!(f, "{} {verb} cut off from {}", list(nodes), list(from))
             }
             Self::Loss { node, percent, peer } => {
-                write!(f, "{node}: {percent} % of the packets{} are lost", with(peer))
+                write!(f, "{node}: {percent} % of the packets{} are lost", between(peer))
             }
             Self::Delay { ms, among, .. } if !among.is_empty() => {
                 write!(f, "one of {}: outgoing packets are delayed by {ms} ms", among.join(", "))
@@ -289,6 +290,12 @@ pub struct NodeFaults {
 /// Translates faults into rules and delays for each affected node.
 pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFaults> {
     let address = |name: &str| nodes.iter().find(|node| node.name == name).map(|node| IpAddr::V4(node.address));
+    let drop_all_traffic = |peer: &str| FaultRule::Drop {
+        peer: address(peer),
+        protocol: None,
+        port: None,
+        direction: rules::Direction::Both,
+    };
     let mut all: BTreeMap<String, NodeFaults> = BTreeMap::new();
 
     for fault in faults {
@@ -305,11 +312,10 @@ pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFau
             Fault::Partition { nodes, from } => {
                 // Add the firewall rules on both sides of the partition, so that traffic stays blocked while a node on
                 // one side restarts.
-                for (a, b) in nodes.iter().flat_map(|a| from.iter().map(move |b| (a, b))) {
-                    for (side, other_side) in [(a, b), (b, a)] {
-                        let direction = rules::Direction::Both;
-                        let rule = FaultRule::Drop { peer: address(other_side), protocol: None, port: None, direction };
-                        all.entry(side.clone()).or_default().rules.push(rule);
+                for node in nodes {
+                    for peer in from {
+                        all.entry(node.clone()).or_default().rules.push(drop_all_traffic(peer));
+                        all.entry(peer.clone()).or_default().rules.push(drop_all_traffic(node));
                     }
                 }
             }
@@ -377,19 +383,21 @@ mod tests {
     #[test]
     fn a_partition_applies_to_both_sides_and_heals_node_by_node() {
         let all = [partition(&["m"], &["a", "b"])];
-        let done = compile(&all, &nodes());
-        let peers = |name: &str| -> Vec<String> {
+        let compiled = compile(&all, &nodes());
+        let blocked_by = |name: &str| -> Vec<String> {
             let peer = |rule: &FaultRule| match rule {
                 FaultRule::Drop { peer, protocol: None, port: None, direction: rules::Direction::Both } => {
                     peer.unwrap().to_string()
                 }
                 other => panic!("{other:?}"),
             };
-            done[name].rules.iter().map(peer).collect()
+            compiled[name].rules.iter().map(peer).collect()
         };
 
-        assert_eq!(peers("m"), ["10.77.0.12", "10.77.0.13"]);
-        assert_eq!((peers("a"), peers("b")), (names(&["10.77.0.11"]), names(&["10.77.0.11"])));
+        // The addresses of m, a and b end in 11, 12 and 13.
+        assert_eq!(blocked_by("m"), ["10.77.0.12", "10.77.0.13"]);
+        assert_eq!(blocked_by("a"), ["10.77.0.11"]);
+        assert_eq!(blocked_by("b"), ["10.77.0.11"]);
 
         let left = heal(&all, Some("a"));
         assert_eq!(left, [partition(&["m"], &["b"])]);

@@ -79,6 +79,7 @@ pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
     Some((socket, lock))
 }
 
+/// Launches the sandbox whose state directory is `dir`, waits for it to exit, and cleans up.
 fn guard(dir: &Path) -> ExitCode {
     let Some((socket, lock)) = inherited() else { return ExitCode::from(2) };
     let Ok(Some((spec, disk_lock))) = protocol::recv::<SandboxSpec>(socket.as_fd()) else {
@@ -86,8 +87,8 @@ fn guard(dir: &Path) -> ExitCode {
         return exit_code(state::clean_up(dir));
     };
 
-    // If this sandbox holds only a share of the lab, the switch decides what becomes of the disks.
-    let disk_dir = spec.disks.clone().filter(|_| spec.share.is_none());
+    // If the lab spans several sandboxes, the process that coordinates them (the switch) releases the disks instead.
+    let disk_dir = if spec.share.is_some() { None } else { spec.disks.clone() };
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
         let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
     });

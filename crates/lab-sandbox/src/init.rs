@@ -4,7 +4,6 @@
 //!
 //! It runs a single poll loop and must have no other thread when it forks.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;
 use std::net::Ipv4Addr;
@@ -142,23 +141,30 @@ impl<'a> Init<'a> {
         Ok(init)
     }
 
+    /// Creates the bridge that connects the nodes.
     fn make_bridge(&self) -> Result<(), SandboxError> {
         let mut bridge = LinkPlan::new(BRIDGE, LinkKind::Bridge);
+        // If the lab spans several sandboxes (shares), only one of them has the gateway's address.
         let share = self.spec.share.as_ref();
         if share.is_none_or(|share| share.gateway) {
             bridge.mac = Some(Mac::of_ip(GATEWAY));
             bridge.addresses.extend(Cidr::new(GATEWAY, PREFIX));
         }
 
-        let uplink = share.map(|share| &*share.uplink).or(self.spec.internet.as_ref().map(|_| internet::LINK));
-        let uplink = uplink.map(|name| {
+        // The uplink leads to the lab's other sandboxes, or else to the internet.
+        let uplink_name = match share {
+            Some(share) => Some(share.uplink.as_str()),
+            None => self.spec.internet.is_some().then_some(internet::LINK),
+        };
+        let mut links = vec![LinkPlan::new("lo", LinkKind::Existing), bridge];
+        if let Some(name) = uplink_name {
             let mut uplink = LinkPlan::new(name, LinkKind::Existing);
             uplink.master = Some(BRIDGE.into());
-            uplink
-        });
+            links.push(uplink);
+        }
 
         let plan = NetPlan {
-            links: [LinkPlan::new("lo", LinkKind::Existing), bridge].into_iter().chain(uplink).collect(),
+            links,
             // If `br_netfilter` is loaded, keep firewall rules from applying to traffic between the nodes.
             sysctls_if_present: vec![("net/bridge/bridge-nf-call-iptables".into(), "0".into())],
             // Make the gateway answer unroutable packets with ICMP "unreachable" errors. The kernel sends these errors
@@ -220,7 +226,9 @@ impl<'a> Init<'a> {
         self.pin_neighbors()
     }
 
+    /// Forks a node's init process into new namespaces, puts it in its cgroups, and lets it start.
     fn clone_node(&self, node: &NodeSpec) -> Result<Starting, SandboxError> {
+        // The child waits for a byte from `go`, and this process reads the child's progress from `ready`.
         let (go_read, go) = process::pipe()?;
         let (ready, ready_write) = process::pipe()?;
         // Create the socket at a path that the node can't see, so that nothing in the node can replace it.
@@ -516,20 +524,23 @@ impl<'a> Init<'a> {
     fn set_faults(&mut self, wanted: Vec<Fault>) -> Result<Reply, SandboxError> {
         let before = fault::compile(&self.faults, &self.spec.nodes);
         let after = fault::compile(&wanted, &self.spec.nodes);
-        let names: Vec<String> = self.nodes.iter().map(|node| node.spec.name.clone()).collect();
-        let faults_for =
-            |all: &BTreeMap<String, NodeFaults>, index: usize| all.get(&names[index]).cloned().unwrap_or_default();
-        let powered_on = (0..self.nodes.len()).filter(|index| self.nodes[*index].state != State::Dead);
-        let changed: Vec<usize> =
-            powered_on.filter(|index| faults_for(&before, *index) != faults_for(&after, *index)).collect();
 
-        for (position, index) in changed.iter().enumerate() {
-            if let Err(error) = self.apply_node_faults(*index, &faults_for(&after, *index)) {
-                let attempted = &changed[..=position];
-                for index in attempted {
+        let mut rollback = Vec::new();
+        for index in 0..self.nodes.len() {
+            let node = &self.nodes[index];
+            let old = before.get(&node.spec.name).cloned().unwrap_or_default();
+            let new = after.get(&node.spec.name).cloned().unwrap_or_default();
+            if node.state == State::Dead || old == new {
+                continue;
+            }
+
+            // A node that fails is rolled back too, because some of its faults may have been applied.
+            rollback.push((index, old));
+            if let Err(error) = self.apply_node_faults(index, &new) {
+                for (attempted, previous_faults) in &rollback {
                     // Ignore errors from the rollback, so that the caller gets the original error. They are unlikely,
                     // because the previous faults were applied successfully before.
-                    let _ = self.apply_node_faults(*index, &faults_for(&before, *index));
+                    let _ = self.apply_node_faults(*attempted, previous_faults);
                 }
                 return Err(error);
             }

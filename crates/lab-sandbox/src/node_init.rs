@@ -28,6 +28,8 @@ use crate::restart::{Daemon, Invocation};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, process, protocol, root};
 
 const PATH: &str = "/swarmlab/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Descriptors are moved to this number or above while a program's own descriptors get their final numbers.
+const FIRST_SPARE_FD: RawFd = 64;
 
 /// Runs a node's init process.
 pub fn main(
@@ -56,6 +58,7 @@ pub fn main(
     unsafe { libc::_exit(code) }
 }
 
+/// Sets up the node in step with the sandbox's init process, which signals on `go` and receives reports on `ready`.
 fn prepare(
     spec: &SandboxSpec,
     node: &NodeSpec,
@@ -64,7 +67,7 @@ fn prepare(
     go: std::fs::File,
     mut ready: &std::fs::File,
 ) -> Result<Server, SandboxError> {
-    close_all_but(&[2, listener.as_raw_fd(), go.as_raw_fd(), ready.as_raw_fd()]);
+    close_all_but(&[libc::STDERR_FILENO, listener.as_raw_fd(), go.as_raw_fd(), ready.as_raw_fd()]);
     open_null()?;
 
     // Wait until the sandbox's init process has put this one into the node's cgroups.
@@ -125,6 +128,7 @@ struct Server {
 }
 
 impl Server {
+    /// Serves clients, reaps children and restarts the daemon, for as long as the node runs.
     fn serve(&mut self) {
         loop {
             let unattended = self.daemon.as_ref().and_then(Daemon::unattended_socket);
@@ -148,12 +152,13 @@ impl Server {
             self.restart_daemon_if_due();
 
             for mut client in std::mem::take(&mut self.clients) {
-                let is_connected = !ready.has(&client.socket) || self.on_client(&mut client);
+                let is_connected = if ready.has(&client.socket) { self.on_client(&mut client) } else { true };
                 if is_connected {
                     self.clients.push(client);
                 } else if !client.keep
                     && let Some(pid) = client.program
                 {
+                    // A program ends with its client's connection, unless the client asked to keep it.
                     let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
                 }
             }
@@ -261,7 +266,8 @@ struct Program<'a> {
 }
 
 impl Program<'_> {
-    /// Forks and executes the program. Returns once the exec has succeeded or failed.
+    /// Forks and executes the program, and waits until the exec has succeeded or failed. Returns the PID and, if `tty`
+    /// asks for a terminal, its master side.
     fn start(&self, tty: Option<(u16, u16)>, files: &[OwnedFd]) -> Result<(Pid, Option<OwnedFd>), SandboxError> {
         let name = self.argv.first().map(String::as_str).unwrap_or_default();
         let environment = self.environment();
@@ -292,7 +298,7 @@ impl Program<'_> {
             // overwrite it.
             //
             // SAFETY: This only duplicates a descriptor of this process.
-            let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
+            let failure_fd = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, FIRST_SPARE_FD) };
             for file in self.withheld {
                 // SAFETY: The child never uses or drops these descriptors.
                 unsafe { libc::close(file.as_raw_fd()) };
@@ -305,7 +311,7 @@ impl Program<'_> {
             let code = (errno as i32).to_ne_bytes();
             // SAFETY: `code` is a valid four-byte buffer. The child must exit, or it would continue as a second init.
             unsafe {
-                libc::write(report, code.as_ptr().cast(), code.len());
+                libc::write(failure_fd, code.as_ptr().cast(), code.len());
                 libc::_exit(127)
             }
         };
@@ -409,7 +415,7 @@ fn execute(
         // them.
         let mut moved_fds = Vec::with_capacity(stdio.len());
         for fd in stdio {
-            let fd = libc::fcntl(*fd, libc::F_DUPFD_CLOEXEC, 64);
+            let fd = libc::fcntl(*fd, libc::F_DUPFD_CLOEXEC, FIRST_SPARE_FD);
             if fd < 0 {
                 return Errno::last();
             }
@@ -439,15 +445,15 @@ fn execute(
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
     }
 
-    let mut last = Errno::ENOENT;
+    let mut exec_error = Errno::ENOENT;
     for candidate in candidates {
         let Err(errno) = nix::unistd::execve(candidate, argv, envp);
         // Like a shell, keep searching `PATH`, but remember that a matching file couldn't be executed.
         if !matches!(errno, Errno::ENOENT | Errno::ENOTDIR) {
-            last = errno;
+            exec_error = errno;
         }
     }
-    last
+    exec_error
 }
 
 struct Pty {

@@ -173,8 +173,8 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
             Ok(target) => symlink(target, &destination).map_err(io_error(format!("link /{name}")))?,
             Err(_) => make_dir(&destination)?,
         }
-        let shared = [STATE, SHARED].map(Path::new).contains(&&*source);
-        if !destination.is_symlink() && (is_visible(name) || shared) {
+        let is_node_setup_dir = source == Path::new(STATE) || source == Path::new(SHARED);
+        if !destination.is_symlink() && (is_visible(name) || is_node_setup_dir) {
             bind(&source, &destination, MsFlags::empty())?;
         }
     }
@@ -266,12 +266,14 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
         fs::write(layer.join("upper").join(name), text).map_err(io_error(format!("write {name}")))?;
     }
 
-    let options = |extra: &str| format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra}");
-    let overlay =
-        |options: String| mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()));
-    // In a user namespace, overlayfs needs the `userxattr` option. If the kernel rejects the option and this process
-    // runs as the machine's root user, retry without the option.
-    if overlay(options(",userxattr")).or_else(|_| overlay(options(""))).is_err() {
+    let mount_overlay = |extra_options: &str| {
+        let options = format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra_options}");
+        mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()))
+    };
+    // In a user namespace, overlayfs needs the `userxattr` option. The machine's root user can do without it, so retry
+    // if the kernel rejects it.
+    let mounted = mount_overlay(",userxattr").or_else(|_| mount_overlay(""));
+    if mounted.is_err() {
         // Without overlayfs, bind-mount each file over the machine's file of the same name, if there is one.
         for (name, _) in &files {
             let target = Path::new("/etc").join(name);

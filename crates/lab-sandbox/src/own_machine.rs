@@ -92,19 +92,22 @@ fn await_exit(
             Err(errno) => return Err(io_error("wait for the daemon")(errno)),
         };
 
-        // After the end of the file, the pipe stays out of the poll.
-        if let Some(mut pipe) = ready_read.take_if(|pipe| readable.has(pipe))
-            && pipe.read(&mut [0]).is_ok_and(|count| count == 1)
+        if let Some(pipe) = &mut ready_read
+            && readable.has(&*pipe)
         {
-            on_ready();
-            ready_read = Some(pipe);
+            match pipe.read(&mut [0]) {
+                Ok(1) => on_ready(),
+                // The pipe has been closed, so stop polling it.
+                _ => ready_read = None,
+            }
         }
 
         if !readable.has(&signal_fd) {
             continue;
         }
         let signal = signal_fd.read_signal().map_err(io_error("listen for signals"))?;
-        if signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32) {
+        let is_stop_request = signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32);
+        if is_stop_request {
             let _ = kill(child, if stopping { repeated } else { Signal::SIGTERM });
             stopping = true;
         } else if let Some(code) = reap(child) {

@@ -45,15 +45,14 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
     let output = output.map_err(io_error("start the process that tests kernel features"))?;
     removed?;
 
-    let text = String::from_utf8_lossy(&output.stdout);
-    Ok(text
-        .lines()
-        .filter_map(|line| line.split_once('\t'))
-        .map(|(name, result)| {
-            let result = if result == "ok" { Ok(()) } else { Err(Refusal(result.to_owned())) };
-            (name.to_owned(), result)
-        })
-        .collect())
+    // Each line has a feature's name, a tab, and either `ok` or the reason why the feature is missing.
+    let mut abilities = Vec::new();
+    for line in String::from_utf8_lossy(&output.stdout).lines() {
+        let Some((feature, outcome)) = line.split_once('\t') else { continue };
+        let result = if outcome == "ok" { Ok(()) } else { Err(Refusal(outcome.to_owned())) };
+        abilities.push((feature.to_owned(), result));
+    }
+    Ok(abilities)
 }
 
 /// The entry point of `swarmlab sandbox-init probe DIR`.

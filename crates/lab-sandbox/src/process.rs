@@ -82,6 +82,7 @@ pub fn fork_into<T>(namespaces: i32, parent_only: T, child: impl FnOnce()) -> ni
         Errno::result(unsafe { libc::clone(start, top, flags, std::ptr::from_mut(run).cast()) }).map(Pid::from_raw)
     }
 
+    // `clone_here` takes an `FnMut`, which can only consume `child` and `parent_only` by taking them out of an `Option`.
     let mut handover = Some((parent_only, child));
     let mut run: &mut dyn FnMut() = &mut || {
         if let Some((parent_only, child)) = handover.take() {

@@ -53,6 +53,8 @@ pub fn put(dir: &Path) -> Result<PathBuf, SandboxError> {
     })
 }
 
+/// Makes the binary available at `installed`, in the state directory `dir`: as a link to this build's copy in `cache`,
+/// or else as a copy of its own.
 fn install(cache: Option<&Path>, dir: &Path, installed: &Path) -> io::Result<()> {
     /// When several sandboxes boot concurrently, as during grading, this lock ensures that only one thread copies the
     /// binary while the others wait.

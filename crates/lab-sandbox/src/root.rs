@@ -143,13 +143,13 @@ fn mount_state(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sandbo
     }
 
     if let Some(share) = &spec.share {
-        let doors = below(root, &doors());
-        make_dir(&doors)?;
-        bind(&share.doors, &doors, MsFlags::empty())?;
+        let socket_dir = below(root, &doors());
+        make_dir(&socket_dir)?;
+        bind(&share.doors, &socket_dir, MsFlags::empty())?;
         for name in crate::share::SOCKET_DIRS {
             let mount_point = state::node_dir(&state, &share.node).join(name);
             make_dir(&mount_point)?;
-            bind(&doors.join(name), &mount_point, MsFlags::empty())?;
+            bind(&socket_dir.join(name), &mount_point, MsFlags::empty())?;
         }
     }
 
@@ -183,8 +183,10 @@ fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sand
     let mount_point = tools.join("swarmlab");
     let candidates = [dir.join(users::STAGING), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
     let installed = candidates.into_iter().find(|path| is_running_binary(path));
-    let path =
-        installed.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
+    let path = match installed {
+        Some(path) => path,
+        None => fs::read_link("/proc/self/exe").map_err(io_error("find the swarmlab binary"))?,
+    };
 
     fs::write(&mount_point, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
     if is_running_binary(&path) {

@@ -433,20 +433,22 @@ mod tests {
         let base = tempfile::tempdir().unwrap();
         let base = base.path();
         let note = base.join("lab/nodes/manager1/home/note");
+        let resuming = spec(true);
+        let starting_over = spec(false);
 
         // The `KEPT` file makes the cleanup spare the disks.
-        let (dir, lock) = create(base, &spec(true)).unwrap();
+        let (dir, lock) = create(base, &resuming).unwrap();
         fs::write(&note, "mine").unwrap();
         fs::write(dir.join("nodes/manager1/daemon.log"), "old").unwrap();
         fs::write(dir.join(KEPT), "").unwrap();
         assert!(running(base, "lab") && !is_kept(&dir) && reap(base).is_empty());
-        assert!(create(base, &spec(true)).is_err(), "it still runs");
+        assert!(create(base, &resuming).is_err(), "it still runs");
         clean_up(&dir).unwrap();
         drop(lock);
         assert!(is_kept(&dir) && list(base).is_empty() && reap(base).is_empty());
 
         // Resuming keeps the disks, but not the logs. Without `KEPT`, the cleanup removes everything.
-        let (_, lock) = create(base, &spec(true)).unwrap();
+        let (_, lock) = create(base, &resuming).unwrap();
         assert_eq!(fs::read_to_string(&note).unwrap(), "mine");
         assert!(!dir.join("nodes/manager1/daemon.log").exists());
         assert!(dir.join(KEPT).exists(), "a boot that fails or loses power must not cost the disks");
@@ -455,10 +457,11 @@ mod tests {
         drop(lock);
         assert!(!dir.exists());
 
-        let (_, lock) = create(base, &spec(false)).unwrap();
+        // Starting over discards even the disks that were kept.
+        let (_, lock) = create(base, &starting_over).unwrap();
         fs::write(dir.join(KEPT), "").unwrap();
         drop(lock);
-        let (_, lock) = create(base, &spec(false)).unwrap();
+        let (_, lock) = create(base, &starting_over).unwrap();
         assert!(!note.exists(), "a boot without resume starts with empty disks");
         drop(lock);
         // The last sandbox exited without a cleanup.

@@ -101,6 +101,7 @@ struct Switch {
 }
 
 impl Switch {
+    /// Starts a machine for each node, and waits until all of them have booted. The first one provides the gateway.
     fn start(
         dir: &Path,
         uplink: &str,
@@ -121,7 +122,8 @@ impl Switch {
 
         // Send every machine its spec before waiting for any, so that they boot in parallel.
         let mut started = Vec::new();
-        for (number, ((node, socket_dir), listener)) in socket_dirs.into_iter().zip(&listeners).enumerate() {
+        for (number, (node, socket_dir)) in socket_dirs.into_iter().enumerate() {
+            let listener = &listeners[number];
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
                 return Err(SandboxError::Remote(format!(
                     "the machine for {node} didn't start: {}",
@@ -357,19 +359,23 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     }
 
     let etc = dir.join("etc");
-    fs::create_dir(&etc)
-        .and_then(|()| etc::copy(Path::new("/etc"), &etc))
-        // Create these files empty. They only serve as mount points for the versions that Docker mounts into each
-        // container.
-        .and_then(|()| ["hosts", "hostname", "resolv.conf"].iter().try_for_each(|name| fs::write(etc.join(name), "")))
-        .map_err(io_error("copy files from /etc"))?;
+    copy_etc(&etc).map_err(io_error("copy files from /etc"))?;
     parts.shown.push((etc, "/etc".into()));
 
-    let program =
-        [dir.join(program::PROGRAM), "/proc/self/exe".into()].into_iter().find_map(|path| path.canonicalize().ok());
-    let program = program.ok_or_else(|| {
+    let candidates = [dir.join(program::PROGRAM), "/proc/self/exe".into()];
+    let program = candidates.into_iter().find_map(|path| path.canonicalize().ok()).ok_or_else(|| {
         SandboxError::Refused("the swarmlab binary was deleted while it was running: run the command again".into())
     })?;
     parts.shown.push((program, PROGRAM.into()));
     Ok(parts)
+}
+
+fn copy_etc(to: &Path) -> std::io::Result<()> {
+    fs::create_dir(to)?;
+    etc::copy(Path::new("/etc"), to)?;
+    // These empty files are mount points for the versions that Docker mounts into each container.
+    for name in ["hosts", "hostname", "resolv.conf"] {
+        fs::write(to.join(name), "")?;
+    }
+    Ok(())
 }

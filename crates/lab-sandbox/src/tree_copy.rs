@@ -155,6 +155,8 @@ mod tests {
 
     #[test]
     fn a_copy_keeps_links_holes_modes_times_whiteouts_and_attributes() {
+        const GIB: u64 = 1 << 30;
+
         let top = tempfile::tempdir().unwrap();
         let from = top.path().join("from");
         let to = top.path().join("to");
@@ -166,12 +168,13 @@ mod tests {
         mknod(&from.join("whiteout"), SFlag::S_IFCHR, Mode::empty(), 0).unwrap();
 
         let sparse = File::create(from.join("sparse")).unwrap();
-        sparse.write_all_at(b"middle", 1 << 29).unwrap();
-        sparse.set_len(1 << 30).unwrap();
-        let name = c"user.overlay.opaque";
+        sparse.write_all_at(b"middle", GIB / 2).unwrap();
+        sparse.set_len(GIB).unwrap();
+
+        let attribute = c"user.overlay.opaque";
         let directory = c_path(&from.join("opaque")).unwrap();
         // SAFETY: all strings are NUL-terminated, and the value has one byte.
-        assert_eq!(unsafe { libc::lsetxattr(directory.as_ptr(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) }, 0);
+        assert_eq!(unsafe { libc::lsetxattr(directory.as_ptr(), attribute.as_ptr(), c"y".as_ptr().cast(), 1, 0) }, 0);
 
         copy_tree(&from, &to).unwrap();
 
@@ -186,15 +189,16 @@ mod tests {
         assert!(copy("whiteout").file_type().is_char_device());
 
         let mut middle = [0; 6];
-        File::open(to.join("sparse")).unwrap().read_exact_at(&mut middle, 1 << 29).unwrap();
-        assert_eq!((&middle, copy("sparse").len()), (b"middle", 1 << 30));
-        // The holes were kept: the 1 GiB file takes less than 8 MiB, in blocks of 512 bytes.
-        assert!(copy("sparse").blocks() < 1 << 14);
+        File::open(to.join("sparse")).unwrap().read_exact_at(&mut middle, GIB / 2).unwrap();
+        assert_eq!((&middle, copy("sparse").len()), (b"middle", GIB));
+        // The holes were kept: the 1 GiB file takes less than 8 MiB.
+        let allocated_bytes = copy("sparse").blocks() * 512;
+        assert!(allocated_bytes < 8 * 1024 * 1024);
 
         let directory = c_path(&to.join("opaque")).unwrap();
         let mut value = 0u8;
         // SAFETY: as above.
-        let length = unsafe { libc::lgetxattr(directory.as_ptr(), name.as_ptr(), (&raw mut value).cast(), 1) };
+        let length = unsafe { libc::lgetxattr(directory.as_ptr(), attribute.as_ptr(), (&raw mut value).cast(), 1) };
         assert_eq!((length, value), (1, b'y'));
     }
 }

@@ -165,8 +165,8 @@ impl StagingMounts {
         let original_namespace =
             fs::File::open("/proc/self/ns/mnt").map_err(io_error("open the current mount namespace"))?;
         unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create a mount namespace"))?;
-        // From here on, every return path drops `shown`, which leaves the namespace.
-        let shown = Self { original_namespace };
+        // From here on, an error drops `staging`, which leaves the namespace.
+        let staging = Self { original_namespace };
         mount_at(None, Path::new("/"), None, MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
 
         let mount_point = dir.join(STAGING);
@@ -181,7 +181,7 @@ impl StagingMounts {
         stage_program(dir, &mount_point)?;
         stage_directories(spec, users, &mount_point)?;
         nix::unistd::chdir(dir).map_err(io_error("enter the state directory"))?;
-        Ok(shown)
+        Ok(staging)
     }
 }
 
