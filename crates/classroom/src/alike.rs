@@ -150,32 +150,34 @@ struct Overlap {
 ///
 /// Comparing all pairs would take quadratic time. A pair that reaches the threshold must share one of each sheet's
 /// rarest features, because the others don't add up to it.
-fn similar_pairs(students: &[StudentFeatures<'_>], all: &[Weighted<'_>]) -> Vec<Overlap> {
-    let pairs = (students.len() * (students.len() - 1) / 2) as u64;
+fn similar_pairs(students: &[StudentFeatures<'_>], features: &[Weighted<'_>]) -> Vec<Overlap> {
+    let pair_count = (students.len() * (students.len() - 1) / 2) as u64;
     // Weights are in quarter bits. More pairs make a chance match more likely, so the threshold grows with them.
-    let threshold = MIN_EXTRA_BITS * 4 + quarter_bits(pairs, 1);
+    let threshold = MIN_EXTRA_BITS * 4 + quarter_bits(pair_count, 1);
 
     let mut found = Vec::new();
     // For each feature, the students so far who have it among their rarest features.
     let mut earlier_with: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    for (at, second) in students.iter().enumerate() {
-        let mut commonest_first = second.shared.clone();
-        commonest_first.sort_by_key(|feature| Reverse((all[*feature].sheets, *feature)));
+    for (student_index, student) in students.iter().enumerate() {
+        let mut commonest_first = student.shared.clone();
+        commonest_first.sort_by_key(|feature| Reverse((features[*feature].sheets, *feature)));
 
-        // The candidates are the earlier students who share one of this student's rarest features.
+        // Skip the commonest features for as long as their total weight stays below the threshold. The rest are the
+        // rarest, and each earlier student who shares one of them is a candidate.
         let mut candidates = BTreeSet::<usize>::new();
         let mut weight_so_far = 0;
         for feature in commonest_first {
-            weight_so_far += all[feature].weight;
+            weight_so_far += features[feature].weight;
             let is_among_rarest = weight_so_far >= threshold;
             if is_among_rarest {
                 let earlier = earlier_with.entry(feature).or_default();
                 candidates.extend(earlier.iter().copied());
-                earlier.push(at);
+                earlier.push(student_index);
             }
         }
 
-        found.extend(candidates.into_iter().filter_map(|first| overlap(&students[first], second, all, threshold)));
+        found
+            .extend(candidates.into_iter().filter_map(|other| overlap(&students[other], student, features, threshold)));
     }
     found
 }
@@ -259,9 +261,10 @@ fn quarter_bits(total: u64, count: u64) -> u32 {
 fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feature<'a>> {
     let values = assignment.values(&submission.student.id);
     // Don't turn short values such as `3` back into placeholders, because such text also occurs by coincidence.
-    let names: Vec<(String, &String)> =
+    let placeholders: Vec<(String, &String)> =
         values.iter().filter(|(_, value)| value.len() > 2).map(|(name, value)| (format!("@{name}@"), value)).collect();
 
+    // Pair each text with the id of its exercise. Attached files belong to none, so their id is empty.
     let mut texts = Vec::new();
     for (exercise, commands) in submission.sheet.iter().flat_map(|sheet| &sheet.answers) {
         texts.extend(commands.iter().map(|command| (exercise.as_str(), command.line.as_str())));
@@ -274,7 +277,11 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
 
     let mut features = Vec::new();
     for (exercise, text) in texts {
-        let generic = names.iter().fold(text.to_owned(), |text, (name, value)| text.replace(value.as_str(), name));
+        let mut generic = text.to_owned();
+        for (placeholder, value) in &placeholders {
+            generic = generic.replace(value.as_str(), placeholder);
+        }
+
         for line in generic.lines() {
             let words = words(line);
             features.push(Feature { kind: Kind::Line, exercise, text: words.join(" ") });

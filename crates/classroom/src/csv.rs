@@ -26,19 +26,22 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
 pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>, Vec<Diagnostic>) {
     let declared = declared_separator(text);
     let separator = declared.unwrap_or(separator);
+
+    // The parser accepts an unclosed quote, so append the sentinel line `END` to detect one.
     let input = unpad_quotes(text, separator) + END;
     let mut rows = parse(&input, separator);
 
-    // Remove the `END` line again. If it ended up in a cell, that cell's quote is never closed.
+    // Normally the sentinel is the last row, and is dropped here. An unclosed quote swallows it into a cell.
     let mut found = Vec::new();
-    if let Some(mut last) = rows.pop()
-        && let Some((cell, before)) = last.cells.split_last_mut()
-        && let Some(swallowed) = cell.strip_suffix(END)
+    if let Some(mut last_row) = rows.pop()
+        && let Some((last_cell, earlier_cells)) = last_row.cells.split_last_mut()
+        && let Some(without_sentinel) = last_cell.strip_suffix(END)
     {
-        let line = last.line + before.iter().map(|cell| cell.matches('\n').count()).sum::<usize>();
+        let line_breaks: usize = earlier_cells.iter().map(|cell| cell.matches('\n').count()).sum();
+        let line = last_row.line + line_breaks;
         found.push(Diagnostic::new(file, line, "this `\"` is never closed", "a closing `\"` at the end of the cell"));
-        *cell = swallowed.to_owned();
-        rows.push(last);
+        *last_cell = without_sentinel.to_owned();
+        rows.push(last_row);
     }
 
     for cell in rows.iter_mut().flat_map(|row| &mut row.cells) {

@@ -155,6 +155,7 @@ impl Script {
             let offset = base + line.len() - rest.len();
             let syntax = self.in_syntax();
             let length = self.token(rest, offset);
+            // Record for each of the token's bytes whether it is shell syntax or quoted text.
             self.syntax.resize(offset + length, syntax);
             rest = rest.get(length..).unwrap_or_default();
         }
@@ -199,16 +200,18 @@ impl Script {
     fn word_part<'t>(&mut self, rest: &'t str, first: char) -> (usize, &'t str) {
         use Context::*;
         let context = self.contexts.last().copied();
-        let depth = self.contexts.len();
         let second = rest.chars().nth(1);
         let mut length = first.len_utf8();
         let mut text = rest.get(..length).unwrap_or_default();
 
-        // The order matters: each kind of quotes turns off all the syntax below its empty arm.
+        // The order of the arms matters. An empty arm makes every character literal within that kind of quotes, unless
+        // an earlier arm handles it.
         match (context, first, second) {
             (Some(SingleQuotes | EscapeQuotes), '\'', _) | (Some(DoubleQuotes), '"', _) => {
                 self.contexts.pop();
-                text = if depth == 1 { "" } else { text };
+                if self.contexts.is_empty() {
+                    text = "";
+                }
             }
             (Some(SingleQuotes), ..) => {}
 
@@ -225,8 +228,12 @@ impl Script {
             }
             (_, '`', _) => self.contexts.push(Backticks),
             (_, '$', Some(open @ ('(' | '{'))) => {
-                let inner = if rest.starts_with("$((") { Arithmetic } else { Substitution };
-                self.contexts.push(if open == '{' { Parameter } else { inner });
+                let opened = match open {
+                    '{' => Parameter,
+                    _ if rest.starts_with("$((") => Arithmetic,
+                    _ => Substitution,
+                };
+                self.contexts.push(opened);
                 return (2, &rest[..2]);
             }
             (Some(DoubleQuotes), ..) => {}
@@ -239,8 +246,10 @@ impl Script {
                 return (2, "");
             }
             (_, '\'' | '"', _) => {
+                if self.contexts.is_empty() {
+                    text = "";
+                }
                 self.contexts.push(if first == '"' { DoubleQuotes } else { SingleQuotes });
-                text = if depth == 0 { "" } else { text };
             }
             (Some(Substitution | Backticks), '<', Some('<')) => length = self.here_operator(rest),
             _ => {}
@@ -270,6 +279,7 @@ impl Script {
         self.end_word();
         self.call.piped = pipe;
         self.end_call();
+        // From here on, `self.call` is the call after the separator.
         self.call.has_input = pipe;
         self.dangling = first == '|' || rest.starts_with("&&");
 

@@ -131,27 +131,30 @@ pub fn fits<'a>(
     // Collect the words of the answer into a set. Every student's values must be looked for, and most values are a
     // single word, so set lookups are faster than repeated text searches.
     let words: BTreeSet<&str> = written.split(|c: char| !c.is_alphanumeric()).collect();
-    let has = |value: &String| {
+    let is_written = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))
     };
-    let weight =
-        |values: &Values| bits(choices, relevant.iter().copied().filter(|name| values.get(*name).is_some_and(has)));
+    let matching_bits = |values: &Values| {
+        let matching = relevant.iter().copied().filter(|name| values.get(*name).is_some_and(is_written));
+        bits(choices, matching)
+    };
 
-    // Another student's values must match with more bits than the submitter's own, and with at least 8.
-    let mut best = weight(own_values).max(7);
-    let all = bits(choices, relevant.iter().copied());
-    if best >= all {
+    // A match of n bits occurs by chance once in 2^n. Another student's values must beat the submitter's own, and
+    // beat 7 bits to reach one in 256.
+    let mut best_bits = matching_bits(own_values).max(7);
+    let perfect_bits = bits(choices, relevant.iter().copied());
+    if best_bits >= perfect_bits {
         // Stop early, because no other student's values can match better than the submitter's own.
         return Vec::new();
     }
 
     let mut matching_students = Vec::new();
     for (student, values) in others {
-        let fit = weight(values);
-        if fit > best {
-            best = fit;
+        let their_bits = matching_bits(values);
+        if their_bits > best_bits {
+            best_bits = their_bits;
             matching_students = vec![student.as_str()];
-        } else if fit == best && !matching_students.is_empty() {
+        } else if their_bits == best_bits && !matching_students.is_empty() {
             matching_students.push(student);
         }
     }
@@ -212,18 +215,11 @@ mod tests {
         let variant_of = |student: &str| draw(&choices(), b"secret", "a1", student);
         let sheet =
             |values: &Values| format!("docker service create --name {} -p {}:80 web", values["shop"], values["port"]);
-        let class = ["ada", "bob", "cy", "di"];
-        let matching_students = |written: &str| {
-            let others: Vec<_> = class
-                .iter()
-                .filter(|name| **name != "ada")
-                .map(|name| ((*name).to_owned(), variant_of(name)))
-                .collect();
-            fits(&choices(), &variant_of("ada"), &sheet(&variant_of("ada")), written, &others)
-                .into_iter()
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        };
+        let ada = variant_of("ada");
+        let classmates = ["bob", "cy", "di"].map(|name| (name.to_owned(), variant_of(name)));
+        let matching_students = |written: &str| fits(&choices(), &ada, &sheet(&ada), written, &classmates);
+
+        // Ada hands in Bob's answer, then her own, and then one that is merely wrong.
         assert_eq!(matching_students(&sheet(&variant_of("bob"))), ["bob"]);
         assert_eq!(matching_students(&sheet(&variant_of("ada"))), [""; 0]);
         assert_eq!(matching_students("docker service create --name kettle web"), [""; 0]);

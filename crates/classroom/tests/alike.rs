@@ -93,23 +93,25 @@ fn honest_work_is_not_flagged() {
 fn a_copy_is_found_even_where_it_was_changed_a_little() {
     let assignment = class::assignment();
     let any = assignment.edition_of("").unwrap();
-    for size in [20, 120] {
+    for class_size in [20, 120] {
         let mut rng = Rng(9);
-        let mut sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut rng, 3))).collect();
+        let mut sheets: Vec<_> = (0..class_size).map(|n| (format!("s{n}"), answers(&mut rng, 3))).collect();
 
         // Student 3 writes unusual answers. Student 6 copies them, and adds a space and an `ls`.
-        let own = "docker service create --name onec swarmlab/tools:1.0 echo done && docker service rm onec && \
+        let once = "docker service create --name onec swarmlab/tools:1.0 echo done && docker service rm onec && \
                    docker service create --name once --restart-max-attempts 0 swarmlab/tools:1.0 echo done && \
                    echo why does it start again && docker service update --restart-condition nothing once && \
                    docker service ps once | grep -c omplete && docker service update --restart-condition none once";
-        sheets[3].1 =
-            [own.into(), "docker service create --name mailer2 x && docker service rm mailer2 && sleep 17".into()];
-        sheets[6].1 =
-            [own.replace("why does", "why  does"), sheets[3].1[1].replace(" && sleep 17", " && ls -la && sleep 17")];
+        let mailer = "docker service create --name mailer2 x && docker service rm mailer2 && sleep 17";
+        let copied_once = once.replace("why does", "why  does");
+        let copied_mailer = mailer.replace(" && sleep 17", " && ls -la && sleep 17");
+        sheets[3] = ("s3".to_owned(), [once.into(), mailer.into()]);
+        sheets[6] = ("s6".to_owned(), [copied_once, copied_mailer]);
 
         let found = alike(&assignment, &any, &collected(&assignment, &sheets));
         let pairs: Vec<_> = found.iter().map(|one| one.students.clone()).collect();
         assert_eq!(pairs, [["s3".to_owned(), "s6".to_owned()]], "{found:#?}");
+        // A report quotes at most five of the shared lines.
         assert!(found[0].percent > 80 && found[0].lines.len() == 5, "{found:#?}");
     }
 }

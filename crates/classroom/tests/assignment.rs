@@ -110,6 +110,8 @@ fn a_handout_holds_no_hidden_check_no_solution_and_no_secret() {
     for secret in secrets {
         assert!(!all.contains(&secret), "{secret:?} is handed out:\n{all}");
     }
+
+    // The public text is there, with every `@placeholder@` filled in.
     assert!(all.contains("--publish") && !all.contains('@') && all.contains("opens soon"), "{all}");
 }
 
@@ -118,13 +120,13 @@ fn a_handout_parses_as_an_assignment() {
     let assignment = class::assignment();
     let edition = assignment.edition_of("ada").unwrap();
     let (files, _) = assignment.handout(&edition, Some("ada"));
-    let theirs = Assignment::read(&files, &class::book()).unwrap_or_else(|found| panic!("{found:#?}"));
+    let handout = Assignment::read(&files, &class::book()).unwrap_or_else(|found| panic!("{found:#?}"));
     assert_eq!(
-        (&theirs.edition, &theirs.due, theirs.student.as_deref()),
+        (&handout.edition, &handout.due, handout.student.as_deref()),
         (&assignment.edition, &assignment.due, Some("ada"))
     );
 
-    let again = theirs.edition_of("ada").unwrap();
+    let handout_edition = handout.edition_of("ada").unwrap();
     let tasks = |edition: &classroom::assignment::Edition| {
         edition
             .exercises
@@ -132,15 +134,15 @@ fn a_handout_parses_as_an_assignment() {
             .map(|e| (e.id.clone(), e.title.clone(), e.points, e.step().task.clone()))
             .collect::<Vec<_>>()
     };
-    assert_eq!(tasks(&again), tasks(&edition));
+    assert_eq!(tasks(&handout_edition), tasks(&edition));
 
-    let open = again.exercises.get(2).unwrap();
+    let open = handout_edition.exercises.get(2).unwrap();
     // The exercise keeps its visible check and its hint, but not its solution.
     assert_eq!(open.checks.len(), 1);
     assert_eq!(open.step().solution.len(), 0);
     assert_eq!(open.step().hints.len(), 1);
 
-    let sheet = sheet::write(&theirs, &again, Some("ada"), &BTreeMap::new(), &BTreeMap::new());
+    let sheet = sheet::write(&handout, &handout_edition, Some("ada"), &BTreeMap::new(), &BTreeMap::new());
     assert_eq!(Some(sheet.as_bytes()), files.get(sheet::FILE));
 }
 
@@ -246,6 +248,7 @@ fn sheet_problems_are_reported_with_their_line() {
         ["1: this sheet is for a different edition of the assignment (`old`), so the exercises may not match"]
     );
 
+    // One sheet has a misspelled exercise, curly quotes and a second block for the same exercise.
     let (sheet, message) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
     );
@@ -259,6 +262,7 @@ fn sheet_problems_are_reported_with_their_line() {
     );
     assert_eq!(sheet.answers["open"].iter().map(|c| c.line.as_str()).collect::<Vec<_>>(), ["b “x”", "c"]);
 
+    // A command is lost in a block without an exercise id, and outside any block.
     for lost in ["```console\nmanager1$ b\n```\n", "\n$ b\n"] {
         let (_, message) = read(&format!("```console {{step=open}}\nmanager1$ a\n```\n{lost}"));
         assert_eq!(message, ["5: this command is outside the exercise blocks, so it is not run"]);

@@ -79,7 +79,7 @@ fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
     let uploads =
         (1..=5).rev().map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
     let all = submissions(&assignment, uploads.collect());
-    // The assignment allows three attempts.
+    // The uploads are listed newest first. The assignment allows three attempts.
     let seen: Vec<_> =
         all.iter().map(|submission| (submission.name.as_str(), submission.attempt, submission.counts)).collect();
     assert_eq!(
@@ -92,7 +92,10 @@ fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
             ("ada-5.md", 5, false)
         ]
     );
+}
 
+#[test]
+fn keep_last_counts_only_the_latest_attempt() {
     let folder = class::folder("attempts = 3", "attempts = 3\nkeep = \"last\"");
     let last = classroom::assignment::Assignment::read(&folder, &class::book()).unwrap();
     let uploads = [1, 2].map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
@@ -112,17 +115,18 @@ fn a_sheet_is_found_in_any_packaging() {
 
     let zip = classroom::archive::pack("", &files);
     let folder = files.iter().map(|(path, content)| (path.to_owned(), Entry::File(content.to_vec()))).collect();
-    let nested = vec![
+    let zip_in_folder = vec![
         ("onlinetext.html".to_owned(), Entry::File(b"<p>".to_vec())),
         ("work.zip".to_owned(), Entry::File(zip.clone())),
     ];
 
-    for content in [Content::File(zip), Content::Folder(folder), Content::Folder(nested)] {
+    for content in [Content::File(zip), Content::Folder(folder), Content::Folder(zip_in_folder)] {
         let upload = RawSubmission { name: "Ada Lovelace_12_assignsubmission_file".into(), submitted: None, content };
         let submission = submissions(&assignment, vec![upload]).remove(0);
         assert_eq!(submission.notes, []);
         assert_eq!((submission.student.id.as_str(), submission.counts), ("ada", true));
         assert_eq!(submission.sheet.unwrap().answers.len(), 3);
+        // Neither the sheet nor the handout's `exercises` folder counts as an attachment.
         assert_eq!(submission.files.iter().map(|(path, _)| path).collect::<Vec<_>>(), ["stack.yml"]);
     }
 }

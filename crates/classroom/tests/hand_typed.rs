@@ -110,15 +110,21 @@ fn facts_survive_the_sheet_but_a_failure_not_the_correction_of_its_command() {
     facts.meanings = [("z3".into(), Some("the node a is b, #2".into())), ("k7".into(), None)].into();
     facts.claim = Some(Claim::new(2, 1));
 
+    let (assignment, edition) = &*CLASS;
+    let read = |text: &str| {
+        let (sheet, _) = Sheet::read("sheet.md", text, assignment, edition);
+        sheet.answers["mailer"][0].clone()
+    };
+
     for command in ["docker node rm z3", "cat > a <<E\n#: exit 0\nz3\nE", "rm z3  # Ctrl-C after 1.0 s"] {
         let typed = Typed { node: "manager1".into(), line: facts.append_to(command) };
-        let text =
-            sheet::write(&CLASS.0, &CLASS.1, None, &[("mailer".into(), vec![typed.clone()])].into(), &BTreeMap::new());
-        let read = |text: &str| Sheet::read("sheet.md", text, &CLASS.0, &CLASS.1).0.answers["mailer"][0].clone();
+        let answers = [("mailer".into(), vec![typed.clone()])].into();
+        let text = sheet::write(assignment, edition, None, &answers, &BTreeMap::new());
 
         assert_eq!(read(&text).line, command);
         assert_eq!(Typed::from(&read(&text)), typed);
         assert_eq!(Facts::of(&read(&text)), facts);
+        // Once the student edits the command, its recorded exit status no longer applies.
         assert_eq!(Facts::of(&read(&text.replace("z3", "z4"))).status, None);
     }
 }

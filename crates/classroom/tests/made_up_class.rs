@@ -37,25 +37,30 @@ fn every_student_gets_the_expected_grade() {
     let mut class = ClassGrades::new(&assignment, &any, &roster, &submissions, grades.collect());
 
     for student in &students {
-        let grade = class.of(&student.id).unwrap();
-        let standing = serde_json::to_value(grade.standing).unwrap();
-        assert_eq!(standing.as_str(), student.standing.as_deref(), "{student:?}: {:#?}", grade.notes);
-        let points = grade.points.map(|points| points.to_string().parse::<f64>().unwrap());
-        assert_eq!(points, student.points, "{student:?}: {grade:#?}");
-        assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
-
-        let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
-        // Don't expect notes about how a command behaved, because this test never runs the commands.
-        let note_is_about_upload = !student.form.is_empty() || student.standing.as_deref() != Some("graded");
-        match &student.says {
-            Some(note) if note_is_about_upload => assert!(message.contains(note), "{student:?}: {message}"),
-            _ => assert!(message.is_empty(), "{student:?}: {message}"),
-        }
+        assert_expected_grade(student, class.of(&student.id).unwrap());
     }
 
+    // In the class as a whole, no sheets are alike, one student submitted nothing, and no file names collide.
     class.alike = alike(&assignment, &any, &submissions);
     assert_eq!(class.alike, []);
     assert!(teacher::html(&class).contains("<b>39</b> of 40 handed in"));
     let names: BTreeSet<String> = roster.students.iter().map(|student| student.file_name()).collect();
     assert_eq!(names.len(), 40);
+}
+
+/// Compares a grade with what the fixture expects for the student.
+fn assert_expected_grade(student: &forty::Student, grade: &classroom::grade::Grade) {
+    let standing = serde_json::to_value(grade.standing).unwrap();
+    assert_eq!(standing.as_str(), student.standing.as_deref(), "{student:?}: {:#?}", grade.notes);
+    let points = grade.points.map(|points| points.to_string().parse::<f64>().unwrap());
+    assert_eq!(points, student.points, "{student:?}: {grade:#?}");
+    assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
+
+    let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
+    // Don't expect notes about how a command behaved, because this test never runs the commands.
+    let note_is_about_upload = !student.form.is_empty() || student.standing.as_deref() != Some("graded");
+    match &student.says {
+        Some(note) if note_is_about_upload => assert!(message.contains(note), "{student:?}: {message}"),
+        _ => assert!(message.is_empty(), "{student:?}: {message}"),
+    }
 }

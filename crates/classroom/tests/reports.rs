@@ -125,6 +125,7 @@ fn assert_well_formed(html: &str) {
         } else if !["meta", "br", "input"].contains(&name) {
             open.push(name);
         }
+        // Skip scripts and styles, in which `<` starts no tag.
         if name == "script" || name == "style" {
             rest = &more[more.find("</").unwrap_or(0)..];
         }
@@ -164,15 +165,20 @@ fn tables_have_a_row_for_each_student_and_no_formula() {
     let class = made_up();
     let csv = table::csv(&class);
     let (rows, found) = classroom::csv::read("grades.csv", csv.trim_start_matches('\u{feff}'));
-    assert_eq!((rows.len(), found), (7, vec![]));
-    assert_eq!(rows[0].cells[8..], ["restart-never", "mailer", "open"]);
-    assert_eq!(rows[2].cells[..6], ["bob", "Bob Ng", "bob@example.org", "2.48", "10", "2.48 of 10 points"]);
-    assert_eq!(rows[3].cells[3], "", "Cy has no points after an infrastructure error");
-    assert_eq!(rows[5].cells[2], "'=1+1@example.org", "Eve's email address must not become a formula");
+    assert_eq!(found, []);
+    let [header, _ada, bob, cy, _di, eve, _stranger] = &rows[..] else { panic!("expected seven rows:\n{csv}") };
+    let email_column = 2;
+    let points_column = 3;
+    let first_exercise_column = 8;
+    assert_eq!(header.cells[first_exercise_column..], ["restart-never", "mailer", "open"]);
+    assert_eq!(bob.cells[..6], ["bob", "Bob Ng", "bob@example.org", "2.48", "10", "2.48 of 10 points"]);
+    assert_eq!(cy.cells[points_column], "", "Cy has no points after an infrastructure error");
+    assert_eq!(eve.cells[email_column], "'=1+1@example.org", "Eve's email address must not become a formula");
 
     let nbgrader = table::nbgrader(&class::assignment(), &class);
     let (rows, _) = classroom::csv::read("grades.csv", &nbgrader);
     assert_eq!(rows[0].cells, table::NBGRADER);
+    // Bob's row has the deadline and his time. It ends with his earned points, late penalty, score and the maximum.
     assert_eq!(
         rows[2].cells,
         [
@@ -223,8 +229,11 @@ fn gradescope_gets_a_score_per_exercise_and_no_result_after_an_error() {
         assert!(keys(test).iter().all(|key| known.contains(key)), "{test}");
         assert!(["passed", "failed"].contains(&test["status"].as_str().unwrap()));
     }
-    assert_eq!((&bob["tests"][1]["score"], &bob["tests"][1]["max_score"]), (&Value::from(0.75), &Value::from(3)));
+    // Bob passed one check of `mailer`, which has a quarter of the weight.
+    let mailer = &bob["tests"][1];
+    assert_eq!((&mailer["score"], &mailer["max_score"]), (&Value::from(0.75), &Value::from(3)));
 
+    // Grading Cy hit an infrastructure error, and Di uploaded an unreadable archive.
     assert!(systems::gradescope(&of(&class, "cy")).is_none());
     assert!(json(&systems::gradescope(&of(&class, "di")).unwrap())["output"].as_str().unwrap().contains("RAR"));
 }
@@ -300,6 +309,7 @@ fn repeated_failures_are_reported_to_the_teacher() {
         .map(|upload| classroom::submission::RawSubmission { name: format!("ada {}", upload.name), ..upload });
 
     let all = submissions(&assignment, uploads.collect());
+    // Only the third exercise, `open`, is answered. Each letter says whether one of its checks passes or fails.
     let grades = all.iter().zip(["pff", "fff"]).map(|(one, open)| grade(&assignment, one, &["", "", open])).collect();
     let class = ClassGrades::new(&assignment, &assignment.edition_of("").unwrap(), &class::roster(), &all, grades);
 

@@ -82,22 +82,28 @@ fn a_hand_is_down_once_the_teacher_was_there_and_can_go_up_again() {
 #[test]
 fn students_are_identified_by_id_not_by_name() {
     let mut room = Room::new(plan());
+    let namesake = || State { student: "another".into(), ..at("ada", 2) };
+
+    // Ada, whose id is `word-of-Ada`, and a namesake join at time 0. Then Ada disconnects.
     here(&mut room, at("Ada", 1), 0);
-    here(&mut room, State { student: "another".into(), ..at("ada", 2) }, 0);
+    here(&mut room, namesake(), 0);
     room.handle_message(&ClientMessage::Gone { student: "word-of-Ada".into() }, 5).unwrap();
     assert_eq!((room.present(), room.students().len()), (1, 2));
 
-    here(&mut room, at("Ada", 3), 9);
+    // Ada returns to her own entry.
+    let returned_at = 9;
+    here(&mut room, at("Ada", 3), returned_at);
     let names: Vec<String> = room.names().into_values().collect();
     assert_eq!((names, room.present()), (vec!["Ada".to_owned(), "ada (2)".to_owned()], 2));
 
-    room.mark_silent(9 + 5 * BEAT);
+    // Both miss five heartbeats.
+    room.mark_silent(returned_at + 5 * BEAT);
     assert!(room.students().iter().all(|one| one.presence == Presence::Silent));
 
     room.handle_message(&ClientMessage::Leave { student: "another".into() }, 10).unwrap();
     assert_eq!(room.students().len(), 1, "the student who left is deleted");
     // A message that was in flight when the student left is rejected.
-    room.handle_message(&ClientMessage::Here(State { student: "another".into(), ..at("ada", 2) }), 11).unwrap_err();
+    room.handle_message(&ClientMessage::Here(namesake()), 11).unwrap_err();
     assert_eq!(room.students().len(), 1);
 }
 

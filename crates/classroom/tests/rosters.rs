@@ -108,10 +108,10 @@ fn moodles_worksheet_is_recognized_in_any_language() {
                 Teilnehmer/in9,Cy Reed,c@x,,Team B,,\"10,00\",Ja,-,-,\n";
     let book = Gradebook::read("w.csv", text.as_bytes(), &RosterFormat::default()).unwrap();
     let columns = book.moodle().unwrap();
-    assert_eq!(
-        (book.system(), columns.grade, columns.submitted, columns.feedback),
-        (Some(System::Moodle), Some(5), 8, Some(10))
-    );
+    assert_eq!(book.system(), Some(System::Moodle));
+    assert_eq!(columns.grade, Some(5), "Bewertung");
+    assert_eq!(columns.submitted, 8, "Zuletzt geändert (Abgabe)");
+    assert_eq!(columns.feedback, Some(10), "Feedback als Kommentar");
 
     let mut directory = Directory::new(Roster::read("r.csv", b"id,email\ncy,c@x\nbob,b@x\nada,a@x\n").0);
     let cy = 0;
@@ -133,26 +133,31 @@ fn a_student_is_found_by_anything_that_the_roster_has() {
     let mut directory = Directory::new(book.roster());
     directory.link(&book);
 
+    // These are positions in the roster.
+    let ada = 0;
+    let other_ada = 1;
+    let juergen = 2;
     for (name, student) in [
-        ("aq.zip", 0),
-        ("ada.q@x.edu.md", 0),
-        ("Quill, Ada (100002).zip", 1),
-        ("Ada Quill aq2 final.zip", 1),
-        ("JUERGEN_GROSS.md", 2),
-        ("12-34 - Jürgen Groß - Oct 5, 2026 959 PM", 2),
+        ("aq.zip", ada),
+        ("ada.q@x.edu.md", ada),
+        ("Quill, Ada (100002).zip", other_ada),
+        ("Ada Quill aq2 final.zip", other_ada),
+        ("JUERGEN_GROSS.md", juergen),
+        ("12-34 - Jürgen Groß - Oct 5, 2026 959 PM", juergen),
     ] {
         assert_eq!(directory.identify(name), Match::Found(vec![student]), "{name}");
     }
 
-    assert_eq!(directory.identify("Ada Quill.zip"), Match::Ambiguous(vec![0, 1]));
-    assert_eq!(directory.identify("aq2 and Jürgen Groß.zip"), Match::Ambiguous(vec![1, 2]));
+    assert_eq!(directory.identify("Ada Quill.zip"), Match::Ambiguous(vec![ada, other_ada]));
+    assert_eq!(directory.identify("aq2 and Jürgen Groß.zip"), Match::Ambiguous(vec![other_ada, juergen]));
+    // In a name that a course system generated, a word that equals a login is a coincidence.
     for stranger in ["Aq2 Lovelace_13_assignsubmission_file", "smithzoe_78_803_aq2-template.md"] {
         assert_eq!(directory.identify(stranger), Match::Nobody, "{stranger}");
     }
 
     let pair: Vec<Match> =
         directory.find_all("Jürgen Groß (with Ada Quill 100002)").into_iter().map(|(_, found)| found).collect();
-    assert_eq!(pair, [Match::Found(vec![2]), Match::Found(vec![1])]);
+    assert_eq!(pair, [Match::Found(vec![juergen]), Match::Found(vec![other_ada])]);
 }
 
 /// Pieces of real files, so that random input gets past the first check.

@@ -31,6 +31,7 @@ pub fn unpack(name: &str, bytes: &[u8]) -> (Files, Vec<Diagnostic>) {
     (files, found)
 }
 
+/// Recognizes an archive by its first bytes and unpacks it into `files`. Any other file is added as it is.
 fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
     let refused = |what: &str| Diagnostic::new(name, 1, what, "a .zip or .tar.gz archive, or the unpacked files");
     let file_name = name.rsplit(['/', '\\']).next().unwrap_or(name);

@@ -71,19 +71,21 @@ impl Assignment {
 
     /// Describes an exercise from its TOML, so that every kind of check and every key is covered.
     fn all_parts(&self, edition: &Edition, exercise: &Exercise) -> Parts {
-        let own = self.custom_labs.get(&exercise.lab.id).map(|source| self.filled(source, &edition.values));
-        let source = own.or_else(|| self.chapters.source(&exercise.lab.id));
+        let custom_source = self.custom_labs.get(&exercise.lab.id).map(|source| self.filled(source, &edition.values));
+        let source = custom_source.or_else(|| self.chapters.source(&exercise.lab.id));
         let step = source.and_then(|source| step_table(&source, &exercise.step)).unwrap_or_default();
 
         let settings: Table = self.toml.parse().unwrap_or_default();
         let position = self.exercises().position(|id| id == exercise.id).unwrap_or_default();
-        let hidden = settings.get("exercise").and_then(|all| all.get(position)?.get("hidden"));
+        let hidden = settings.get("exercise").and_then(|tables| tables.get(position)?.get("hidden"));
         let weights: Vec<String> = exercise.checks.iter().map(|check| check.weight.to_string()).collect();
 
         let mut parts = demanded_parts(edition, exercise);
         parts.insert("points".into(), exercise.points.to_string());
         parts.insert("weights".into(), weights.join(", "));
         parts.insert("hidden checks".into(), hidden.map(entries).unwrap_or_default());
+
+        // The step's other keys become parts too, except for its id, points, prerequisites and example answers.
         for (key, value) in &step {
             let name = match key.as_str() {
                 "id" | "points" | "needs" | "wrong" | "alternative" | "survivor" => continue,

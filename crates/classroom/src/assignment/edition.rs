@@ -23,6 +23,7 @@ impl Assignment {
         self.edition_with(student, self.values(student))
     }
 
+    /// Builds a student's version of the assignment, with `values` in place of the placeholders.
     pub(super) fn edition_with(&self, student: &str, values: Values) -> Result<Edition, Vec<Diagnostic>> {
         let mut found = Vec::new();
 
@@ -38,7 +39,7 @@ impl Assignment {
             }
         }
 
-        let mut hidden = self.hidden(&values, &labs, &mut found);
+        let mut hidden_by_exercise = self.hidden(&values, &labs, &mut found);
         let mut exercises = Vec::new();
         for plan in &self.plans {
             let Some(lab) = labs.get(&plan.lab) else { continue };
@@ -49,9 +50,10 @@ impl Assignment {
             let Some(step) = lab.step(&plan.step) else { continue };
 
             let from_book = self.labs.contains_key(&plan.lab);
-            let hidden = hidden.remove(&plan.id).unwrap_or_default();
-            let defaults = lab_weights.get(&plan.lab).and_then(|steps| steps.get(&plan.step));
-            let checks = self.weigh(plan, &step.checks, hidden, defaults.map_or(&[], Vec::as_slice), &mut found);
+            let hidden = hidden_by_exercise.remove(&plan.id).unwrap_or_default();
+            let step_weights = lab_weights.get(&plan.lab).and_then(|steps| steps.get(&plan.step));
+            let default_weights = step_weights.map(Vec::as_slice).unwrap_or_default();
+            let checks = self.weigh(plan, &step.checks, hidden, default_weights, &mut found);
             exercises.push(Exercise {
                 id: plan.id.clone(),
                 title: plan.title.as_ref().map_or_else(|| step.title.clone(), |title| fill(title, &values)),

@@ -120,17 +120,19 @@ impl Assignment {
         for (name, (due, line)) in std::mem::take(&mut exceptions.extensions) {
             let mut named = (name, line);
             resolve(&mut named, directory, &mut errors);
+            let (id, _) = named;
 
             // A student who is listed under two names was granted both dates, so the later one counts.
-            if exceptions.extensions.get(&named.0).is_none_or(|(other, _)| other.at < due.at) {
-                exceptions.extensions.insert(named.0, (due, line));
+            let is_latest = exceptions.extensions.get(&id).is_none_or(|(other_due, _)| other_due.at < due.at);
+            if is_latest {
+                exceptions.extensions.insert(id, (due, line));
             }
         }
 
         for (number, group) in exceptions.groups.iter_mut().enumerate() {
             for named in group {
                 if let Some(member) = resolve(named, directory, &mut errors) {
-                    // No course system's group can have this name.
+                    // The leading NUL keeps the group's name from clashing with one from a course system.
                     directory.join(&format!("\0{number}"), member);
                 }
             }
@@ -256,6 +258,7 @@ fn group(list: &Spanned<DeValue<'_>>, sink: &Sink<'_>) -> Option<Vec<Named>> {
     members.iter().map(|name| Some((name.get_ref().as_str()?.to_owned(), sink.line(name.span().start)))).collect()
 }
 
+/// Parses `[extensions]` into each student's deadline and the line that sets it. `due` is the assignment's deadline.
 fn extensions(table: &Table<'_, '_>, due: Option<&Due>, sink: &mut Sink<'_>) -> BTreeMap<String, (Due, usize)> {
     let mut all = BTreeMap::new();
     for (student, value) in table.entries() {
@@ -274,10 +277,13 @@ fn extensions(table: &Table<'_, '_>, due: Option<&Due>, sink: &mut Sink<'_>) -> 
         };
 
         match due.parse_in_same_zone(&text) {
-            Ok(own) if own.at < due.at => {
+            Ok(extended) if extended.at < due.at => {
                 table.wrong(student, value, "a date (year-month-day) that isn't before the assignment's `due`", sink);
             }
-            Ok(own) => drop(all.insert(student.to_owned(), (own, sink.line(value.span().start)))),
+            Ok(extended) => {
+                let line = sink.line(value.span().start);
+                all.insert(student.to_owned(), (extended, line));
+            }
             Err(expected) => table.wrong(student, value, &expected.to_string(), sink),
         }
     }

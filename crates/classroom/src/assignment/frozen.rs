@@ -142,18 +142,22 @@ impl Assignment {
     pub(crate) fn changed_for(&self, stamp: &Stamp, student: &str) -> Option<Vec<&str>> {
         // Two releases can have the same texts but different checks.
         let is_same_book = stamp.handed_out_by.is_none_or(|release| self.chapters.is_from(release));
-        let nothing_changed = Some(Vec::new());
-        let Some(edition) = &stamp.edition else {
-            return if is_same_book { nothing_changed } else { None };
-        };
-        if is_same_book && *edition == self.edition {
-            return nothing_changed;
+        let is_current_edition = stamp.edition.as_ref().is_none_or(|edition| *edition == self.edition);
+        if is_same_book && is_current_edition {
+            return Some(Vec::new());
         }
-        let Some(earlier) = self.earlier_editions.get(edition) else {
-            let is_alias_of_this_edition = is_same_book && self.is_called(edition);
-            return if is_alias_of_this_edition { nothing_changed } else { None };
-        };
 
+        let edition = stamp.edition.as_ref()?;
+        if let Some(earlier) = self.earlier_editions.get(edition) {
+            return Some(self.asked_differently(earlier, student));
+        }
+
+        let is_alias_of_this_edition = is_same_book && self.is_called(edition);
+        is_alias_of_this_edition.then(Vec::new)
+    }
+
+    /// Returns the exercises that an `earlier` edition asked `student` differently or not at all.
+    fn asked_differently(&self, earlier: &Asked, student: &str) -> Vec<&str> {
         // With other placeholder values, every exercise counts as changed.
         let now = self.asked();
         let values = self.values(student);
@@ -161,10 +165,10 @@ impl Assignment {
         let had_placeholders = !old_values.is_empty();
         let a_value_differs = old_values.iter().any(|(name, old)| values.get(name).is_some_and(|value| value != old));
         if had_placeholders && (earlier.seed != now.seed || a_value_differs) {
-            return Some(self.exercises().collect());
+            return self.exercises().collect();
         }
 
-        Some(self.exercises().filter(|id| earlier.demands.get(*id) != now.demands.get(*id)).collect())
+        self.exercises().filter(|id| earlier.demands.get(*id) != now.demands.get(*id)).collect()
     }
 
     fn asked(&self) -> Asked {

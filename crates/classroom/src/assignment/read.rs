@@ -144,6 +144,8 @@ impl Tasks {
     }
 }
 
+/// Reads the settings from `folder`, and the tasks from `frozen` if there is such a copy. Errors are added to `found`,
+/// and the result is valid only if there are none.
 fn read(
     folder: &Files,
     frozen: Option<&Files>,

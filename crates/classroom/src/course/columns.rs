@@ -175,11 +175,14 @@ impl Columns {
 
         // In every language, Moodle's worksheet starts with an identifier and, unless it is anonymous, the name.
         if let Some(state) = state {
-            ids.push(0);
+            const ID_COLUMN: usize = 0;
+            const NAME_COLUMN: usize = 1;
+            ids.push(ID_COLUMN);
+
             let has_room_for_name = cells.len() > 8;
-            let second_column_is_name = has_room_for_name && header.meanings[1].is_none() && state.status != Some(1);
-            if second_column_is_name {
-                name.get_or_insert(1);
+            let is_unclaimed = |column: usize| header.meanings[column].is_none() && state.status != Some(column);
+            if has_room_for_name && is_unclaimed(NAME_COLUMN) {
+                name.get_or_insert(NAME_COLUMN);
             }
         }
 

@@ -42,9 +42,11 @@ fn local_time(text: &str) -> Option<DateTime> {
     let is_number = |word: &&String| word.bytes().all(|byte| byte.is_ascii_digit());
     let numbers: Vec<i16> = words.iter().filter(is_number).map(|word| word.parse().ok()).collect::<Option<_>>()?;
 
-    // The month follows the weekday, which may also look like one (mardi, martes).
+    // Search backwards from the year, because a weekday such as mardi or martes also looks like a month's name.
     let year_at = words.iter().position(|word| word.len() == 4 && is_number(&word))?;
     let named_month = words[..year_at].iter().rev().find_map(|word| month_of(word));
+
+    // The three forms are `2026-10-06`, `6 October 2026` and `06.10.2026`. In Korean, `월` marks the month.
     let (year, month, day, time) = match (named_month, &numbers[..]) {
         (_, [year @ 1000..=9999, month, day, time @ ..]) => (*year, *month, *day, time),
         (Some(month), [day, year @ 1000..=9999, time @ ..]) => (*year, month, *day, time),
@@ -64,6 +66,7 @@ fn local_time(text: &str) -> Option<DateTime> {
     };
     let hour = hour_of_day(hour, &words);
 
+    // A number that is too large becomes -1, which `DateTime::new` rejects.
     let [month, day, hour, minute, second] =
         [month, day, hour, minute, second].map(|part| i8::try_from(part).unwrap_or(-1));
     DateTime::new(year, month, day, hour, minute, second, 0).ok()

@@ -175,7 +175,8 @@ impl Directory {
     /// Finds the student that a file or folder is named after.
     pub fn identify(&self, name: &str) -> Match {
         let Some(label) = Label::parse(name) else {
-            return self.find(name).or(|| self.find(name.split('.').next().unwrap_or(name))).or(|| self.search(name));
+            let stem = name.split('.').next().unwrap_or(name);
+            return self.find(name).or(|| self.find(stem)).or(|| self.search(name));
         };
 
         // Try group names before the number, because in Moodle a group's number may also be a student's.
@@ -196,7 +197,12 @@ impl Directory {
             _ => self.find(&label.owner).or(|| settle(self.mentions(&label.owner, &[&self.names]))),
         };
 
-        // The course system's number decides, unless the name contradicts it.
+        self.reconcile_with_number(label, by_owner)
+    }
+
+    /// Returns the student who has the label's number in the course system, unless `by_owner`, the match for the label's
+    /// name, contradicts it.
+    fn reconcile_with_number(&self, label: Label, by_owner: Match) -> Match {
         match (self.numbers.get(&(label.system, label.number)), by_owner) {
             (Some(at), Match::Found(named) | Match::Ambiguous(named)) if !named.contains(at) => {
                 Match::Ambiguous([&[*at], &named[..]].concat())
@@ -239,29 +245,32 @@ impl Directory {
     }
 
     /// Returns the candidates for each person that `text` mentions, in order.
+    ///
+    /// Each of `maps` leads from a key, such as a name or an id, to the students who have it.
     fn mentions(&self, text: &str, maps: &[&BTreeMap<String, Students>]) -> Vec<Students> {
         let mut words = words(text);
         words.truncate(MAX_NAME_WORDS);
 
-        let mut candidate_sets = Vec::<Students>::new();
-        let mut previous_end = 0;
+        let mut people = Vec::<Students>::new();
+        let mut last_match_end = 0;
         for start in 0..words.len() {
-            // Take the longest phrase that starts here. A phrase inside a longer one doesn't count.
-            let shortest_end = start.max(previous_end) + 1;
+            // Take the longest known phrase `words[start..end]`. It must end after the last match, or it would be a
+            // part of that one.
+            let shortest_end = start.max(last_match_end) + 1;
             let longest_end = words.len().min(start + MAX_KEY_WORDS);
             for end in (shortest_end..=longest_end).rev() {
                 let Some(found) = lookup_phrase(maps, &words[start..end]) else { continue };
 
                 // Phrases that share a candidate mean the same person, so an id beside a name tells namesakes apart.
-                match candidate_sets.iter_mut().find(|candidates| !candidates.is_disjoint(found)) {
+                match people.iter_mut().find(|candidates| !candidates.is_disjoint(found)) {
                     Some(candidates) => candidates.retain(|student| found.contains(student)),
-                    None => candidate_sets.push(found.clone()),
+                    None => people.push(found.clone()),
                 }
-                previous_end = end;
+                last_match_end = end;
                 break;
             }
         }
-        candidate_sets
+        people
     }
 
     /// Looks up the `Student` line of a sheet, which may name several students. Returns each name with its match.

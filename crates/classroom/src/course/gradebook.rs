@@ -93,6 +93,7 @@ impl Gradebook {
             }
         }
 
+        // Bad rows are only noted, unless there is no good one.
         match book.notes.first() {
             Some(note) if book.students.is_empty() => Err(note.clone()),
             _ => Ok(book),
@@ -105,6 +106,7 @@ impl Gradebook {
         let ids: Vec<String> = columns.ids.iter().filter_map(|at| cell(row, Some(*at))).collect();
         let student = read_student(row, columns, &ids);
 
+        // In Canvas, a row without ids isn't a student's. One such row has each assignment's maximum points.
         if columns.system == Some(System::Canvas) && ids.is_empty() {
             if row.cells.first().is_some_and(|cell| text::words(cell).concat().contains("pointspossible")) {
                 self.points_possible.clone_from(&row.cells);
@@ -118,6 +120,7 @@ impl Gradebook {
         self.validate(&student, row.line, lines)?;
         lines.insert(student.id.to_lowercase(), row.line);
 
+        // The course system's own number for the student appears in the names of downloaded submissions.
         let number = match columns.system {
             Some(System::Moodle) => row.cells.first().and_then(|cell| participant(cell)).map(str::to_owned),
             Some(System::Canvas) => cell(row, self.header.iter().position(|header| header.eq_ignore_ascii_case("id"))),
@@ -209,7 +212,8 @@ fn read_student(row: &Row, columns: &Columns, ids: &[String]) -> Student {
     let [mut name, mut first_name, mut last_name] = [columns.name, columns.first, columns.last].map(one_line);
     let email = cell(row, columns.email).unwrap_or_default();
 
-    // Next to `Vorname`, `Name` is the last name. Next to `성`, `이름` is the first name.
+    // If only one part of the name has its own column and `name` lacks that part, `name` is the other part. For example,
+    // the German `Name` is the last name next to `Vorname`, and the Korean `이름` is the first name next to `성`.
     if columns.last.is_none() && !name.contains(&first_name) {
         last_name = std::mem::take(&mut name);
     } else if columns.first.is_none() && !name.contains(&last_name) {

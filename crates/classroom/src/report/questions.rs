@@ -113,14 +113,20 @@ impl Results {
 
         let mut doubts = Vec::new();
         for grade in self.class.grades.iter().filter(|grade| grade.standing == Standing::Graded) {
-            let Some(own) = attempts.get(grade.student.id.as_str()) else { continue };
-            let Some((graded, origin)) = own.iter().find(|(one, _)| one.attempt == grade.attempt) else { continue };
-            let has_unread_fix = own.iter().any(|(one, _)| one.sheet.is_none() && one.submitted > graded.submitted);
-            let unread_fix = has_unread_fix.then_some("a later submission can't be read");
+            let Some(own_attempts) = attempts.get(grade.student.id.as_str()) else { continue };
+            let Some((graded, origin)) =
+                own_attempts.iter().find(|(submission, _)| submission.attempt == grade.attempt)
+            else {
+                continue;
+            };
+            let has_later_unreadable = own_attempts
+                .iter()
+                .any(|(submission, _)| submission.sheet.is_none() && submission.submitted > graded.submitted);
+            let fallback_reason = has_later_unreadable.then_some("a later submission can't be read");
 
             for (exercise, result) in edition.exercises.iter().zip(&grade.exercises) {
                 if result.status == Status::Fail
-                    && let Some(why) = origin.slips.of(&exercise.id).or(unread_fix)
+                    && let Some(why) = origin.slips.of(&exercise.id).or(fallback_reason)
                 {
                     doubts.push((grade.student.id.clone(), exercise, why));
                 }

@@ -232,12 +232,13 @@ fn independent_submissions(intake: &Intake) -> Vec<&Submission> {
 /// Applies a student's adjustments, those of the total last. Returns a remark for each.
 fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adjustment>) -> Vec<String> {
     adjustments.sort_by_key(|adjustment| adjustment.exercise.is_none());
-    let before = |points: Option<Points>| points.map(|points| format!(" (instead of {points})")).unwrap_or_default();
+    let instead_of =
+        |points: Option<Points>| points.map(|points| format!(" (instead of {points})")).unwrap_or_default();
 
     let mut remarks = Vec::new();
     for adjustment in adjustments {
         let exercise = grade.exercises.iter_mut().find(|exercise| Some(&exercise.id) == adjustment.exercise.as_ref());
-        let on = exercise.as_ref().map(|exercise| format!(" on “{}”", exercise.title)).unwrap_or_default();
+        let on_exercise = exercise.as_ref().map(|exercise| format!(" on “{}”", exercise.title)).unwrap_or_default();
 
         match (adjustment.points, exercise) {
             (None, _) => {}
@@ -245,20 +246,20 @@ fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adju
                 remarks.push(format!(
                     "The teacher set the points for “{}” to {points}{}.",
                     exercise.title,
-                    before(exercise.points)
+                    instead_of(exercise.points)
                 ));
                 exercise.points = Some(points);
                 exercise.status = if points >= exercise.most { Status::Pass } else { Status::Fail };
                 add_up(assignment, grade);
             }
             (Some(points), None) => {
-                remarks.push(format!("The teacher set the total to {points}{}.", before(grade.points)));
+                remarks.push(format!("The teacher set the total to {points}{}.", instead_of(grade.points)));
                 set_total(grade, points);
             }
         }
 
         if let Some(comment) = &adjustment.comment {
-            remarks.push(format!("The teacher's comment{on}: {}", comment.trim()));
+            remarks.push(format!("The teacher's comment{on_exercise}: {}", comment.trim()));
         }
     }
     remarks

@@ -136,13 +136,15 @@ fn term_rows(classes: &[ClassGrades]) -> Vec<TermRow<'_>> {
             let email = student.email.to_lowercase();
             let id = student.id.to_lowercase();
 
-            // Take the first matching row that has no grade in this assignment yet.
+            // Moodle's participant numbers differ between assignments, so without an email address, try the name too.
             let has_only_name = email.is_empty() && participant(&student.id).is_some();
-            let candidates = [
-                by_email_or_id.get(&email).filter(|_| !email.is_empty()),
-                by_email_or_id.get(&id).filter(|at| may_be_same(student, rows[**at].student)),
-                by_name.get(&student.name).filter(|_| has_only_name && !shared_names.contains(student.name.as_str())),
-            ];
+            let may_match_by_name = has_only_name && !shared_names.contains(student.name.as_str());
+            let row_by_email = if email.is_empty() { None } else { by_email_or_id.get(&email) };
+            let row_by_id = by_email_or_id.get(&id).filter(|at| may_be_same(student, rows[**at].student));
+            let row_by_name = if may_match_by_name { by_name.get(&student.name) } else { None };
+
+            // Take the first matching row that has no grade in this assignment yet.
+            let candidates = [row_by_email, row_by_id, row_by_name];
             let known = candidates.into_iter().flatten().copied().find(|at| rows[*at].grades[column].is_none());
 
             let at = known.unwrap_or(rows.len());

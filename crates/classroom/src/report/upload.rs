@@ -169,10 +169,10 @@ impl<'a> Export<'a> {
         let is_status =
             self.book.system() == Some(System::Blackboard) && !current.contains(char::is_numeric) && current.len() > 2;
         let mut given = self.given_on_scale(id, maximum);
-        let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
+        let is_from_earlier_run = amount(current).is_some_and(|current| given.grades.contains(&current));
 
         // A grade that a person entered stays, and is reported if it differs.
-        let may_replace = is_empty || is_status || is_ours || self.decisions.overwrite;
+        let may_replace = is_empty || is_status || is_from_earlier_run || self.decisions.overwrite;
         if state.is_locked || !may_replace {
             if amount(current) != Some(scaled) {
                 let current = if state.is_locked { "locked".into() } else { crate::files::shown(current) };
@@ -261,6 +261,7 @@ impl<'a> Export<'a> {
         .into_string()
     }
 
+    /// Fills in the grades and comments of Moodle's grading worksheet.
     fn moodle(&self) -> Result<GradeFile, ExportError> {
         let Some(MoodleColumns { grade: Some(column), feedback, .. }) = self.book.moodle() else {
             return Err(ExportError::NoMaximum);
@@ -269,6 +270,7 @@ impl<'a> Export<'a> {
             return Err(ExportError::OtherParticipants);
         }
 
+        // If a student has credit but no known row, any anonymous row may be theirs, so none of those gets a zero.
         let has_hidden_credit = self.book.is_anonymous() && self.has_credit_without_row();
         let mut changes = Changes::default();
         let mut text = row(self.book.header.iter().map(String::as_str));
@@ -279,17 +281,13 @@ impl<'a> Export<'a> {
             maximum = &enrolled.cells[maximum_column];
 
             if let Some(grade) = grade {
-                let cell = self.cell(enrolled, grade, Some(column), maximum, &mut changes);
-                let needs_reason = grade.standing == Standing::Unreadable
-                    && cells[column].is_empty()
-                    && !self.results.is_withheld(&grade.student.id);
-                if let Some(at) = feedback
-                    && (cell.is_some() || needs_reason)
-                {
+                let new_points = self.cell(enrolled, grade, Some(column), maximum, &mut changes);
+                let gets_comment = new_points.is_some() || self.needs_explanation(grade, &cells[column]);
+                if gets_comment && let Some(at) = feedback {
                     cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
                 }
-                if let Some(cell) = cell {
-                    cells[column] = cell;
+                if let Some(new_points) = new_points {
+                    cells[column] = new_points;
                 }
             } else if !has_hidden_credit && cells[column].is_empty() && self.is_anonymous_and_overdue(enrolled) {
                 cells[column] = "0".into();
@@ -303,6 +301,13 @@ impl<'a> Export<'a> {
                        revealing the identities";
         }
         Ok(GradeFile { name: "moodle.csv", text: format!("\u{feff}{text}"), advice, changes })
+    }
+
+    /// Returns whether a student needs a comment even without a grade, to learn that their submission is unreadable.
+    fn needs_explanation(&self, grade: &Grade, current_cell: &str) -> bool {
+        grade.standing == Standing::Unreadable
+            && current_cell.is_empty()
+            && !self.results.is_withheld(&grade.student.id)
     }
 
     /// Returns whether some submissions have participant numbers, but none has its student's number in the worksheet.
@@ -366,6 +371,7 @@ impl<'a> Export<'a> {
         ExportError::NoColumn { title: title.clone(), headers }
     }
 
+    /// Builds the file for Canvas's importer: the columns that identify the students, and one with their grades.
     fn canvas(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
         // The importer needs the columns up to `Section`. Leaving out the other assignments keeps their grades as they are.
@@ -377,9 +383,11 @@ impl<'a> Export<'a> {
         let column = self.column(&candidates)?;
 
         // Without a column, the import creates the assignment with this heading and maximum.
-        let heading = column.map_or(&self.assignment.title, |at| &header[at]);
         let most = self.results.class.assignment.most.to_string();
-        let maximum = column.map_or(most.as_str(), |at| self.book.points_possible.get(at).map_or("", String::as_str));
+        let (heading, maximum) = match column {
+            Some(at) => (&header[at], self.book.points_possible.get(at).map_or("", String::as_str)),
+            None => (&self.assignment.title, most.as_str()),
+        };
 
         let line =
             |cells: &[String], last: &str| row(cells.iter().take(student_columns).map(String::as_str).chain([last]));
@@ -394,8 +402,10 @@ impl<'a> Export<'a> {
         for (enrolled, grade) in &self.rows {
             // An empty cell would erase a grade, and `EX` excuses a student.
             let is_excused = column.is_some_and(|at| ["EX", "N/A"].contains(&enrolled.cells[at].as_str()));
-            let grade = grade.filter(|_| !is_excused);
-            if let Some(cell) = grade.and_then(|grade| self.cell(enrolled, grade, column, maximum, &mut changes)) {
+            if !is_excused
+                && let Some(grade) = grade
+                && let Some(cell) = self.cell(enrolled, grade, column, maximum, &mut changes)
+            {
                 text.push_str(&line(&enrolled.cells, &cell));
             }
         }
@@ -405,12 +415,14 @@ impl<'a> Export<'a> {
         Ok(GradeFile { name: "canvas.csv", text, advice, changes })
     }
 
+    /// Builds the file for Blackboard's Grade Center.
     fn blackboard(&self) -> Result<GradeFile, ExportError> {
         let header = &self.book.header;
         let candidates: Vec<_> =
             (0..header.len()).filter_map(|at| blackboard_title(&header[at]).map(|title| (at, title))).collect();
         // Blackboard would create a new column as text, worth no points.
         let column = self.column(&candidates)?.ok_or_else(|| self.no_column(&candidates))?;
+        // The maximum is the number in the brackets of a header such as `Week 3 [Total Pts: 10 Score]`.
         let points = header[column].rsplit_once('[').map_or("", |(_, points)| points);
         let maximum = points.split([' ', ']']).find(|word| number(word).is_some()).unwrap_or_default();
 
@@ -419,10 +431,12 @@ impl<'a> Export<'a> {
         let format_column = column + 4;
         let is_last_assignment = candidates.last().is_some_and(|(at, _)| *at == column);
         let has_feedback = header.len() == format_column + 1 && is_last_assignment;
-        let last = if has_feedback { format_column } else { column };
+
+        // Keep the columns before the first assignment, which identify the student, and this assignment's own.
+        let last_column = if has_feedback { format_column } else { column };
         let student_columns = candidates.first().map_or(0, |(at, _)| *at);
-        let chosen: Vec<usize> = (0..student_columns).chain(column..=last).collect();
-        let line = |cells: &[String]| row(chosen.iter().map(|at| cells[*at].as_str()));
+        let kept_columns: Vec<usize> = (0..student_columns).chain(column..=last_column).collect();
+        let line = |cells: &[String]| row(kept_columns.iter().map(|at| cells[*at].as_str()));
 
         let mut text = format!("\u{feff}{}", line(header));
         let mut changes = Changes::default();
@@ -483,6 +497,8 @@ pub fn moodle_folder(name: &str, number: &str) -> String {
 /// Returns the path and content of a student's file in `feedback.zip`, laid out for the system that the submission came from.
 /// `participant` is the student's number in Moodle's worksheet, and `markdown` and `page` are the student's report. Returns `None`
 /// if there is no submission to attach the file to.
+///
+/// `is_own` means that the student uploaded the submission, and not a partner.
 pub fn feedback_file(
     grade: &Grade,
     participant: Option<&str>,

@@ -149,6 +149,7 @@ impl Student {
             self.since = now;
         }
 
+        // `hand` grows each time that the student raises their hand.
         if state.hand > self.hand {
             self.raised_at = now;
         }

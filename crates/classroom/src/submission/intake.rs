@@ -215,7 +215,8 @@ impl Intake {
     }
 
     /// Like [`read`](Self::read), but passes each upload to `on_parsed` before it has a student, in the order of
-    /// [`files`](Self::files). The caller can then move its attachments out of memory.
+    /// [`files`](Self::files). The caller can then move its attachments out of memory. With `keep_strays`, a file becomes
+    /// an attempt even if it has neither answers nor a student.
     ///
     /// # Errors
     /// Stops at the first error from `on_parsed`.
@@ -237,11 +238,14 @@ impl Intake {
 
             let naming = Naming { named, is_assigned, is_doubtful, is_contested, unknown };
             let mut owners = Owners::of(assignment, directory, &parsed, naming);
-            owners.is_doubtful &= !keep_strays;
+            if keep_strays {
+                owners.is_doubtful = false;
+            }
 
-            let listed = owners.authors.iter().filter_map(|at| times.get(at).copied()).max();
-            parsed.submission.submitted = parsed.submission.submitted.or(listed).or(received);
+            let listed_time = owners.authors.iter().filter_map(|at| times.get(at).copied()).max();
+            parsed.submission.submitted = parsed.submission.submitted.or(listed_time).or(received);
 
+            // The file stays ignored, unless `share` turns it into attempts and rewrites its record.
             let mut record = FileRecord::ignored(&path, "it contains no answers, and its name is no student's");
             let has_student = !owners.authors.is_empty() || !owners.candidates.is_empty();
             if keep_strays || parsed.is_work || has_student || Label::parse(&parsed.submission.name).is_some() {
@@ -456,31 +460,41 @@ fn drop_blank(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]
     });
 }
 
-/// Drops the attempts from a partner whom the student's own sheets don't name in return, so that nobody can replace another
-/// student's work or use up their attempts.
+/// Drops the attempt that a student gets from being named on a classmate's sheet, if the student has work of their own
+/// and doesn't name that classmate in return. Otherwise, anyone could replace their work or use up their attempts.
 fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
-    let mut has_own = BTreeSet::new();
-    let mut who_names_whom = BTreeSet::new();
+    let mut students_with_own_work = BTreeSet::new();
+    let mut author_partner_pairs = BTreeSet::new();
     for (submission, origin) in attempts.iter() {
         let id = &submission.student.id;
         if origin.is_own && has_answers(submission) {
-            has_own.insert(id.clone());
+            students_with_own_work.insert(id.clone());
         }
         if let Some(author) = &origin.named_by {
-            who_names_whom.insert((author.clone(), id.clone()));
+            author_partner_pairs.insert((author.clone(), id.clone()));
         }
     }
 
     let (dropped, kept): (Vec<_>, Vec<_>) = std::mem::take(attempts).into_iter().partition(|(submission, origin)| {
         let id = &submission.student.id;
         let Some(author) = &origin.named_by else { return false };
-        let is_mutual = who_names_whom.contains(&(id.clone(), author.clone()));
-        !is_mutual && has_own.contains(id)
+        let is_mutual = author_partner_pairs.contains(&(id.clone(), author.clone()));
+        !is_mutual && students_with_own_work.contains(id)
     });
     *attempts = kept;
 
-    // A file that answers a dropped partner's variant is graded for its author's variant instead. Otherwise, naming a
-    // classmate first would make a copy of their answers correct.
+    record_dropped_partners(dropped, attempts, files);
+}
+
+/// Removes the `dropped` partners from their files' records.
+///
+/// A file that answers a dropped partner's variant is graded for its author's variant instead. Otherwise, naming a
+/// classmate first would make a copy of their answers correct.
+fn record_dropped_partners(
+    dropped: Vec<(Submission, Origin)>,
+    attempts: &mut [(Submission, Origin)],
+    files: &mut [FileRecord],
+) {
     let mut new_variant_by_file = BTreeMap::new();
     for (submission, origin) in dropped {
         let id = &submission.student.id;

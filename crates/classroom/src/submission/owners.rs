@@ -57,18 +57,18 @@ struct Claimed {
 }
 
 impl Claimed {
-    /// Looks up each name. `named`, which is what the submission's name says, tells namesakes apart.
-    fn read(directory: &Directory, claim: &str, named: &Match) -> Self {
+    /// Looks up each name in `claim`, a sheet's `Student` line. `by_file_name` tells namesakes apart.
+    fn read(directory: &Directory, claim: &str, by_file_name: &Match) -> Self {
         let mut claimed = Self::default();
         for (name, found) in directory.find_all(claim) {
-            let settled = match (&found, named) {
+            let student = match (&found, by_file_name) {
                 (Match::Ambiguous(namesakes), Match::Found(authors)) => {
                     authors.iter().find(|at| namesakes.contains(at)).copied()
                 }
                 _ => found.one(),
             };
 
-            match settled {
+            match student {
                 Some(at) if claimed.students.contains(&at) => {}
                 Some(at) => claimed.students.push(at),
                 None => {
@@ -87,8 +87,11 @@ impl Owners {
     /// Finds the students of a submission, and whose variant it answers.
     pub fn of(assignment: &Assignment, directory: &Directory, parsed: &Parsed, naming: Naming) -> Self {
         let name = &parsed.submission.name;
-        let top = name.split('/').next().unwrap_or(name);
-        let is_guess = !naming.is_assigned && naming.named.one().is_some() && is_free_text(directory, top);
+        let top_entry = name.split('/').next().unwrap_or(name);
+
+        // There are two sources. `naming` comes from the download, and is a guess if the file's name merely mentions a
+        // student. The claim is the `Student` line of the sheet.
+        let is_guess = !naming.is_assigned && naming.named.one().is_some() && is_free_text(directory, top_entry);
         let claim = parsed.claim.as_deref();
         let claimed = claim.map(|claim| Claimed::read(directory, claim, &naming.named)).unwrap_or_default();
 
@@ -99,6 +102,7 @@ impl Owners {
             owners.is_doubtful = naming.is_doubtful || owners.by_claim;
         }
         owners.note_other_sheets(directory, &parsed.other_sheets, is_guess);
+        // Nobody gets credit for a contested upload until the teacher decides.
         if naming.is_contested {
             owners.candidates = std::mem::take(&mut owners.authors);
         }
@@ -112,7 +116,7 @@ impl Owners {
         }
 
         if !naming.is_assigned {
-            owners.check_for_unknown_group(directory, top);
+            owners.check_for_unknown_group(directory, top_entry);
         }
         owners
     }
@@ -145,21 +149,21 @@ impl Owners {
         group_size: usize,
     ) {
         let team: Vec<usize> = self.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
-        let names_team = claimed.students.iter().any(|at| team.contains(at));
-        if !names_team && let Some(&other) = claimed.students.first() {
+        let sheet_names_team = claimed.students.iter().any(|at| team.contains(at));
+        if !sheet_names_team && let Some(&other) = claimed.students.first() {
             self.mark_foreign(directory, file, other, is_guess);
             return;
         }
 
         // A sheet that names nobody in the roster doesn't matter if the submission's name is certain.
-        let sheet_matters = names_team || is_guess;
+        let unknown_names_matter = sheet_names_team || is_guess;
         let outsiders: Vec<usize> = claimed.students.iter().filter(|at| !team.contains(at)).copied().collect();
-        let named = claimed.students.len();
-        if !outsiders.is_empty() && named > group_size {
-            self.reject_names(file, format!("the sheet names {named} students, but `group_size` is {group_size}"));
+        let name_count = claimed.students.len();
+        if !outsiders.is_empty() && name_count > group_size {
+            self.reject_names(file, format!("the sheet names {name_count} students, but `group_size` is {group_size}"));
         } else {
             self.partners = outsiders;
-            if sheet_matters && let Some(name) = claimed.unknown.first() {
+            if unknown_names_matter && let Some(name) = claimed.unknown.first() {
                 let problem = format!("the sheet names `{}`, which doesn't identify one student", shown(name));
                 self.reject_names(file, problem);
             }

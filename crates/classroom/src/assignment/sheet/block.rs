@@ -85,24 +85,29 @@ impl Block<'_> {
             self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
         }
 
-        // Keep what stands between each command and the next, without empty prompts.
-        let ends = commands.iter().skip(1).map(|next| next.line_index).chain([self.lines.len()]);
-        for (command, end) in commands.iter().zip(ends) {
-            let lines = self.lines.get(command.end()..end).unwrap_or_default().iter();
-            let lines: Vec<&str> = lines.map(|line| if self.prompt(line).is_some() { "" } else { line }).collect();
-            if lines.iter().any(|line| !line.trim().is_empty()) {
-                below.insert(self.first_line + command.line_index, lines.join("\n"));
-            }
-        }
+        self.collect_lines_below(&commands, below);
 
         // Write each command on its original lines, and leave all other lines empty.
         let mut out = vec![String::new(); self.lines.len()];
         for Found { line_index, node, text } in commands {
-            for (number, (line, part)) in out.iter_mut().skip(line_index).zip(text.split('\n')).enumerate() {
+            let own_lines = out.iter_mut().skip(line_index);
+            for (line, (number, part)) in own_lines.zip(text.split('\n').enumerate()) {
                 *line = if number == 0 { format!("{node}$ {part}") } else { format!("> {part}") };
             }
         }
         out
+    }
+
+    /// Adds the text between each command and the next to `below`. Lines with a prompt become blank.
+    fn collect_lines_below(&self, commands: &[Found], below: &mut BTreeMap<usize, String>) {
+        for (index, command) in commands.iter().enumerate() {
+            let next_start = commands.get(index + 1).map_or(self.lines.len(), |next| next.line_index);
+            let between = self.lines.get(command.end()..next_start).unwrap_or_default().iter();
+            let lines: Vec<&str> = between.map(|line| if self.prompt(line).is_some() { "" } else { line }).collect();
+            if lines.iter().any(|line| !line.trim().is_empty()) {
+                below.insert(self.first_line + command.line_index, lines.join("\n"));
+            }
+        }
     }
 
     /// Returns whether the block has no prompts, in which case it contains only commands and no output.
@@ -120,25 +125,23 @@ impl Block<'_> {
         let mut reading =
             Reading { is_bare, commands: Vec::new(), node: self.default_node.to_owned(), output: Output::None };
 
-        let mut next = 0;
-        while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
-            let line_index = next;
-            next += 1;
+        let mut next_index = 0;
+        while let Some(line) = self.lines.get(next_index).map(|line| line.trim_start_matches(is_invisible)) {
+            let line_index = next_index;
+            next_index += 1;
 
-            let first = match self.prompt(line) {
+            let first_line = match self.prompt(line) {
                 Some(prompt) => self.read_prompted(prompt, line_index, &mut reading, notes),
                 None => self.read_unprompted(line, line_index, &mut reading, notes),
             };
-            let Some(first) = first else { continue };
-            let whole = self.whole_command(first, &mut next, notes);
+            let Some(first_line) = first_line else { continue };
+            let whole = self.whole_command(first_line, &mut next_index, notes);
             if whole.trim().is_empty() {
                 continue;
             }
 
             let text = self.clean(&whole, line_index, notes);
-            // In a pipeline, subshell or list, the text before `docker` is shell code and not a prompt.
-            let is_compound = first.contains(['|', '(', ';']);
-            if is_bare && !prompt::is_command(&text) && prompt::hides_command(first) && !is_compound {
+            if is_bare && has_unrecognized_prompt(first_line, &text) {
                 self.note(
                     notes,
                     line_index,
@@ -147,6 +150,7 @@ impl Block<'_> {
                 );
             }
 
+            // A bare block has no prompts, and therefore no output that could be mistaken for commands.
             reading.output =
                 if !is_bare && prompt::may_print_commands(&text) { Output::Ambiguous } else { Output::Plain };
             let found = Found { line_index, node: reading.node.clone(), text };
@@ -264,7 +268,7 @@ impl Block<'_> {
         }
     }
 
-    /// Returns the whole command, including its continuation lines from `next` onwards.
+    /// Returns the whole command, including its continuation lines from `next` onwards. Advances `next` past them.
     fn whole_command(&self, first: &str, next: &mut usize, notes: &mut Vec<Diagnostic>) -> String {
         let mut script = Script::of(first);
         let mut lines = vec![first];
@@ -274,28 +278,25 @@ impl Block<'_> {
 
         let first_index = *next - 1;
         for line in self.lines.iter().skip(*next) {
-            // A line continues the command if it starts with `>`, or if the shell would ask for more.
+            // A line continues the command if it is marked with `>`, or if the shell would ask for more.
             let marked = if *line == ">" { Some("") } else { line.strip_prefix("> ") };
-            let is_prompt =
-                prompt::standard(line).is_some() || (!script.in_here_document() && self.prompt(line).is_some());
-            let is_needed = script.is_open() && !is_prompt && lines.len() < confirmed_len + MAX_CONTINUATION;
-            let more = match marked {
-                Some(more) => more,
-                None if !is_needed => break,
-                None if !script.in_here_document() && line.trim_end().ends_with('\\') => line.trim_end(),
-                None => line,
-            };
+            let unconfirmed_len = lines.len() - confirmed_len;
+            if marked.is_none() && unconfirmed_len >= MAX_CONTINUATION {
+                break;
+            }
+            let Some(more) = marked.or_else(|| self.unmarked_continuation(line, &script)) else { break };
 
-            let all_confirmed_so_far = confirmed_len == lines.len();
-            let confirmed = all_confirmed_so_far && (marked.is_some() || script.takes_next_line());
+            let surely_belongs = unconfirmed_len == 0 && (marked.is_some() || script.takes_next_line());
             script.feed(more);
             lines.push(more);
-            if confirmed || !script.is_open() {
+            let is_complete = !script.is_open();
+            if surely_belongs || is_complete {
                 confirmed_len = lines.len();
             }
         }
 
-        if script.in_here_document() || lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty()) {
+        let has_unconfirmed_text = lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty());
+        if script.in_here_document() || has_unconfirmed_text {
             let expected =
                 "the rest of the command, such as a closing quote, `done`, `fi`, or the line that ends a here-document";
             self.note(notes, first_index, "this command is incomplete", expected);
@@ -304,6 +305,24 @@ impl Block<'_> {
         lines.truncate(confirmed_len);
         *next = first_index + confirmed_len;
         lines.join("\n")
+    }
+
+    /// Returns the text that a line without a leading `>` adds to `script`, or `None` if the script is complete or the line
+    /// starts a new command.
+    fn unmarked_continuation<'l>(&self, line: &'l str, script: &Script) -> Option<&'l str> {
+        if !script.is_open() || prompt::standard(line).is_some() {
+            return None;
+        }
+        if script.in_here_document() {
+            return Some(line);
+        }
+        if self.prompt(line).is_some() {
+            return None;
+        }
+
+        // Spaces after a final `\` would keep it from continuing the line.
+        let trimmed = line.trim_end();
+        Some(if trimmed.ends_with('\\') { trimmed } else { line })
     }
 
     /// Fixes obvious typing and pasting mistakes (unusual spaces, `sudo`, a capitalized `Docker`). If the student might
@@ -368,26 +387,23 @@ impl Block<'_> {
     fn place(&self, found: Found, node: &mut String) -> Option<Found> {
         let calls = shell::calls(&found.text);
         let [call] = calls.as_slice() else { return Some(found) };
-        let moved =
+        let run_on =
             |node: &str, text: String| Some(Found { line_index: found.line_index, node: node.to_owned(), text });
+        let lacks_prompt = || self.lines.get(found.line_index).is_some_and(|line| self.prompt(line).is_none());
 
         match call.argv().as_slice() {
-            argv @ ["swarmlab", "fault" | "backup", ..] => moved(LAB_NODE, argv.join(" ")),
+            argv @ ["swarmlab", "fault" | "backup", ..] => run_on(LAB_NODE, argv.join(" ")),
             ["swarmlab", "shell", name] if self.is_node(name) => {
                 (*name).clone_into(node);
                 None
             }
             ["swarmlab", "shell", name, "--", _, ..] if self.is_node(name) => {
-                moved(name, found.text.split_once("--").map_or("", |(_, command)| command.trim_start()).to_owned())
+                let (_, command) = found.text.split_once("--").unwrap_or_default();
+                run_on(name, command.trim_start().to_owned())
             }
             // A `docker` command without a prompt runs on the default node, even if an earlier line had the prompt
             // `lab$`, which stands for the student's own machine.
-            ["docker", ..]
-                if found.node == LAB_NODE
-                    && self.lines.get(found.line_index).is_some_and(|l| self.prompt(l).is_none()) =>
-            {
-                moved(self.default_node, found.text.clone())
-            }
+            ["docker", ..] if found.node == LAB_NODE && lacks_prompt() => run_on(self.default_node, found.text.clone()),
             _ => Some(found),
         }
     }
@@ -407,6 +423,13 @@ impl Block<'_> {
     fn note(&self, notes: &mut Vec<Diagnostic>, line_index: usize, what: &str, expected: &str) {
         notes.push(self.diagnostic(line_index, what, expected));
     }
+}
+
+/// Returns whether a command seems to start with an unknown kind of prompt. `cleaned` is the whole command.
+fn has_unrecognized_prompt(first_line: &str, cleaned: &str) -> bool {
+    // In a pipeline, subshell or list, the text before `docker` is shell code and not a prompt.
+    let is_compound = first_line.contains(['|', '(', ';']);
+    !prompt::is_command(cleaned) && prompt::hides_command(first_line) && !is_compound
 }
 
 /// Appends a `# Ctrl-C after ...` comment to a command whose pasted output ends with `^C`. For a multi-line command,

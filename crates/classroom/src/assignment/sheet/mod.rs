@@ -171,25 +171,27 @@ impl Sheet {
     fn read_answers(path: &str, text: &str, edition: &Edition) -> (Vec<Answer>, Vec<Diagnostic>) {
         let mut found = Vec::new();
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        // The text that follows each command, by the command's line number.
         let mut below = BTreeMap::new();
 
         // Rewrite each block in the standard form, in place, so that line numbers stay the same.
         visit_blocks(path, text, edition, |_, block| {
-            let body_index = block.first_line - 1;
-            let fence_index = body_index - 1;
+            // Line numbers start at 1, and indexes at 0.
+            let fence_line = block.first_line - 1;
+            let fence_index = fence_line - 1;
             let fence = lines.get(fence_index).and_then(|fence| fence.split_once('}'));
-            if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
+            if fence.is_some_and(|(_, after_attributes)| !after_attributes.trim().is_empty()) {
                 let what = "the extra text on this code block's opening line is not run as a command";
                 found.push(Diagnostic::new(
                     path,
-                    block.first_line - 1,
+                    fence_line,
                     what,
                     "commands only on the lines below the opening line",
                 ));
             }
 
             let normalized = block.normalize(&mut below, &mut found);
-            for (line, normal) in lines.iter_mut().skip(body_index).zip(normalized) {
+            for (line, normal) in lines.iter_mut().skip(fence_index + 1).zip(normalized) {
                 *line = normal;
             }
         });
@@ -305,28 +307,34 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
 
     let mut strays = Vec::new();
     let mut section_has_stray = false;
-    // The opening fence of the current exercise block, if any.
-    let mut open: Option<&str> = None;
+    let mut exercise_fence = None;
     for (line, number) in text.lines().map(str::trim).zip(1..) {
-        let info = line.trim_start_matches(['`', '~']);
-        let fence = line.strip_suffix(info).filter(|fence| fence.len() >= 3);
-        match (open, fence) {
-            (None, Some(_)) if info.contains("step") => open = fence,
-            (Some(first), Some(last)) if info.is_empty() && last.starts_with(first) => open = None,
-            _ => {}
-        }
+        exercise_fence = exercise_fence_after(line, exercise_fence);
         if line.starts_with("## ") {
             section_has_stray = false;
         }
 
         let prompted = prompt::any(line, &nodes).is_some_and(|prompt| !prompt.command.is_empty());
-        let is_command = prompted || (prompt::runs_docker(line.trim_matches('`')) && !line.ends_with('.'));
-        if open.is_none() && !section_has_stray && is_command && !examples.contains(line) {
+        let is_sentence = line.ends_with('.');
+        let is_command = prompted || (prompt::runs_docker(line.trim_matches('`')) && !is_sentence);
+        let is_stray = is_command && exercise_fence.is_none() && !examples.contains(line);
+        if is_stray && !section_has_stray {
             strays.push(number);
             section_has_stray = true;
         }
     }
     strays
+}
+
+/// Returns the opening fence of the exercise block that is open after `line`, given the one that was `open` before it.
+fn exercise_fence_after<'t>(line: &'t str, open: Option<&'t str>) -> Option<&'t str> {
+    let info = line.trim_start_matches(['`', '~']);
+    let fence = line.strip_suffix(info).filter(|fence| fence.len() >= 3);
+    match (open, fence) {
+        (None, Some(_)) if info.contains("step") => fence,
+        (Some(opening), Some(closing)) if info.is_empty() && closing.starts_with(opening) => None,
+        _ => open,
+    }
 }
 
 /// Inserts missing closing fences, so that an unclosed block doesn't swallow the next answer. Line numbers are

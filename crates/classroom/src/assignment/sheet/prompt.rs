@@ -105,19 +105,25 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
         return is_prompt.then_some(Prompt { host: None, command });
     }
 
-    // Take `[user@host:directory]` apart. Everything but the host is optional.
-    let inner = before.trim_start_matches(['[', '(']).trim_end_matches([']', ')']);
+    let host = host_in(before, is_node)?;
+    Some(Prompt { host: Some(host), command })
+}
+
+/// Returns the lowercase host if `text` has the form `[user@host:directory]`. Everything but the host is optional.
+fn host_in(text: &str, is_node: impl Fn(&str) -> bool) -> Option<String> {
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
-    let user = inner.split_once('@').filter(|(user, _)| is_name(user));
-    let place = user.map_or(inner, |(_, place)| place);
+
+    let inner = text.trim_start_matches(['[', '(']).trim_end_matches([']', ')']);
+    let after_user = inner.split_once('@').filter(|(user, _)| is_name(user)).map(|(_, rest)| rest);
+    let place = after_user.unwrap_or(inner);
     let (host, directory) = place.split_once([':', ' ']).unwrap_or((place, ""));
     let host = host.to_lowercase();
     let directory = directory.trim();
 
-    let is_path = directory.is_empty() || directory.starts_with(['~', '/']) || before.starts_with('[');
     // A host that isn't a node is only recognized after `user@`.
-    let is_prompt = is_name(&host) && is_path && !directory.contains(' ') && (is_node(&host) || user.is_some());
-    is_prompt.then_some(Prompt { host: Some(host), command })
+    let is_host = is_name(&host) && (is_node(&host) || after_user.is_some());
+    let is_path = directory.is_empty() || directory.starts_with(['~', '/']) || text.starts_with('[');
+    (is_host && is_path && !directory.contains(' ')).then_some(host)
 }
 
 /// Returns whether a line without a prompt looks like a command rather than output.
