@@ -49,10 +49,10 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
 
 /// Parses the commands of an answer block whose opening fence is on `fence_line`. Any command output in the block is
 /// ignored.
-fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
+fn console(default_node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
     // Also accept a `$` prompt without a node name, as in `$ docker ps`, because many web pages write commands that
     // way.
-    let parse_prompt = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));
+    let parse_prompt = |line| prompt(line).or_else(|| Some((default_node, line.strip_prefix("$ ")?.trim_end())));
     let has_prompts = lines.iter().any(|(_, line)| parse_prompt(line).is_some());
 
     let mut commands: Vec<ConsoleCommand> = Vec::new();
@@ -62,8 +62,9 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
         index += 1;
         let (node, first) = match parse_prompt(line) {
             Some(parts) => parts,
+            // If the block uses prompts, a line without one is output.
             None if has_prompts => continue,
-            None => (node, line.trim()),
+            None => (default_node, line.trim()),
         };
 
         let mut command = first.to_owned();

@@ -109,7 +109,7 @@ fn read(
     let kind = Kind::read(&table, sink)?;
 
     let mut known: Vec<&str> = CHECK_KEYS.iter().chain(kind.keys()).copied().collect();
-    // A starting state earns nothing, and an assignment lists the weights of its hidden checks itself.
+    // Only a `check` can have a weight. A `given` earns nothing, and a `hidden` gets its weight from the assignment.
     if key != "check" {
         known.retain(|name| *name != "weight");
     }
@@ -122,7 +122,7 @@ fn read(
         _ => table.predicate("expect", sink),
     };
     feedback(&table, &mut expect, sink);
-    let kind = match kind {
+    let probe = match kind {
         Kind::Api => api(&table, sink),
         Kind::Command => command(&table, sink),
         Kind::Http => http(&table, sink),
@@ -135,7 +135,7 @@ fn read(
     let check = Check {
         id: format!("{id_prefix}/{number}"),
         words: words?,
-        kind: kind?,
+        kind: probe?,
         node: table.text("node", sink).unwrap_or_default(),
         expect,
         eventually,

@@ -226,11 +226,13 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let given = check_file::list(&table, "given", &id, sink);
     let errors_before = sink.found.len();
     let mut checks = check_file::list(&table, "check", &id, sink);
-    let weights = if sink.found.len() == errors_before { check_file::weights(&table, sink) } else { Vec::new() };
+    let checks_are_valid = sink.found.len() == errors_before;
+    let weights = if checks_are_valid { check_file::weights(&table, sink) } else { Vec::new() };
 
     // Only read the example answers if the checks parsed without errors. Examples refer to checks by number, and a
     // check that failed to parse would shift the numbers.
-    let examples = if sink.found.len() == errors_before {
+    let checks_and_weights_are_valid = sink.found.len() == errors_before;
+    let examples = if checks_and_weights_are_valid {
         let nodes = example::Nodes { default: node.as_deref(), all: nodes };
         example::read(&table, &nodes, &mut checks, handed_out, sink)
     } else {

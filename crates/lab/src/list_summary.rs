@@ -23,16 +23,17 @@ struct ListExpectation<'c> {
 
 enum Shape<'c> {
     /// Only the count matters.
-    Number,
+    CountOnly,
     /// All objects are in this state.
-    State(&'c str),
+    AllInState(&'c str),
     /// At least one object is in this state.
-    Some(&'c str),
+    AnyInState(&'c str),
     /// The number of different nodes that the objects run on satisfies this predicate.
     Nodes(&'c Predicate),
 }
 
 impl<'c> ListExpectation<'c> {
+    /// Recognizes a check on the number, states or placement of listed objects. Returns `None` for any other check.
     fn from_check(check: &'c Check) -> Option<Self> {
         let (noun, field) = match check.probe() {
             Probe::Api { path, select, .. } => (listed_noun(path)?, select.last()),
@@ -42,16 +43,16 @@ impl<'c> ListExpectation<'c> {
         };
 
         let mut count = None;
-        let mut shape = Shape::Number;
+        let mut shape = Shape::CountOnly;
         for condition in check.expect.as_ref()?.conditions() {
             match (condition, field) {
                 (Condition::Count(number), _) => count = Some(number),
                 (Condition::All(all), Some(field)) if STATES.contains(&field) => match all.conditions() {
-                    [Condition::Eq(Value::String(state))] => shape = Shape::State(state),
+                    [Condition::Eq(Value::String(state))] => shape = Shape::AllInState(state),
                     _ => return None,
                 },
                 (Condition::Any(any), Some(field)) if STATES.contains(&field) => match any.conditions() {
-                    [Condition::Eq(Value::String(state))] => shape = Shape::Some(state),
+                    [Condition::Eq(Value::String(state))] => shape = Shape::AnyInState(state),
                     _ => return None,
                 },
                 (Condition::Distinct(number), Some("NodeID")) => shape = Shape::Nodes(number),
@@ -61,7 +62,7 @@ impl<'c> ListExpectation<'c> {
         }
 
         match (count, &shape) {
-            (None, Shape::Number) => None,
+            (None, Shape::CountOnly) => None,
             _ => Some(Self { noun, count, shape }),
         }
     }
@@ -84,18 +85,18 @@ fn listed_noun(path: &str) -> Option<&'static str> {
 /// Describes the expected value, or returns `None` if the check isn't a recognised list check.
 pub fn wanted(check: &Check) -> Option<String> {
     let ListExpectation { noun, count, shape } = ListExpectation::from_check(check)?;
-    if let Shape::Some(state) = shape
+    if let Shape::AnyInState(state) = shape
         && count.is_none()
     {
         return Some(format!("at least 1 {state} {noun}"));
     }
 
     let noun = match shape {
-        Shape::State(state) => format!("{state} {noun}"),
+        Shape::AllInState(state) => format!("{state} {noun}"),
         _ => noun.to_owned(),
     };
     let phrase = match count.map(Predicate::words).as_deref() {
-        None if matches!(shape, Shape::State(_)) => format!("only {}", plural(&noun)),
+        None if matches!(shape, Shape::AllInState(_)) => format!("only {}", plural(&noun)),
         None => plural(&noun),
         Some("0") => format!("no {}", plural(&noun)),
         Some(number) => amount(number, &noun),
@@ -103,7 +104,7 @@ pub fn wanted(check: &Check) -> Option<String> {
 
     Some(match shape {
         Shape::Nodes(number) => format!("{phrase} on {} different nodes", number.words()),
-        Shape::Some(state) => format!("{phrase}, at least 1 of them {state}"),
+        Shape::AnyInState(state) => format!("{phrase}, at least 1 of them {state}"),
         _ => phrase,
     })
 }
@@ -119,9 +120,9 @@ pub fn actual(check: &Check, value: Option<&Value>) -> Option<String> {
     let phrase = count(all.len(), expectation.noun);
     let each = counts(all);
     Some(match expectation.shape {
-        Shape::Number => phrase,
+        Shape::CountOnly => phrase,
         Shape::Nodes(_) => format!("{phrase} on {}", count(each.len(), "node")),
-        Shape::State(_) | Shape::Some(_) => {
+        Shape::AllInState(_) | Shape::AnyInState(_) => {
             let word = |value: &Value| value.as_str().map_or_else(|| show(value), str::to_owned);
             each.iter().map(|(value, count)| format!("{count} {}", word(value))).collect::<Vec<_>>().join(", ")
         }
@@ -150,26 +151,35 @@ mod tests {
 
     #[test]
     fn lists_are_described_as_counts() {
-        let tasks = |states: &[&str]| states.iter().map(|s| json!({"Status": {"State": s}})).collect::<Vec<_>>().into();
-        let on = |nodes: &[&str]| nodes.iter().map(|node| json!({ "NodeID": node })).collect::<Vec<_>>().into();
+        let in_states =
+            |states: &[&str]| states.iter().map(|s| json!({"Status": {"State": s}})).collect::<Vec<_>>().into();
+        let on_nodes = |nodes: &[&str]| nodes.iter().map(|node| json!({ "NodeID": node })).collect::<Vec<_>>().into();
         let state = "/*/Status/State";
 
+        // A case has a check's `path`, `select` and `expect`, the API's response, and the two descriptions of them.
         for (path, select, expect, value, wanted, actual) in [
-            ("/tasks", state, "{ count = 8, all = 'running' }", tasks(&["running"; 5]), "8 running tasks", "5 running"),
+            (
+                "/tasks",
+                state,
+                "{ count = 8, all = 'running' }",
+                in_states(&["running"; 5]),
+                "8 running tasks",
+                "5 running",
+            ),
             (
                 "/tasks",
                 state,
                 "{ count = { ge = 2 }, all = 'running' }",
-                tasks(&["running", "pending", "running"]),
+                in_states(&["running", "pending", "running"]),
                 "at least 2 running tasks",
                 "1 pending, 2 running",
             ),
-            ("/nodes", state, "{ any = 'ready' }", tasks(&["down"]), "at least 1 ready node", "1 down"),
+            ("/nodes", state, "{ any = 'ready' }", in_states(&["down"]), "at least 1 ready node", "1 down"),
             (
                 "/nodes",
                 state,
                 "{ count = 2, any = 'down' }",
-                tasks(&["ready"; 2]),
+                in_states(&["ready"; 2]),
                 "2 nodes, at least 1 of them down",
                 "2 ready",
             ),
@@ -180,7 +190,7 @@ mod tests {
                 "/tasks",
                 "/*/NodeID",
                 "{ count = 4, distinct = 4 }",
-                on(&["a", "b", "a", "b"]),
+                on_nodes(&["a", "b", "a", "b"]),
                 "4 tasks on 4 different nodes",
                 "4 tasks on 2 nodes",
             ),

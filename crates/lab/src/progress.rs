@@ -222,7 +222,7 @@ impl Progress {
             }
             ProgressEvent::HintRequested { step, costs } => {
                 let progress = self.step_mut(step);
-                // Without a cost, there is no warning to show first.
+                // `hints` counts the warning about the cost, and then each hint shown. Free hints skip the warning.
                 let requests_so_far = if costs { progress.hints } else { progress.hints.max(1) };
                 progress.hints = requests_so_far.min(step.hints.len()) + 1;
             }

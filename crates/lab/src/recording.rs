@@ -320,19 +320,20 @@ pub fn matches(recorded: &str, observed: &str) -> bool {
     let mut observed = lines(observed);
     trim_usage_errors(&mut recorded, &mut observed);
 
-    // `reached[j]` is true if the recorded lines so far can match the first `j` observed lines.
+    // `reached[n]` is true if the recorded lines so far can match the first `n` observed lines.
     let mut reached = vec![false; observed.len() + 1];
     reached[0] = true;
     for line in recorded {
         let mut next = vec![false; observed.len() + 1];
-        let mut reached_earlier = false;
-        for at in 0..=observed.len() {
-            if line.trim() == ANY_LINES {
-                // The wildcard can skip from any position that was reached to any later one.
-                reached_earlier |= reached[at];
-                next[at] = reached_earlier;
-            } else if at > 0 && reached[at - 1] && line_matches(line, observed[at - 1]) {
-                next[at] = true;
+        if line.trim() == ANY_LINES {
+            // The wildcard consumes any number of observed lines.
+            if let Some(earliest) = reached.iter().position(|is_reached| *is_reached) {
+                next[earliest..].fill(true);
+            }
+        } else {
+            // Any other line consumes exactly one.
+            for (n, observed_line) in observed.iter().enumerate() {
+                next[n + 1] = reached[n] && line_matches(line, observed_line);
             }
         }
         reached = next;
@@ -389,6 +390,7 @@ pub(crate) fn pair_lines<'r, 'o>(recorded: &'r str, observed: &'o str) -> Vec<(O
         return only_recorded.chain(only_observed).collect();
     }
 
+    // `common[i][j]` is the number of lines that `recorded[i..]` and `observed[j..]` have in common.
     // Where two lines differ, skip the one whose loss leaves more lines in common.
     let common = common_lengths(&recorded, &observed);
     let mut pairs = Vec::new();

@@ -96,6 +96,8 @@ fn new_recording(recorded: &str, observed: &str) -> String {
 }
 
 /// Puts the `changed` recordings into the chapter, and makes its ids consistent.
+///
+/// `ids` has (old, new) pairs: an id in the chapter, and the one that this run printed in its place.
 fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> String {
     const FULL_ID_LEN: usize = 25;
 
@@ -106,11 +108,12 @@ fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> S
         pairs.retain(|(old, new)| old.len() >= FULL_ID_LEN && new.len() >= FULL_ID_LEN);
     }
 
-    // An id in an unchanged recording keeps its old value everywhere.
-    let to_recorded: Vec<(String, String)> = unchanged.iter().map(|(old, new)| (new.clone(), old.clone())).collect();
+    // An id in an unchanged recording keeps its old value everywhere. So it is never replaced, and its new value is
+    // mapped back to the old one in all new text.
+    let new_to_old: Vec<(String, String)> = unchanged.iter().map(|(old, new)| (new.clone(), old.clone())).collect();
     replaced.retain(|(old, _)| !unchanged.iter().any(|(kept, _)| kept == old));
     for (_, new) in &mut replaced {
-        *new = substitute(new, &to_recorded);
+        *new = substitute(new, &new_to_old);
     }
 
     changed.sort_by_key(|(range, _)| range.start);
@@ -118,7 +121,7 @@ fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> S
     let mut offset = 0;
     for (range, text) in changed {
         out.push_str(chapter.get(offset..range.start).unwrap_or_default());
-        out.push_str(&substitute(&text, &to_recorded));
+        out.push_str(&substitute(&text, &new_to_old));
         offset = range.end;
     }
     out.push_str(chapter.get(offset..).unwrap_or_default());

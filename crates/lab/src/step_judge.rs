@@ -211,12 +211,14 @@ impl StepJudge {
         }
     }
 
+    /// Adds one round of results to the history of each check, and charges the time since the last round to the timeouts.
     fn record(&mut self, round: Round) {
         let now = round.at;
         let gap = now.saturating_sub(self.previous.unwrap_or(now));
         self.first.get_or_insert(now);
         self.previous = Some(now);
 
+        // A slow round suggests that nodes report late too. The allowance for that never shrinks.
         self.lag = self.lag.max((round.latency * LAG_FACTOR).min(MAX_LAG));
         if round.activity.is_some() {
             self.last_activity = Some(now);
@@ -229,7 +231,11 @@ impl StepJudge {
         self.results = round.results;
 
         let all_pass = self.history.iter().all(|history| history.passing.is_some());
-        self.all_since = if all_pass { self.all_since.or(Some(now)) } else { None };
+        if all_pass {
+            self.all_since.get_or_insert(now);
+        } else {
+            self.all_since = None;
+        }
     }
 
     fn is_wait_over(&self, now: Duration) -> bool {

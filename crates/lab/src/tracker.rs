@@ -51,6 +51,7 @@ impl Tracker {
         Self::asks_among(&Vec::from_iter(&lab.steps), known)
     }
 
+    /// Returns the steps to poll, each with its checks: the next few demos, and the exercises that haven't begun.
     pub(crate) fn asks_among<'l>(steps: &[&'l Step], known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
         let after_last_done = steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
         let mut watched = Vec::new();

@@ -360,20 +360,27 @@ fn recording_new_output_changes_only_what_no_longer_matches() {
         output: text.to_owned(),
     };
 
-    let same = lab.step("look").unwrap().commands[0].recording.clone().unwrap().text.replace("[..]", "28.2.2");
-    let kept = lab::rewrite("c.md", CHAPTER, &lab, &[output(&same.replace("0jhw6vuizm3n", "aaaaaaaaaaa1"))]).unwrap();
+    // Output that only fills in the wildcards and has another id leaves the chapter alone.
+    let matching_output =
+        lab.step("look").unwrap().commands[0].recording.clone().unwrap().text.replace("[..]", "28.2.2");
+    let kept = lab::rewrite("c.md", CHAPTER, &lab, &[output(&matching_output.replace("0jhw6vuizm3n", "aaaaaaaaaaa1"))])
+        .unwrap();
     assert_eq!(kept, CHAPTER);
 
-    let down = same.replace("worker1    Ready ", "worker1    Down  ");
-    let changed = lab::rewrite("c.md", CHAPTER, &lab, &[output(&down)]).unwrap();
+    // Only the line that differs is rewritten, and loses its wildcard.
+    let output_with_down_node = matching_output.replace("worker1    Ready ", "worker1    Down  ");
+    let changed = lab::rewrite("c.md", CHAPTER, &lab, &[output(&output_with_down_node)]).unwrap();
     assert_eq!(changed.lines().count(), CHAPTER.lines().count());
     assert!(changed.contains("manager1   Ready     Active         Leader           [..]"));
     assert!(changed.contains("worker1    Down      Active                          28.2.2"));
 
-    let again = parse("c.md", &changed, "l/lab.toml", LAB).unwrap();
-    let command = &again.step("look").unwrap().commands[0];
-    assert_eq!(judge_recording(command, RecordingMode::Ordered, &down).unwrap().status, Status::Pass);
-    assert_eq!(judge_recording(command, RecordingMode::Ordered, &same).unwrap().status, Status::Fail);
+    // The new recording accepts the new output, and no longer the old.
+    let rewritten_lab = parse("c.md", &changed, "l/lab.toml", LAB).unwrap();
+    let command = &rewritten_lab.step("look").unwrap().commands[0];
+    assert_eq!(judge_recording(command, RecordingMode::Ordered, &output_with_down_node).unwrap().status, Status::Pass);
+    assert_eq!(judge_recording(command, RecordingMode::Ordered, &matching_output).unwrap().status, Status::Fail);
+
+    // Output that looks like a prompt can't be recorded.
     assert!(lab::rewrite("c.md", CHAPTER, &lab, &[output("manager1$ x")]).is_err());
 }
 
@@ -389,13 +396,10 @@ fn a_new_token_is_recorded_in_both_output_and_commands() {
     let lab = parse("c.md", &chapter, "l/lab.toml", toml).unwrap();
 
     let outputs_with = |token: &str| {
-        let new = |command, ran: String, output: &str| lab::NewOutput {
-            step: "look".into(),
-            command,
-            ran,
-            output: output.into(),
-        };
-        vec![new(0, "token".into(), token), new(1, format!("join {token}"), "")]
+        let print_token = lab::NewOutput { step: "look".into(), command: 0, ran: "token".into(), output: token.into() };
+        let join =
+            lab::NewOutput { step: "look".into(), command: 1, ran: format!("join {token}"), output: String::new() };
+        vec![print_token, join]
     };
 
     // The first run replaces the placeholder. A later run changes nothing, although its token differs.

@@ -143,11 +143,33 @@ fn event(kind: u8, step: &Step, evidence: Evidence) -> Event<'_> {
     }
 }
 
+/// Returns whether `event` shows the learner's own work on `step`. `is_about_step` means that the event was generated
+/// for this step, and `before` and `after` are the progress around the event.
+fn shows_own_work(step: &Step, event: Event<'_>, is_about_step: bool, before: &Progress, after: &Progress) -> bool {
+    let was = before.step(step);
+    let has_injected_fault = after.step(step).struck;
+    let ran_commands = |typed: Typed| typed > Typed::No || has_injected_fault;
+
+    match (step.kind, event) {
+        // Several steps may call for the same fault.
+        (StepKind::Demo, Event::Fault(_)) => step.checks.is_empty() && has_injected_fault && !was.struck,
+        _ if !is_about_step => false,
+        (StepKind::Exercise, Event::Passed(_, evidence)) => evidence.started || was.begun,
+        (StepKind::Demo, Event::Passed(_, evidence) | Event::Noticed(_, evidence)) => {
+            let is_claim_credible = was.seen_failing || !step.is_observable();
+            ran_commands(evidence.typed) || (evidence.claimed && is_claim_credible)
+        }
+        (StepKind::Demo, Event::Typed(_, typed)) => ran_commands(typed) && was.state == StepState::PassedBy,
+        _ => false,
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a_step_is_done_only_by_its_own_work_and_stays_done_until_it_is_reset(
+        // An event has one of 15 kinds, is about one of the 8 steps, and comes with random evidence.
         events in prop::collection::vec((0..15u8, 0..8usize, 0..3usize, any::<[bool; 2]>()), 60),
     ) {
         let lab = lab();
@@ -159,28 +181,16 @@ proptest! {
             progress.apply(&lab, event);
 
             for step in &lab.steps {
-                let was = before.step(step);
-                let now = progress.step(step);
-                let is_about = step.number == at + 1;
-                if was.state == StepState::Done && now.state != StepState::Done {
-                    prop_assert!(is_about && matches!(event, Event::Reset(_)), "{} was lost", step.id);
+                let was_done = before.step(step).state == StepState::Done;
+                let is_done = progress.step(step).state == StepState::Done;
+                let is_about_step = step.number == at + 1;
+                if was_done && !is_done {
+                    prop_assert!(is_about_step && matches!(event, Event::Reset(_)), "{} was lost", step.id);
                 }
-                if was.state == StepState::Done || now.state != StepState::Done {
-                    continue;
+                if is_done && !was_done {
+                    let justified = shows_own_work(step, event, is_about_step, &before, &progress);
+                    prop_assert!(justified, "{} is done after event {kind} about step {at}", step.id);
                 }
-
-                // The step has just become done, so the event must show the learner's own work on it.
-                let ran = evidence.typed > Typed::No || now.struck;
-                let justified = match (step.kind, event) {
-                    (StepKind::Exercise, Event::Passed(..)) => is_about && (started || was.begun),
-                    (StepKind::Demo, Event::Passed(..) | Event::Noticed(..)) => {
-                        is_about && (ran || claimed && (was.seen_failing || !step.is_observable()))
-                    }
-                    (StepKind::Demo, Event::Typed(..)) => is_about && ran && was.state == StepState::PassedBy,
-                    (StepKind::Demo, Event::Fault(_)) => step.checks.is_empty() && now.struck && !was.struck,
-                    _ => false,
-                };
-                prop_assert!(justified, "{} is done after event {kind} about step {at}", step.id);
             }
 
             let any_open = lab.steps.iter().any(|step| progress.step(step).state == StepState::Open);

@@ -66,6 +66,8 @@ proptest! {
         let step = exercise(&stable_for);
         let results_at = |tick: u32| timeline[tick as usize].0;
         let is_busy = |tick: u32| timeline[tick as usize].1;
+
+        // The model: the step passes at the first quiet tick at which each check has passed for its `stable_for` ticks.
         let lasted = |tick: u32, check: usize| {
             tick >= stable_for[check] && (tick - stable_for[check]..=tick).all(|t| results_at(t)[check])
         };
@@ -74,6 +76,7 @@ proptest! {
         for policy in WAITS {
             match verdict(&step, policy, 60, |tick| (results_at(tick).to_vec(), is_busy(tick))) {
                 Some((tick, Standing::Passed, _)) => prop_assert_eq!(Some(tick), first_pass),
+                // A policy may give up before that tick, but must then report exactly the checks that have lasted as passing.
                 Some((tick, _, statuses)) => {
                     prop_assert!(first_pass.is_none_or(|pass| pass > tick) && statuses.contains(&Status::Fail));
                     for (check, status) in statuses.iter().enumerate() {
