@@ -52,6 +52,7 @@ impl Revision {
         }
 
         let tasks = Tasks::open(dir, content)?;
+        // `previous` has the tasks as they were handed out, and `basis` says how that is known.
         let (previous, basis) = tasks.as_set(&BTreeSet::new())?;
 
         let mut next = match (adopt, &basis) {
@@ -65,7 +66,8 @@ impl Revision {
             (Adopt::Book, _) => {
                 // Forgetting `--labs` must not replace the teacher's own chapters with built-in ones.
                 let mut kept = previous.chapters().clone();
-                kept.chapters.retain(|_, chapter| chapter.provenance == Provenance::Own && content.folder().is_none());
+                let has_only_built_in_book = content.folder().is_none();
+                kept.chapters.retain(|_, chapter| has_only_built_in_book && chapter.provenance == Provenance::Own);
                 tasks.draft(&kept)?
             }
         };

@@ -65,17 +65,19 @@ pub fn run(
         |index, outcome| {
             done(&outcome);
 
-            // Keep the first outcome with an objection. Runs without one must agree with each other.
-            match &mut outcomes[*index] {
-                Some(first) if first.objection.is_none() && outcome.objection.is_none() => {
-                    first.objection = difference(&first.checks, &outcome.checks);
-                }
-                Some(first) if first.objection.is_some() => {}
-                slot => *slot = Some(outcome),
-            }
+            merge_outcome(&mut outcomes[*index], outcome);
         },
     );
     outcomes.into_iter().flatten().collect()
+}
+
+/// Adds the outcome of another run of an answer. The first objection is kept, and runs without one must agree.
+fn merge_outcome(kept: &mut Option<Outcome>, new: Outcome) {
+    match kept {
+        Some(earlier) if earlier.objection.is_some() => {}
+        Some(earlier) if new.objection.is_none() => earlier.objection = difference(&earlier.checks, &new.checks),
+        _ => *kept = Some(new),
+    }
 }
 
 /// Describes the first check whose status differs between two runs of the same answer. Every check affects the points,

@@ -34,34 +34,40 @@ impl<'a> Feedback<'a> {
     pub fn add(&mut self, grade: &Grade, markdown: &str, page: &str) {
         let id = grade.student.id.as_str();
         let row = self.rows.get(id).copied();
-        if self.results.is_withheld(id) || (self.worksheet.is_some() && row.is_none()) {
+        let is_missing_from_worksheet = self.worksheet.is_some() && row.is_none();
+        if self.results.is_withheld(id) || is_missing_from_worksheet {
             return;
         }
 
         let is_own_upload = self.results.is_own(id);
-        let top = grade.submission.split('/').next().unwrap_or_default();
-        let label = Label::parse(top).filter(|label| label.system == System::Moodle && is_own_upload);
+        let top_entry = grade.submission.split('/').next().unwrap_or_default();
+        let moodle_label = Label::parse(top_entry).filter(|label| label.system == System::Moodle && is_own_upload);
         let is_group = match self.worksheet {
             Some(book) => book.has_group_submissions(),
-            None => label.as_ref().is_some_and(|label| self.class.directory.is_group(&label.owner)),
+            None => moodle_label.as_ref().is_some_and(|label| self.class.directory.is_group(&label.owner)),
         };
 
+        // A report for a group or an anonymous participant has the name of Moodle's folder instead of the student's.
         if is_group {
             // Moodle would deliver the default group's report to everyone who has no group.
-            let has_group = row.is_none_or(|row| row.group.is_some());
-            if has_group
-                && !self.is_adjusted(id)
-                && let Some(label) = label
-            {
-                self.add_for(&label, grade, &["Your own grade in Moodle includes any extension or adjustment.".into()]);
+            let is_in_default_group = row.is_some_and(|row| row.group.is_none());
+            if is_in_default_group || self.is_adjusted(id) {
+                return;
+            }
+            if let Some(moodle_label) = moodle_label {
+                self.add_for(
+                    &moodle_label,
+                    grade,
+                    &["Your own grade in Moodle includes any extension or adjustment.".into()],
+                );
             }
         } else if self.worksheet.is_some_and(Gradebook::is_anonymous)
-            && let Some(label) = &label
+            && let Some(moodle_label) = &moodle_label
         {
-            self.add_for(label, grade, self.results.remarks_of(id));
+            self.add_for(moodle_label, grade, self.results.remarks_of(id));
         } else {
             // The worksheet may be another assignment's, so the download's own number comes first.
-            let number_in_download = label.map(|label| label.number).filter(|number| !number.is_empty());
+            let number_in_download = moodle_label.map(|label| label.number).filter(|number| !number.is_empty());
             let number = number_in_download.or_else(|| row?.number.clone());
             self.files.extend(feedback_file(grade, number.as_deref(), is_own_upload, markdown, page));
         }

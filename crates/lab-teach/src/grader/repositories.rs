@@ -174,7 +174,7 @@ impl Commit {
     }
 }
 
-/// Returns the commits to grade, oldest first.
+/// Returns up to two commits to grade: the last one that was on time, and then a late one.
 fn commits(git: &Git<'_>, class: &Class, student: &str) -> Result<Vec<Commit>, FetchError> {
     let lateness = |commit: &Commit| class.assignment.lateness_of(student, Some(commit.time));
     // Git lists the newest commit first, so each `find` returns the latest match.
@@ -184,20 +184,22 @@ fn commits(git: &Git<'_>, class: &Class, student: &str) -> Result<Vec<Commit>, F
     // The commit that was on time is left out if the sheet only appeared later.
     let any_sheet = format!(":(glob,icase)**/{}", sheet::FILE);
     let sheet_changes = git.log(&[&any_sheet])?;
+    let never_had_sheet = sheet_changes.is_empty();
+    let had_sheet_on_time = sheet_changes.iter().any(|commit| lateness(commit).is_none());
     let mut chosen = Vec::new();
-    if sheet_changes.is_empty() || sheet_changes.iter().any(|commit| lateness(commit).is_none()) {
+    if never_had_sheet || had_sheet_on_time {
         chosen.extend(on_time);
     }
 
     // Of the late commits, only those that changed the work matter, unless there would be nothing to grade.
     let attachments = files_named_in_sheet(git)?;
-    let work: Vec<&str> = attachments.iter().chain([&any_sheet]).map(String::as_str).collect();
-    let changes = if sheet_changes.is_empty() && chosen.is_empty() { all } else { git.log(&work)? };
+    let work_paths: Vec<&str> = attachments.iter().chain([&any_sheet]).map(String::as_str).collect();
+    let changes = if never_had_sheet && chosen.is_empty() { all } else { git.log(&work_paths)? };
 
     // A commit after the cutoff is only passed on so that the student learns why there is no mark.
-    let accepted = changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
-    let refused = changes.first().filter(|commit| lateness(commit).is_some());
-    chosen.extend(accepted.or(refused).cloned());
+    let late_before_cutoff = changes.iter().find(|commit| lateness(commit).is_some_and(|late| !late.closed));
+    let newest_late = changes.first().filter(|commit| lateness(commit).is_some());
+    chosen.extend(late_before_cutoff.or(newest_late).cloned());
     Ok(chosen)
 }
 

@@ -61,6 +61,7 @@ fn a_status_in_another_language_is_a_question() {
 
 #[test]
 fn a_date_that_is_missing_or_disagrees_with_the_assignment_is_a_question() {
+    // These are fragments of the worksheet's rows.
     let on_time = r#"ada@example.org,"Submitted for grading -  - ",,"Sunday, 20"#;
     let earlier_override = r#"ada@example.org,"Submitted for grading - 1 day 18 hours late -  - ",,"Friday, 18"#;
     let later_override = r#""Saturday, 26 December 2026, 11:59 PM""#;
@@ -69,9 +70,13 @@ fn a_date_that_is_missing_or_disagrees_with_the_assignment_is_a_question() {
         format!(r#"Submitted for grading - 2 days 10 hours late -  - {due},"Wednesday, 23 December 2026, 10:00 AM""#);
     let no_work = format!("No submission -  - {due},-");
 
+    // Each edit raises a question, and empties one of the grades `100,80.00,100,70,100,100,,0`.
     for (old, new, question, uploaded) in [
+        // Moodle has an earlier deadline for Ada, the first student.
         (on_time, earlier_override, "disagree about the deadline", ",80.00,100,70,100,100,,0"),
+        // The sixth student's later deadline is missing.
         (later_override, "", "disagree about the deadline", "100,80.00,100,70,100,,,0"),
+        // The fourth student's work is in the download, but not in the worksheet.
         (&late_work, &no_work, "doesn't show the work", "100,80.00,100,,100,100,,0"),
     ] {
         let mut course = Course::from_moodle("a");

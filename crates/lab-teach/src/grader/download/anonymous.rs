@@ -17,29 +17,31 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
     let is_for_groups = class.gradebooks[worksheet].0.has_group_submissions();
 
     // Collect the numbers of the participants whose sheets name each student.
-    let mut claims: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
-    let mut signed = Vec::new();
+    let mut numbers_by_student: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
+    let mut signed_uploads = Vec::new();
     for upload in uploads {
         let label = upload.name.split('/').next().and_then(Label::parse);
         let authors = authors(upload, class);
         let (Some(label), Some(&student)) = (label, authors.first()) else { continue };
 
-        // Any of the partners may have uploaded the sheet. That matters once their reports differ.
+        // Any of the partners may be the anonymous uploader. If one has an exception, such as an extension, their
+        // reports differ, so the teacher must say who it is.
         let has_exceptions = |at: &usize| class.assignment.has_exceptions_for(&class.roster.students[*at].id);
         if authors.len() > 1 && authors.iter().any(has_exceptions) && !is_for_groups {
             upload.is_contested = true;
             continue;
         }
 
-        claims.entry(student).or_default().insert(label.number.clone());
-        signed.push((upload, label, student));
+        numbers_by_student.entry(student).or_default().insert(label.number.clone());
+        signed_uploads.push((upload, label, student));
     }
 
     // Link the uploads for which participant and student match one to one.
     let (book, links) = &mut class.gradebooks[worksheet];
-    for (upload, label, student) in signed {
-        let students_named = claims.values().filter(|numbers| numbers.contains(&label.number)).count();
-        let is_ambiguous = claims[&student].len() > 1 || students_named > 1;
+    for (upload, label, student) in signed_uploads {
+        let students_named = numbers_by_student.values().filter(|numbers| numbers.contains(&label.number)).count();
+        let participants_naming_student = numbers_by_student[&student].len();
+        let is_ambiguous = participants_naming_student > 1 || students_named > 1;
         if is_ambiguous && !upload.is_assigned {
             upload.is_contested = true;
             continue;

@@ -100,6 +100,7 @@ impl Survey {
         }
     }
 
+    /// Finds out whose work is in `folder`, which is `depth` levels below the folder where the survey began.
     fn at_depth(folder: &Node, class: &Class, depth: usize) -> Self {
         let children = folder.children();
         let has_index = children.contains_key(GRADESCOPE_INDEX);
@@ -114,17 +115,24 @@ impl Survey {
             } else if node.is_folder() {
                 Self::at_depth(node, class, depth + 1)
             } else if is_archive(name) && depth == 0 && survey.has_sheet {
-                // Only its content tells a classmate's upload from a file that the sheet uses.
+                // An archive beside a sheet may be a classmate's upload or an attachment, so look inside.
                 let opened = node.open(&mut Usage::for_one_upload());
                 opened.map(|opened| Self::at_depth(&opened, class, depth + 1)).unwrap_or_default()
             } else {
-                let authors: BTreeSet<String> = signature(name, node, class).into_iter().collect();
-                Self { unsigned: usize::from(authors.is_empty()), authors, ..Self::default() }
+                Self::of_file(name, node, class)
             };
 
             survey.add(name, node, owner, place, inner);
         }
         survey
+    }
+
+    /// Surveys one file, which has either the author that its sheet names or none.
+    fn of_file(name: &str, node: &Node, class: &Class) -> Self {
+        match signature(name, node, class) {
+            Some(author) => Self { authors: BTreeSet::from([author]), ..Self::default() },
+            None => Self { unsigned: 1, ..Self::default() },
+        }
     }
 
     /// Adds one entry of the folder. `inner` is the survey of that entry's content.

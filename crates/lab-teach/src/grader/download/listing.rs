@@ -38,21 +38,24 @@ impl Listing {
         self.take_metadata(&at, &mut children, class)?;
 
         // An entry has neighbors if there is work outside this folder, or a second piece of work in it.
-        let has_neighbors =
-            at.has_neighbors || children.iter().filter(|(name, node)| may_be_work(name, node)).nth(1).is_some();
+        let work = children.iter().filter(|(name, node)| may_be_work(name, node));
+        let has_neighbors = at.has_neighbors || work.take(2).count() == 2;
         let mut uploads = Children::new();
         for (name, node) in children {
-            let place = match (has_neighbors, node.is_folder()) {
-                (false, _) => Place::Whole,
-                (true, true) => Place::Folder,
-                (true, false) => Place::Archive,
+            let place = if !has_neighbors {
+                Place::Whole
+            } else if node.is_folder() {
+                Place::Folder
+            } else {
+                Place::Archive
             };
             let Some(inner_children) = self.open_class(&name, &node, &at, place, class)? else {
                 uploads.insert(name, node);
                 continue;
             };
 
-            // This entry holds uploads itself.
+            // This entry holds uploads itself. If it also looks like one student's upload among others, that student
+            // may have chosen the names inside, so they are doubtful.
             let is_like_upload = !node.is_folder() || Owner::of(&name, class) != Owner::Unknown;
             let inner_location = Location {
                 prefix: format!("{}{name}/", at.prefix),

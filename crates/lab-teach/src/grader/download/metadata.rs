@@ -151,6 +151,7 @@ pub fn times(
     let text = decode(file, bytes).map_err(|error| CliError::usage(error.to_string()))?;
 
     let mut all = BTreeMap::new();
+    // A row has a name, a time, and then any number of student ids.
     for row in csv::read(file, &text).0 {
         let name = key(classroom::decode_name(row.cells[0].as_bytes()));
         let time = row.cells.get(1).map_or("", String::as_str);
@@ -183,6 +184,11 @@ pub fn times(
 /// Parses [`GRADESCOPE_INDEX`], by the submissions' folder names. This reads lines instead of YAML, because the file has the
 /// output of every earlier autograder run, and isn't always one valid document. Returns `None` if it has too many entries.
 fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
+    // A field is `:key: value` after one of these indents.
+    const SECTION: &str = "  ";
+    const ITEM_START: &str = "  - ";
+    const ITEM_FIELD: &str = "    ";
+
     let mut entries_left = limits::DOWNLOAD_ENTRIES;
     let mut all = Vec::<(String, Metadata)>::new();
     let mut section = "";
@@ -193,34 +199,40 @@ fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
         }
         let Some((_, metadata)) = all.last_mut() else { continue };
 
-        // A field looks like `  :key: value`. Those with two spaces start a section.
         let (indent, field) = line.split_once(':').unwrap_or_default();
         let (key, value) = field.split_once(':').unwrap_or_default();
         let value = value.trim().trim_matches(['\'', '"']);
-        if indent == "  " {
+        if indent == SECTION {
             section = key;
         }
 
         match (indent, section) {
             // Convert `DATE TIME ZONE` to RFC 3339, which has a `T` and no spaces.
-            ("  ", "created_at") => metadata.submitted = moment(&value.replacen(' ', "T", 1).replace(' ', "")),
-            ("  - " | "    ", "submitters") => {
+            (SECTION, "created_at") => metadata.submitted = moment(&value.replacen(' ', "T", 1).replace(' ', "")),
+            (ITEM_START | ITEM_FIELD, "submitters") => {
                 entries_left = entries_left.checked_sub(1)?;
-                // A dash starts the next submitter.
-                if indent == "  - " {
+                if indent == ITEM_START {
                     metadata.students.push(Vec::new());
                 }
-                if !value.is_empty()
-                    && let Some(keys) = metadata.students.last_mut()
-                {
-                    // A name is the least reliable key, so it comes last.
-                    keys.insert(if key == "name" { keys.len() } else { 0 }, value.to_owned());
+                if !value.is_empty() {
+                    add_submitter_field(&mut metadata.students, key, value);
                 }
             }
             _ => {}
         }
     }
     Some(all.into_iter().collect())
+}
+
+/// Adds one field of a Gradescope submitter to the keys of the last student in `students`.
+fn add_submitter_field(students: &mut [Vec<String>], field: &str, value: &str) {
+    let Some(keys) = students.last_mut() else { return };
+    // A name is the least reliable key, so it comes last.
+    if field == "name" {
+        keys.push(value.to_owned());
+    } else {
+        keys.insert(0, value.to_owned());
+    }
 }
 
 /// Reads what Gradescope's autograder provides beside the folder of one submission.

@@ -147,6 +147,7 @@ impl Download {
         Ok(download)
     }
 
+    /// Builds a download that is a single submission. A deadline in `metadata` becomes an extension for its students.
     fn of_one(name: String, root: Node, metadata: &Metadata, mut index: Index, class: &mut Class) -> Self {
         let first_student_key = metadata.students.first().and_then(|keys| keys.first()).cloned();
         let named = students_of(class, &metadata.students).unwrap_or_else(|| class.directory.identify(&name));
@@ -157,12 +158,12 @@ impl Download {
         }
 
         let submitted = index.time(&[&name], &ids);
-        let file = if root.is_folder() { String::new() } else { name.clone() };
-        let name = first_student_key.unwrap_or(name);
+        let path_in_submission = if root.is_folder() { String::new() } else { name.clone() };
+        let submission_name = first_student_key.unwrap_or(name);
         let pending = Pending {
-            path: name.clone(),
-            name,
-            files: vec![(file, root)],
+            path: submission_name.clone(),
+            name: submission_name,
+            files: vec![(path_in_submission, root)],
             is_assigned: !metadata.students.is_empty(),
             submitted,
             received: metadata.submitted.or_else(|| time_in_worksheet(&named, class)),
@@ -172,12 +173,15 @@ impl Download {
         Self { pending: vec![pending], is_single: true, times: index.times_of(&class.roster), ..Self::default() }
     }
 
+    /// Builds a download from the uploads of a class, and finds the students of each attempt.
     fn of_class(listing: Listing, class: &Class) -> Self {
         let Listing { folders, ignored, mut index, .. } = listing;
         let mut download = Self { ignored, unfetched: index.unfetched.clone(), ..Self::default() };
         for (at, entries) in &folders {
             let labels = entries.keys().filter_map(|name| Label::parse(name));
-            let titles = labels.filter_map(|label| Some(class.directory.split_title(&label)?.0)).collect();
+            // Blackboard's file names start with the assignment's title.
+            let titles =
+                labels.filter_map(|label| class.directory.split_title(&label)).map(|(title, _)| title).collect();
             for attempt in readers::read(&at.prefix, entries, class, &mut download.ignored) {
                 download.pending.push(attribute(attempt, at, &titles, &mut index, class));
             }
@@ -260,6 +264,7 @@ fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: 
     let owners =
         [&path, name, &top_path, top_entry].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));
     let is_doubtful = at.is_doubtful && owners.is_none();
+    // Each student is a list of keys, such as an id, an email address and a name.
     let students = match owners {
         Some(owners) => owners.into_iter().map(|id| vec![id]).collect(),
         None => index.students(&[name, top_entry]),

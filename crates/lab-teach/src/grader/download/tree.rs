@@ -350,9 +350,10 @@ fn read_into(path: String, node: &Node, depth: usize, left: &mut usize, all: &mu
         return;
     }
 
-    // The end of the allowance is reserved for Markdown files, which may be the sheet.
-    let reserve = if path.ends_with(".md") { limits::FILES_BYTES } else { 2 * limits::FILES_BYTES };
-    let entry = if *left > reserve { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
+    // Read a file only if one of the maximum size still fits. Other files must also leave that much room for a
+    // Markdown file, which may be the sheet.
+    let room_needed = if path.ends_with(".md") { limits::FILES_BYTES } else { 2 * limits::FILES_BYTES };
+    let entry = if *left > room_needed { node.read(limits::FILES_BYTES) } else { Entry::NoFile };
     if let Entry::File(bytes) = &entry {
         *left = left.saturating_sub(bytes.len());
     }
