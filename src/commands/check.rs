@@ -50,6 +50,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         say!("You've already moved past {}.\n", heading(&step));
         step = next.clone();
     }
+    // That may be a step that was marked as done in the background. If polling can't confirm it, check it in full.
     if may_switch && let Some(done) = active.take_unannounced_step(&*cluster, &step)? {
         if done.is_observable() {
             print_done(&active, &done);

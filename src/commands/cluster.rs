@@ -169,11 +169,13 @@ fn cluster_spec(args: &UpArgs) -> Result<ClusterSpec, CliError> {
         ));
     }
 
+    // `--plain` asks for nodes that are in no swarm. Otherwise, the default is a swarm of one manager.
     let plain = args.plain.unwrap_or(0);
     let form_swarm = plain == 0;
+    let default_managers = if form_swarm { 1 } else { 0 };
     Ok(ClusterSpec {
         name: args.name.clone(),
-        managers: args.managers.unwrap_or(usize::from(form_swarm)),
+        managers: args.managers.unwrap_or(default_managers),
         workers: args.workers.unwrap_or(0),
         plain,
         form_swarm,

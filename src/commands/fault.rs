@@ -53,13 +53,15 @@ impl Target {
         self.try_act(command, action).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
     }
 
+    /// Runs `action` and prints its output. In the open lab, also records it as a use of `swarmlab COMMAND`.
     fn try_act(
         &self,
         command: &str,
         action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>,
     ) -> Result<(), CliError> {
         let cluster = self.open()?;
-        if self.cluster.is_some() {
+        let is_playground = self.cluster.is_some();
+        if is_playground {
             say!("{}", action(&*cluster)?.trim_end());
             return Ok(());
         }

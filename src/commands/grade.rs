@@ -280,7 +280,8 @@ fn report(args: &Args, class: &Class, graded: Graded, scope: &Scope, out: &Path)
     // Reject an unknown student before anything is written.
     scope.single_grade(&results.class)?;
     let mut written = reports::Written::default();
-    if left_out == 0 && *scope != Scope::Submission {
+    let has_all_grades = left_out == 0 && *scope != Scope::Submission;
+    if has_all_grades {
         written = reports::all(class, &mut results, decisions(args), out).map_err(|error| write_error(out, error))?;
     }
 

@@ -134,13 +134,14 @@ fn print_steps(active: &ActiveLab) {
             section = Some(&step.section);
         }
 
-        let here = if current == Some(step.number) { ">" } else { " " };
+        let is_current = current == Some(step.number);
+        let here = if is_current { ">" } else { " " };
         let line =
             format!("{here} {:label_width$} {:>3}  {:width$}  {}", label(step), step.number, step.title, note(step));
         let line = line.trim_end();
-        match (active.state(&step.id), current == Some(step.number)) {
-            (_, true) => say!("{}", paint.bold(line)),
-            (StepState::Open, _) => say!("{line}"),
+        match active.state(&step.id) {
+            _ if is_current => say!("{}", paint.bold(line)),
+            StepState::Open => say!("{line}"),
             _ => say!("{}", paint.dim(line)),
         }
     }
@@ -160,7 +161,7 @@ fn exercises(active: &ActiveLab, homework: &Homework) {
         let is_open = notes.now.as_ref() == Some(&exercise.id);
         let here = if is_open { ">" } else { " " };
 
-        // Progress is shared with the book's chapter, and also has the steps that only ran to set up another exercise.
+        // A step may be done in the book's chapter or as set-up for another exercise, so also require recorded work.
         let is_done = active.progress_file.step(&exercise.lab.id, &exercise.step).state == StepState::Done;
         let has_work = notes.attempts(&exercise.id).iter().any(|lines| !lines.is_empty());
         let state = if is_open {

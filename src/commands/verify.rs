@@ -62,23 +62,27 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let engine = engine::by_name(&args.of.engine)?;
     lab_cluster::interrupt::watch();
     let is_filtered = !args.step.is_empty() || args.only.is_some();
+    let only_checks = args.checks;
     let only_answers = args.answers || is_filtered;
     let scope = if let [(_, only)] = &labs[..] { only.id.clone() } else { "the book".to_owned() };
 
     let mut total_problems = 0;
-    let mut has_answers = false;
+    let mut graded_any_answer = false;
     for (source, lab) in labs {
         let lab = Arc::new(lab);
         let mut problems = 0;
         if !only_answers {
             problems += prove_checks(&content, &lab, &*engine)?;
         }
-        if !args.checks {
-            match grade_answers(args, &content, &source, &lab, &*engine, only_answers)? {
+        if !only_checks {
+            // `prove_checks` prints the lab's heading, unless it was skipped.
+            let with_heading = only_answers;
+            match grade_answers(args, &content, &source, &lab, &*engine, with_heading)? {
                 Some(unexpected) => {
                     problems += unexpected;
-                    has_answers = true;
+                    graded_any_answer = true;
                 }
+                // No answer was selected and nothing else ran, so this lab gets no summary.
                 None if only_answers => continue,
                 None => {}
             }
@@ -92,7 +96,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         total_problems += problems;
     }
 
-    if is_filtered && !has_answers {
+    if is_filtered && !graded_any_answer {
         return Err(CliError::usage(format!(
             "none of the example answers in {scope} match the --step and --only filters"
         )));
