@@ -256,23 +256,23 @@ impl Socket {
             return Ok(());
         }
 
-        // `begin` has the sequence number `first`, and the last request has `last`. Only that request asks for an
-        // acknowledgement; the others get a reply only if they fail.
+        // Only the last request asks for an acknowledgement. The other messages get a reply only if they fail.
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
-        let first = reserve_sequence(&mut next, requests.len() + 2);
-        let last = first.wrapping_add(u32::try_from(requests.len()).unwrap_or(u32::MAX));
+        let begin_sequence = reserve_sequence(&mut next, requests.len() + 2);
+        let last_request = begin_sequence.wrapping_add(u32::try_from(requests.len()).unwrap_or(u32::MAX));
         let mut bytes = Vec::new();
-        begin.write(&mut bytes, first, false)?;
-        for (sequence, request) in sequence_from(first).skip(1).zip(requests) {
-            request.write(&mut bytes, sequence, sequence == last)?;
+        begin.write(&mut bytes, begin_sequence, false)?;
+        for (sequence, request) in sequence_from(begin_sequence).skip(1).zip(requests) {
+            let want_ack = sequence == last_request;
+            request.write(&mut bytes, sequence, want_ack)?;
         }
-        end.write(&mut bytes, last.wrapping_add(1), false)?;
+        end.write(&mut bytes, last_request.wrapping_add(1), false)?;
         self.send(&bytes)?;
 
-        let mut result = Ok(());
+        let mut first_failure = Ok(());
         self.receive(|part| {
-            // This tests for `first..=last`, even if the sequence numbers wrap around.
-            let in_batch = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
+            // This tests for `begin_sequence..=last_request`, even if the sequence numbers wrap around.
+            let in_batch = part.sequence.wrapping_sub(begin_sequence) <= last_request.wrapping_sub(begin_sequence);
             if !in_batch || i32::from(part.kind) != libc::NLMSG_ERROR {
                 return ControlFlow::Continue(());
             }
@@ -280,13 +280,17 @@ impl Socket {
             // If an error affects the whole batch, the kernel reports it in reply to the batch's first message. That
             // may be the only reply, so don't wait for more.
             let reply = part.result();
-            let batch_refused = part.sequence == first && reply.is_err();
-            if result.is_ok() {
-                result = reply;
+            let batch_refused = part.sequence == begin_sequence && reply.is_err();
+            if first_failure.is_ok() {
+                first_failure = reply;
             }
-            if batch_refused || part.sequence == last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if batch_refused || part.sequence == last_request {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         })?;
-        result
+        first_failure
     }
 
     fn send(&self, bytes: &[u8]) -> Result<(), Error> {

@@ -12,6 +12,25 @@ const FIRST_REGISTER: u32 = libc::NFT_REG32_00.cast_unsigned();
 const VERDICT_REGISTER: u32 = 0;
 const WORDS_IN_LARGE: u32 = 4;
 
+/// Attribute types, named as in `linux/netfilter/nf_tables.h`. `SREG` and `DREG` are source and destination registers.
+mod nfta {
+    pub const DATA_VALUE: u16 = 1;
+    pub const DATA_VERDICT: u16 = 2;
+    pub const NG_OFFSET: u16 = 4;
+    pub const BYTEORDER_LEN: u16 = 4;
+    pub const BITWISE_MASK: u16 = 4;
+    pub const BITWISE_XOR: u16 = 5;
+    pub const CMP_DATA: u16 = 3;
+    pub const LOOKUP_SET: u16 = 1;
+    pub const LOOKUP_SREG: u16 = 2;
+    pub const LOOKUP_DREG: u16 = 3;
+    pub const LOOKUP_SET_ID: u16 = 4;
+    pub const LOOKUP_FLAGS: u16 = 5;
+    pub const IMMEDIATE_DATA: u16 = 2;
+    pub const NAT_REG_PROTO_MIN: u16 = 5;
+    pub const REJECT_ICMP_CODE: u16 = 2;
+}
+
 /// One expression of a rule. Registers (`from`, `to`, `at`) are 4 bytes wide and numbered from 0. Longer values span
 /// consecutive registers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,8 +140,8 @@ impl Expression {
         if list == Attributes::new() { named } else { named.list(2, list) }
     }
 
-    /// Returns the kernel's name for the expression, and its attributes. Their numbers are those of the expression's
-    /// `enum nft_*_attributes` in `linux/netfilter/nf_tables.h`.
+    /// Returns the kernel's name for the expression, and its attributes. [`numbers`] lists the leading attributes in
+    /// the order of the expression's `enum nft_*_attributes` in `linux/netfilter/nf_tables.h`.
     fn parts(&self) -> (&str, Attributes) {
         let register = |index: &u32| FIRST_REGISTER + index;
         match self {
@@ -137,39 +156,49 @@ impl Expression {
                 ("byteorder", numbers([register(at), register(at), libc::NFT_BYTEORDER_HTON.cast_unsigned(), 4, 4]))
             }
             Self::Mask { at, mask } => {
-                // The kernel computes `(register & mask) ^ xor`. Attribute 4 is the mask, and attribute 5 is `xor`.
+                // The kernel computes `(register & mask) ^ xor`, so `xor` is all zeros.
                 let length = u32::try_from(mask.len()).unwrap_or(u32::MAX);
-                let list = numbers([register(at), register(at), length]).list(4, value(mask));
-                ("bitwise", list.list(5, value(&vec![0; mask.len()])))
+                let list = numbers([register(at), register(at), length]).list(nfta::BITWISE_MASK, value(mask));
+                ("bitwise", list.list(nfta::BITWISE_XOR, value(&vec![0; mask.len()])))
             }
             Self::Compare { from, operator, value: bytes } => {
-                ("cmp", numbers([register(from), *operator]).list(3, value(bytes)))
+                ("cmp", numbers([register(from), *operator]).list(nfta::CMP_DATA, value(bytes)))
             }
             Self::Lookup { set, number, from, to } => {
-                let mut list = Attributes::new().text(1, set).network_number(2, register(from));
+                let mut list =
+                    Attributes::new().text(nfta::LOOKUP_SET, set).network_number(nfta::LOOKUP_SREG, register(from));
                 if let Some(to) = to {
-                    list = list.network_number(3, register(to));
+                    list = list.network_number(nfta::LOOKUP_DREG, register(to));
                 }
                 if let Some(number) = number {
-                    list = list.network_number(4, *number);
+                    list = list.network_number(nfta::LOOKUP_SET_ID, *number);
                 }
                 ("lookup", list)
             }
             Self::Choose { map, from } => (
                 "lookup",
-                Attributes::new().text(1, map).network_number(2, register(from)).network_number(3, VERDICT_REGISTER),
+                Attributes::new()
+                    .text(nfta::LOOKUP_SET, map)
+                    .network_number(nfta::LOOKUP_SREG, register(from))
+                    .network_number(nfta::LOOKUP_DREG, VERDICT_REGISTER),
             ),
-            Self::Immediate { to, value: bytes } => ("immediate", numbers([register(to)]).list(2, value(bytes))),
-            Self::Decide(verdict) => ("immediate", numbers([VERDICT_REGISTER]).list(2, verdict.attributes())),
+            Self::Immediate { to, value: bytes } => {
+                ("immediate", numbers([register(to)]).list(nfta::IMMEDIATE_DATA, value(bytes)))
+            }
+            Self::Decide(verdict) => {
+                ("immediate", numbers([VERDICT_REGISTER]).list(nfta::IMMEDIATE_DATA, verdict.attributes()))
+            }
             Self::Translate { kind, family, address, port } => {
                 let mut list = numbers([*kind, *family, register(address)]);
                 if let Some(port) = port {
-                    list = list.network_number(5, register(port));
+                    list = list.network_number(nfta::NAT_REG_PROTO_MIN, register(port));
                 }
                 ("nat", list)
             }
             Self::Masquerade => ("masq", Attributes::new()),
-            Self::Reject { kind, code: Some(code) } => ("reject", numbers([*kind]).with(2, &[*code])),
+            Self::Reject { kind, code: Some(code) } => {
+                ("reject", numbers([*kind]).with(nfta::REJECT_ICMP_CODE, &[*code]))
+            }
             Self::Reject { kind, code: None } => ("reject", numbers([*kind])),
             Self::Untracked => ("notrack", Attributes::new()),
             Self::Other(name) => (name, Attributes::new()),
@@ -188,7 +217,7 @@ impl Expression {
         // Each of these reads the attribute with the given number.
         let find = |at| attributes::find(list, at);
         let number = |at| find(at).and_then(attributes::network_number);
-        let bytes = |at| find(at).and_then(|data| attributes::find(data, 1)).map(<[u8]>::to_vec);
+        let bytes = |at| find(at).and_then(|data| attributes::find(data, nfta::DATA_VALUE)).map(<[u8]>::to_vec);
         let register = |at| number(at).and_then(word_of);
 
         // Only the reading forms of these expressions are supported. The forms that write to the packet have no
@@ -200,39 +229,44 @@ impl Expression {
             "fib" if (number(2)?, number(3)?) == (FIB_TYPE, FIB_DESTINATION) => {
                 Self::DestinationType { to: register(1)? }
             }
-            // An offset in attribute 4 isn't supported.
-            "numgen" if number(4).unwrap_or(0) == 0 => {
+            "numgen" if number(nfta::NG_OFFSET).unwrap_or(0) == 0 => {
                 Self::Number { to: register(1)?, modulus: number(2)?, kind: number(3)? }
             }
-            // Both must work in place: `byteorder` on four bytes, and `bitwise` without an XOR in attribute 5.
-            "byteorder" if register(1)? == register(2)? && number(4)? == 4 => Self::NetworkOrder { at: register(1)? },
-            "bitwise" if register(1)? == register(2)? && bytes(5)?.iter().all(|byte| *byte == 0) => {
-                Self::Mask { at: register(1)?, mask: bytes(4)? }
+            // These two must work in place, with the same source (1) and destination (2) register.
+            "byteorder" if register(1)? == register(2)? && number(nfta::BYTEORDER_LEN)? == 4 => {
+                Self::NetworkOrder { at: register(1)? }
             }
-            "cmp" => Self::Compare { from: register(1)?, operator: number(2)?, value: bytes(3)? },
-            // Inverted lookups set a flag in attribute 5 and aren't supported.
-            "lookup" if number(5).unwrap_or(0) == 0 => {
-                let set = find(1).map(attributes::text)?;
-                let from = register(2)?;
-                match number(3) {
+            "bitwise" if register(1)? == register(2)? && bytes(nfta::BITWISE_XOR)?.iter().all(|byte| *byte == 0) => {
+                Self::Mask { at: register(1)?, mask: bytes(nfta::BITWISE_MASK)? }
+            }
+            "cmp" => Self::Compare { from: register(1)?, operator: number(2)?, value: bytes(nfta::CMP_DATA)? },
+            // Inverted lookups set a flag and aren't supported.
+            "lookup" if number(nfta::LOOKUP_FLAGS).unwrap_or(0) == 0 => {
+                let set = find(nfta::LOOKUP_SET).map(attributes::text)?;
+                let from = register(nfta::LOOKUP_SREG)?;
+                match number(nfta::LOOKUP_DREG) {
                     Some(VERDICT_REGISTER) => Self::Choose { map: set, from },
                     Some(to) => Self::Lookup { set, number: None, from, to: Some(word_of(to)?) },
                     None => Self::Lookup { set, number: None, from, to: None },
                 }
             }
             "immediate" if number(1)? == VERDICT_REGISTER => {
-                Self::Decide(Verdict::read(find(2).and_then(|data| attributes::find(data, 2))?)?)
+                let verdict = attributes::find(find(nfta::IMMEDIATE_DATA)?, nfta::DATA_VERDICT)?;
+                Self::Decide(Verdict::read(verdict)?)
             }
-            "immediate" => Self::Immediate { to: register(1)?, value: bytes(2)? },
+            "immediate" => Self::Immediate { to: register(1)?, value: bytes(nfta::IMMEDIATE_DATA)? },
             "nat" => {
-                let port = match number(5) {
+                let port = match number(nfta::NAT_REG_PROTO_MIN) {
                     Some(port) => Some(word_of(port)?),
                     None => None,
                 };
                 Self::Translate { kind: number(1)?, family: number(2)?, address: register(3)?, port }
             }
             "masq" => Self::Masquerade,
-            "reject" => Self::Reject { kind: number(1)?, code: find(2).and_then(|code| code.first().copied()) },
+            "reject" => Self::Reject {
+                kind: number(1)?,
+                code: find(nfta::REJECT_ICMP_CODE).and_then(|code| code.first().copied()),
+            },
             "notrack" => Self::Untracked,
             _ => return None,
         })

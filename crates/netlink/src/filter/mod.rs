@@ -235,11 +235,20 @@ pub fn add_periodic_rule(
     /// `XT_STATISTIC_MODE_NTH`
     const NTH: u16 = 1;
 
-    // `struct xt_statistic_info`: mode, flags, every, packet, count, and a pointer that the kernel fills in. The kernel
-    // matches when its counter has reached `every`, and then restarts it at 0. The count starts at `every`, so that the
-    // first packet matches.
+    // The kernel matches when its counter has reached `every`, and then restarts it at 0. The count starts at `every`,
+    // so that the first packet matches.
     let every = (period.get() - 1).to_ne_bytes();
-    let info = [&NTH.to_ne_bytes()[..], &[0; 2], &every, &[0; 4], &every, &[0; 8]].concat();
+    // This is a `struct xt_statistic_info`.
+    let info = [
+        &NTH.to_ne_bytes()[..], // mode
+        &[0; 2],                // flags
+        &every,                 // every
+        &[0; 4],                // packet
+        &every,                 // count
+        &[0; 8],                // a pointer that the kernel fills in
+    ]
+    .concat();
+
     // The attributes are the name, revision and data of the match.
     let parameters = Attributes::new().text(1, "statistic").network_number(2, 0).with(3, &info);
     let statistic = Attributes::new().text(1, IPTABLES_MATCH).list(2, parameters);
