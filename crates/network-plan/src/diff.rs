@@ -43,20 +43,21 @@ pub enum Step {
 /// Returns the steps that make `observed` satisfy `plan`. The list is empty if it already does.
 pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
     let mut steps = Vec::new();
-    settings(observed, &plan.sysctls, &mut steps);
+    sysctl_steps(observed, &plan.sysctls, &mut steps);
     for (key, value) in &plan.sysctls_if_present {
         if observed.sysctls.get(key).is_some_and(|seen| seen.trim() != value) {
             steps.push(Step::Sysctl(key.clone(), value.clone()));
         }
     }
 
-    let mut lost: BTreeMap<&str, Lost> = BTreeMap::new();
+    // Changing a link can make the kernel discard its routes and table entries.
+    let mut lost_by_link: BTreeMap<&str, Lost> = BTreeMap::new();
     for link in &plan.links {
-        lost.insert(&link.name, link_steps(observed, link, &mut steps));
+        lost_by_link.insert(&link.name, link_steps(observed, link, &mut steps));
     }
-    let lost = |link: &str| lost.get(link).copied().unwrap_or_default();
+    let lost = |link: &str| lost_by_link.get(link).copied().unwrap_or_default();
 
-    // Routes and table entries must also be added if the steps above make the kernel discard them.
+    // Add the routes and table entries that are missing now, or that the steps above will discard.
     for route in &plan.routes {
         if !observed.routes.contains(route) || lost(&route.dev).all {
             steps.push(Step::AddRoute(route.clone()));
@@ -64,7 +65,7 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
     }
 
     let survives = |link: &str, _: &Neighbor| !lost(link).neighbors;
-    for (link, remove, add) in tables(&observed.neighbors, &plan.neighbors, survives) {
+    for (link, remove, add) in table_changes(&observed.neighbors, &plan.neighbors, survives) {
         steps.push(Step::Neighbors(link, remove, add));
     }
 
@@ -72,7 +73,7 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
         ForwardTo::Port => !lost(link).port,
         ForwardTo::Remote(_) => !lost(link).all,
     };
-    for (link, remove, add) in tables(&observed.forwarding, &plan.forwarding, survives) {
+    for (link, remove, add) in table_changes(&observed.forwarding, &plan.forwarding, survives) {
         steps.push(Step::Forwarding(link, remove, add));
     }
 
@@ -93,7 +94,7 @@ struct Lost {
     neighbors: bool,
 }
 
-fn settings(observed: &Observed, wanted: &[(String, String)], steps: &mut Vec<Step>) {
+fn sysctl_steps(observed: &Observed, wanted: &[(String, String)], steps: &mut Vec<Step>) {
     for (key, value) in wanted {
         if observed.sysctls.get(key).map(|seen| seen.trim()) != Some(value.as_str()) {
             steps.push(Step::Sysctl(key.clone(), value.clone()));
@@ -156,7 +157,7 @@ fn configure_link(observed: &Observed, seen: &ObservedLink, link: &LinkPlan, ste
         }
     }
 
-    settings(observed, &link.sysctls, steps);
+    sysctl_steps(observed, &link.sysctls, steps);
     address_steps(seen, link, steps);
     if !seen.up {
         steps.push(Step::SetUp(name()));
@@ -183,7 +184,7 @@ fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
 
 /// Returns the entries to remove and to add for each link whose neighbour or forwarding table differs from the plan.
 /// `survives` says whether an observed entry will still exist after the earlier steps.
-fn tables<T: Ord + Copy>(
+fn table_changes<T: Ord + Copy>(
     observed: &BTreeMap<String, BTreeSet<T>>,
     wanted: &BTreeMap<String, BTreeSet<T>>,
     survives: impl Fn(&str, &T) -> bool,
@@ -325,6 +326,8 @@ mod tests {
             ..Observed::default()
         };
 
+        // A table step lists removals, then additions. Endpoint 2 is removed. Endpoint 1 needs only its entry in the
+        // bridge again.
         let expected = vec![
             Step::SetMaster("vxlan0".into(), "br0".into()),
             Step::Neighbors("vxlan0".into(), vec![neighbor(2)], vec![]),

@@ -373,7 +373,7 @@ fn remote_tables<'a>(
     let own_mac = bridge_mac(network);
     let mut taken_macs: BTreeSet<Mac> = own_mac.into_iter().collect();
     let mut taken_ips: BTreeSet<IpAddr> =
-        plan.links.iter().flat_map(|link| &link.addresses).map(|c| c.address).collect();
+        plan.links.iter().flat_map(|link| &link.addresses).map(|cidr| cidr.address).collect();
     for port in ports {
         taken_macs.insert(port.mac);
         taken_ips.extend(port.addresses.iter().map(|cidr| cidr.address));
@@ -382,10 +382,11 @@ fn remote_tables<'a>(
     let mut neighbors = BTreeSet::new();
     let mut forwarding = BTreeSet::new();
     for peer in peers {
-        let is_remote =
+        let has_usable_vtep =
             peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
-        let multicast_or_zero = peer.mac.0[0] & 1 == 1 || peer.mac.0 == [0; 6];
-        if !is_remote || multicast_or_zero {
+        let is_multicast_mac = peer.mac.0[0] & 1 == 1;
+        let is_zero_mac = peer.mac.0 == [0; 6];
+        if !has_usable_vtep || is_multicast_mac || is_zero_mac {
             continue;
         }
         let is_first_claim = taken_macs.insert(peer.mac);
@@ -496,13 +497,13 @@ mod tests {
             peer(7, "fd00::2".parse().unwrap()),
             multicast_mac,
             with_foreign_address,
+            // These claim the addresses of a local container, the gateway, and this node's load balancer.
             peer(8, node(2)),
             peer(1, node(2)),
             peer(9, node(2)),
         ];
 
-        // The address ending in .8 belongs to a local container, .1 to the gateway, and .9 to this node's load
-        // balancer.
+        // Only the valid peer remains, and the one address of peer 21 that is inside the network.
         let plan = planned(&peers, &[port(8)]);
         assert_eq!(known(&plan), [ip(3), ip(21)]);
         assert!(plan.forwarding[VXLAN].iter().all(|entry| entry.mac != Mac::of_ip(ip(8))));

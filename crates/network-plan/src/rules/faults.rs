@@ -24,9 +24,9 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
     forward.extend(drop_rules(faults.iter().filter(|fault| !is_symmetric(fault)), Side::Out));
 
     let chains = vec![
-        Chain::base("input", false, Hook::Input, PRIORITY, drop_rules(faults, Side::In)),
-        Chain::base("forward", false, Hook::Forward, PRIORITY, forward),
-        Chain::base("output", false, Hook::Output, PRIORITY, drop_rules(faults, Side::Out)),
+        Chain::filter("input", Hook::Input, PRIORITY, drop_rules(faults, Side::In)),
+        Chain::filter("forward", Hook::Forward, PRIORITY, forward),
+        Chain::filter("output", Hook::Output, PRIORITY, drop_rules(faults, Side::Out)),
     ];
     Some(Table { name: TABLE.into(), sets: Vec::new(), chains })
 }
@@ -37,7 +37,7 @@ fn drop_rules<'a>(faults: impl IntoIterator<Item = &'a FaultRule>, side: Side) -
     for fault in faults {
         let (FaultRule::Drop { peer, .. } | FaultRule::Loss { peer, .. }) = fault;
         for condition in drop_conditions(fault, side) {
-            let not_loopback = Match::Interface(side, "lo".into(), false);
+            let not_loopback = Match::interface_is_not(side, "lo");
             let mut matches = vec![not_loopback];
             matches.extend(peer.map(|peer| peer_match(peer, side)));
             matches.extend(condition);
@@ -71,7 +71,8 @@ fn drop_conditions(fault: &FaultRule, side: Side) -> Vec<Option<Match>> {
         FaultRule::Loss { percent, .. } => {
             // Out-of-range values are clamped, and `as` converts NaN to 0.
             let chances = (percent.clamp(0.0, 100.0) * f64::from(CHANCES / 100)).round() as u32;
-            if chances < CHANCES { vec![Some(Match::Chance(chances))] } else { vec![None] }
+            let drops_everything = chances >= CHANCES;
+            if drops_everything { vec![None] } else { vec![Some(Match::Chance(chances))] }
         }
         FaultRule::Drop { direction, .. } if !applies_to(*direction, side) => Vec::new(),
         FaultRule::Drop { protocol, port: None, .. } => {

@@ -69,29 +69,29 @@ fn sets(rules: &NodeRules, bridges: &BTreeMap<&str, &BridgeRules>, ingress: Opti
 
 /// Returns the table's chains, whose rules refer only to the sets that exist.
 fn chains(sets: &[Set], bridges: &BTreeMap<&str, &BridgeRules>, ingress: Option<&IngressRules>) -> Vec<Chain> {
-    let has = |name: &str| sets.iter().any(|set| set.name == name);
-    let published = published(ingress.map_or(&[], |ingress| &ingress.to), &has);
+    let has_set = |name: &str| sets.iter().any(|set| set.name == name);
+    let dnat_rules = published(ingress.map_or(&[], |ingress| &ingress.to), &has_set);
     let mut chains = vec![
-        Chain::base("raw-prerouting", false, Hook::Prerouting, RAW, raw_prerouting()),
-        Chain::base("raw-output", false, Hook::Output, RAW, vec![untracked()]),
-        Chain::base("forward", false, Hook::Forward, FILTER, forward(&has)),
+        Chain::filter("raw-prerouting", Hook::Prerouting, RAW, raw_prerouting()),
+        Chain::filter("raw-output", Hook::Output, RAW, vec![untracked()]),
+        Chain::filter("forward", Hook::Forward, FILTER, forward(&has_set)),
     ];
 
-    if !published.is_empty() {
-        let local = Rule::new([Match::LocalDestination], Action::Jump("published".into()));
+    if !dnat_rules.is_empty() {
+        let jump_if_local = Rule::new([Match::LocalDestination], Action::Jump("published".into()));
         chains.extend([
-            Chain::base("prerouting", true, Hook::Prerouting, DSTNAT, vec![local.clone()]),
-            Chain::base("output", true, Hook::Output, DSTNAT, vec![local]),
+            Chain::nat("prerouting", Hook::Prerouting, DSTNAT, vec![jump_if_local.clone()]),
+            Chain::nat("output", Hook::Output, DSTNAT, vec![jump_if_local]),
         ]);
     }
 
-    let leaving = postrouting(bridges, &has);
-    if !leaving.is_empty() {
-        chains.push(Chain::base("postrouting", true, Hook::Postrouting, SRCNAT, leaving));
+    let snat_rules = postrouting(bridges, &has_set);
+    if !snat_rules.is_empty() {
+        chains.push(Chain::nat("postrouting", Hook::Postrouting, SRCNAT, snat_rules));
     }
 
-    if !published.is_empty() {
-        chains.push(Chain::new("published", published));
+    if !dnat_rules.is_empty() {
+        chains.push(Chain::new("published", dnat_rules));
     }
     chains
 }
@@ -214,30 +214,31 @@ fn published_key(family: Family, binding: Binding) -> Vec<Field> {
 /// Returns the DNAT rules for connections to the node's own addresses. Connections to `::1` aren't translated, because
 /// the kernel can't route them from the loopback interface to a container. The `route_localnet` sysctl allows that only
 /// for IPv4.
-fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
+fn published(ingress: &[IpAddr], has_set: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
     let port = [Field::Protocol, Field::Port(End::Destination)];
     for family in Family::ALL {
-        let before = rules.len();
+        let mut family_rules = Vec::new();
 
         // The routing mesh comes first, then the ports of individual containers.
         if let Some(to) = ingress.iter().find(|to| Family::of(**to) == family) {
             let matches = [Match::Family(family), Match::Member(port.into(), INGRESS.into())];
-            rules.push(Rule::new(matches, Action::Destination(*to)));
+            family_rules.push(Rule::new(matches, Action::Destination(*to)));
         }
         for binding in [Binding::OneAddress, Binding::AllAddresses] {
             let map = published_map_name(family, binding);
-            if has(map) {
+            if has_set(map) {
                 let fields = published_key(family, binding);
-                rules.push(Rule::new([Match::Family(family)], Action::Translate(family, fields, map.into())));
+                family_rules.push(Rule::new([Match::Family(family)], Action::Translate(family, fields, map.into())));
             }
         }
 
         // Exempt `::1` ahead of any IPv6 rules.
-        if family == Family::V6 && rules.len() > before {
+        if family == Family::V6 && !family_rules.is_empty() {
             let loopback = Match::Network(End::Destination, IpAddr::V6(Ipv6Addr::LOCALHOST), 128);
-            rules.insert(before, Rule::new([loopback], Action::Return));
+            rules.push(Rule::new([loopback], Action::Return));
         }
+        rules.extend(family_rules);
     }
     rules
 }
@@ -252,7 +253,7 @@ fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
 fn raw_prerouting() -> Vec<Rule> {
     let loopback = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0));
     let foreign = |end| {
-        let matches = [Match::Interface(Side::In, "lo".into(), false), Match::Network(end, loopback, 8)];
+        let matches = [Match::interface_is_not(Side::In, "lo"), Match::Network(end, loopback, 8)];
         Rule::new(matches, Action::Drop)
     };
     vec![foreign(End::Destination), foreign(End::Source), untracked()]
@@ -286,9 +287,9 @@ fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
 /// Returns the SNAT rules. Two kinds of connection are always masqueraded, because their replies would otherwise bypass
 /// NAT: connections from the node's loopback address, and hairpin connections (which return to the bridge that they
 /// came from). Other connections are masqueraded if the bridge has `masquerade` set.
-fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bool) -> Vec<Rule> {
+fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has_set: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
-    if has(BRIDGES) {
+    if has_set(BRIDGES) {
         let loopback = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0));
         let to = Match::Member(vec![Field::Interface(Side::Out)], BRIDGES.into());
         rules.push(Rule::new([Match::Network(End::Source, loopback, 8), to], Action::Masquerade));
@@ -298,10 +299,10 @@ fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bo
         let nets: BTreeSet<(IpAddr, u8)> = bridge.subnets.iter().map(|subnet| network(*subnet)).collect();
         for (address, prefix) in nets {
             let from = Match::Network(End::Source, address, prefix);
-            let to_bridge = Match::Interface(Side::Out, bridge.name.clone(), true);
+            let to_bridge = Match::interface_is(Side::Out, &bridge.name);
             rules.push(Rule::new([from.clone(), to_bridge, Match::Translated], Action::Masquerade));
             if bridge.masquerade {
-                let to_elsewhere = Match::Interface(Side::Out, bridge.name.clone(), false);
+                let to_elsewhere = Match::interface_is_not(Side::Out, &bridge.name);
                 rules.push(Rule::new([from, to_elsewhere], Action::Masquerade));
             }
         }

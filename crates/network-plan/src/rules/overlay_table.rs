@@ -27,15 +27,16 @@ const MAX_NAME_LENGTH: usize = 63;
 /// same goes for IPv6.
 pub fn table(rules: &OverlayRules) -> Option<Table> {
     let mut services: Vec<&VirtualService> = rules.services.iter().collect();
+    // `false` sorts first, so services with backends make their claims first.
     services.sort_by_key(|service| (service.backends.is_empty(), *service));
 
     let mut builder = Builder::default();
     for service in services {
         let name = builder.name(&service.name);
         let backends = |family| reachable_backends(rules, service, family);
-        builder.addresses(service, &name, &backends);
+        builder.add_virtual_ips(service, &name, &backends);
         if rules.ingress_interface.is_some() {
-            builder.ports(service, &name, &backends);
+            builder.add_ports(service, &name, &backends);
         }
     }
     if builder.sets.is_empty() {
@@ -45,12 +46,12 @@ pub fn table(rules: &OverlayRules) -> Option<Table> {
     // Add the NAT chains even if there are no backends. The chains keep conntrack active, so existing connections
     // survive the removal of the last backend.
     let interface = rules.ingress_interface.as_deref();
-    let mut chains = vec![Chain::base("prerouting", true, Hook::Prerouting, DSTNAT, prerouting(&builder, interface))];
+    let mut chains = vec![Chain::nat("prerouting", Hook::Prerouting, DSTNAT, prerouting(&builder, interface))];
     let refused = refused(&builder, interface);
     if !refused.is_empty() {
-        chains.push(Chain::base("input", false, Hook::Input, FILTER, refused));
+        chains.push(Chain::filter("input", Hook::Input, FILTER, refused));
     }
-    chains.push(Chain::base("postrouting", true, Hook::Postrouting, SRCNAT, postrouting(rules)));
+    chains.push(Chain::nat("postrouting", Hook::Postrouting, SRCNAT, postrouting(rules)));
     chains.append(&mut builder.chains);
     Some(Table { name: TABLE.into(), sets: builder.sets, chains })
 }
@@ -121,7 +122,7 @@ impl Builder {
     }
 
     /// Sends a service's virtual IPs to a chain that balances them, or refuses them if there are no backends.
-    fn addresses(&mut self, service: &VirtualService, name: &str, backends: &impl Fn(Family) -> Vec<IpAddr>) {
+    fn add_virtual_ips(&mut self, service: &VirtualService, name: &str, backends: &impl Fn(Family) -> Vec<IpAddr>) {
         let chain = format!("service-{name}");
         let mut rules = Vec::new();
         for family in Family::ALL {
@@ -137,15 +138,14 @@ impl Builder {
             }
 
             let backends = backends(family);
-            let (set, target) = match backends.is_empty() {
-                true => (refused_set(family), Target::Nothing),
-                false => (services_map(family), Target::Chain(chain.clone())),
+            let (set, target) = if backends.is_empty() {
+                (refused_set(family), Target::Nothing)
+            } else {
+                rules.push(Rule::new([Match::Family(family)], Action::Balance(backends, None)));
+                (services_map(family), Target::Chain(chain.clone()))
             };
             for address in claimed {
                 self.insert(set, vec![Kind::Address(family)], vec![Datum::Address(address)], target.clone());
-            }
-            if !backends.is_empty() {
-                rules.push(Rule::new([Match::Family(family)], Action::Balance(backends, None)));
             }
         }
 
@@ -156,7 +156,7 @@ impl Builder {
 
     /// Sends each published port to a chain that balances it, or refuses it if there are no backends. Skips the ports
     /// that an earlier service has taken.
-    fn ports(&mut self, service: &VirtualService, name: &str, backends: &impl Fn(Family) -> Vec<IpAddr>) {
+    fn add_ports(&mut self, service: &VirtualService, name: &str, backends: &impl Fn(Family) -> Vec<IpAddr>) {
         for port in &service.ports {
             if !self.taken.insert((port.protocol, port.published)) {
                 continue;
@@ -202,7 +202,7 @@ fn prerouting(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
     if let Some(interface) = ingress
         && builder.has(PORTS)
     {
-        let from = Match::Interface(Side::In, interface.into(), true);
+        let from = Match::interface_is(Side::In, interface);
         rules.push(Rule::new([from], Action::Choose(port_fields(), PORTS.into())));
     }
     for family in Family::ALL.into_iter().filter(|family| builder.has(services_map(*family))) {
@@ -220,7 +220,7 @@ fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
     if let Some(interface) = ingress
         && builder.has(REFUSED_PORTS)
     {
-        let from = Match::Interface(Side::In, interface.into(), true);
+        let from = Match::interface_is(Side::In, interface);
         conditions.push(vec![from, Match::Member(port_fields(), REFUSED_PORTS.into())]);
     }
     for family in Family::ALL.into_iter().filter(|family| builder.has(refused_set(*family))) {

@@ -299,6 +299,26 @@ impl Chain {
     pub fn base(name: impl Into<String>, nat: bool, hook: Hook, priority: i32, rules: Vec<Rule>) -> Self {
         Self { name: name.into(), base: Some(Base { nat, hook, priority }), rules }
     }
+
+    /// Creates a base chain of type `filter`.
+    pub(super) fn filter(name: &str, hook: Hook, priority: i32, rules: Vec<Rule>) -> Self {
+        Self::base(name, false, hook, priority, rules)
+    }
+
+    /// Creates a base chain of type `nat`.
+    pub(super) fn nat(name: &str, hook: Hook, priority: i32, rules: Vec<Rule>) -> Self {
+        Self::base(name, true, hook, priority, rules)
+    }
+}
+
+impl Match {
+    pub(super) fn interface_is(side: Side, name: &str) -> Self {
+        Self::Interface(side, name.into(), true)
+    }
+
+    pub(super) fn interface_is_not(side: Side, name: &str) -> Self {
+        Self::Interface(side, name.into(), false)
+    }
 }
 
 impl Rule {

@@ -49,12 +49,13 @@ fn basics() -> impl Strategy<Value = Basics> {
     (proptest::option::of(mac), addresses, any::<bool>(), any::<bool>(), 0..3_usize, port)
 }
 
+/// Builds a link from its generated properties. Duplicate addresses are dropped, as are IPv6 ones unless `ipv6` is set.
 fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridges: &[&str]) -> LinkPlan {
-    let (mac, addresses, only, localnet, bridge_index, port) = basics;
+    let (mac, addresses, only_these_addresses, localnet, bridge_index, port) = basics;
     let mut link = LinkPlan::new(name, kind);
     link.mac = mac;
     link.mtu = Some(mtu);
-    link.only_these_addresses = only;
+    link.only_these_addresses = only_these_addresses;
 
     for cidr in addresses.into_iter().filter(|cidr| ipv6 || !cidr.is_ipv6()) {
         if !link.addresses.iter().any(|existing| existing.address == cidr.address) {
@@ -62,8 +63,8 @@ fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridge
         }
     }
 
-    let setting = |localnet: bool| (format!("net/ipv4/conf/{name}/route_localnet"), u8::from(localnet).to_string());
-    link.sysctls = vec![setting(localnet)];
+    link.sysctls = vec![(format!("net/ipv4/conf/{name}/route_localnet"), u8::from(localnet).to_string())];
+
     let is_bridge = bridges.contains(&name);
     if !is_bridge && let Some(bridge) = bridges.get(bridge_index) {
         link.master = Some((*bridge).to_owned());
@@ -152,43 +153,47 @@ pub fn ip(net: u8, n: u8) -> IpAddr {
     Ipv4Addr::new(net, 0, 0, n).into()
 }
 
-/// Fills the tables of all bridge ports and VXLAN links. An address appears at most once per table.
+/// Fills the tables of all bridge ports and VXLAN links. An entry has a MAC address, a link's index and a host number.
 fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)]) {
-    let vxlans: Vec<&str> =
-        VXLANS.into_iter().filter(|name| plan.links.iter().any(|link| link.name == *name)).collect();
-    let ports: Vec<(String, String)> =
-        plan.links.iter().filter_map(|link| Some((link.name.clone(), link.master.clone()?))).collect();
+    fill_bridge_tables(plan, entries);
 
-    // Key the entries by table and address, so that later ones replace earlier ones.
-    let mut in_bridge: BTreeMap<(String, Mac), String> = BTreeMap::new();
-    let mut remote: BTreeMap<(String, Mac), IpAddr> = BTreeMap::new();
-    let mut neighbors: BTreeMap<(String, IpAddr), Mac> = BTreeMap::new();
-    for (mac, interface, host) in entries {
-        if let Some((port, bridge)) = ports.get(*interface) {
-            in_bridge.insert((bridge.clone(), *mac), port.clone());
-        }
+    let vxlans = VXLANS.into_iter().filter(|name| plan.links.iter().any(|link| link.name == *name));
+    let vxlans: Vec<&str> = vxlans.collect();
+    for (position, vxlan) in vxlans.into_iter().enumerate() {
         // There are at most two VXLAN links, so some entries go to none.
-        if let Some(vxlan) = vxlans.get(interface % 3) {
-            remote.insert(((*vxlan).to_owned(), *mac), ip(192, *host));
-            neighbors.insert(((*vxlan).to_owned(), ip(10, *host)), *mac);
+        let own_entries = entries.iter().filter(|(_, link_index, _)| link_index % 3 == position);
+        fill_vxlan_tables(plan, vxlan, own_entries.map(|&(mac, _, host)| (mac, host)));
+    }
+}
+
+/// Gives every bridge port a table. Within a bridge, the last entry for a MAC address wins.
+fn fill_bridge_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)]) {
+    let ports: Vec<&LinkPlan> = plan.links.iter().filter(|link| link.master.is_some()).collect();
+    for port in &ports {
+        plan.forwarding.insert(port.name.clone(), BTreeSet::new());
+    }
+
+    let mut port_by_bridge_and_mac = BTreeMap::new();
+    for &(mac, link_index, _) in entries {
+        if let Some(port) = ports.get(link_index) {
+            port_by_bridge_and_mac.insert((&port.master, mac), &port.name);
         }
     }
+    for ((_, mac), port) in port_by_bridge_and_mac {
+        plan.forwarding.get_mut(port).unwrap().insert(ForwardingEntry { mac, to: ForwardTo::Port });
+    }
+}
 
-    // Every table is in the plan, even if it stays empty.
-    for name in ports.iter().map(|(port, _)| port.as_str()).chain(vxlans.iter().copied()) {
-        plan.forwarding.insert(name.to_owned(), BTreeSet::new());
-    }
-    for vxlan in vxlans {
-        plan.neighbors.insert((*vxlan).to_owned(), BTreeSet::new());
+/// Gives a VXLAN link its remotes and neighbours. The last entry for an address wins.
+fn fill_vxlan_tables(plan: &mut NetPlan, vxlan: &str, entries: impl Iterator<Item = (Mac, u8)>) {
+    let mut remote_by_mac = BTreeMap::new();
+    let mut mac_by_ip = BTreeMap::new();
+    for (mac, host) in entries {
+        remote_by_mac.insert(mac, ForwardTo::Remote(ip(192, host)));
+        mac_by_ip.insert(ip(10, host), mac);
     }
 
-    for ((_, mac), port) in in_bridge {
-        plan.forwarding.get_mut(&port).unwrap().insert(ForwardingEntry { mac, to: ForwardTo::Port });
-    }
-    for ((vxlan, mac), to) in remote {
-        plan.forwarding.get_mut(&vxlan).unwrap().insert(ForwardingEntry { mac, to: ForwardTo::Remote(to) });
-    }
-    for ((vxlan, ip), mac) in neighbors {
-        plan.neighbors.get_mut(&vxlan).unwrap().insert(Neighbor { ip, mac });
-    }
+    let forwarding = plan.forwarding.entry(vxlan.to_owned()).or_default();
+    forwarding.extend(remote_by_mac.into_iter().map(|(mac, to)| ForwardingEntry { mac, to }));
+    plan.neighbors.insert(vxlan.to_owned(), mac_by_ip.into_iter().map(|(ip, mac)| Neighbor { ip, mac }).collect());
 }

@@ -226,25 +226,25 @@ fn an_out_of_range_loss_rate_is_clamped() {
 fn referenced(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
     use super::table::{Action, Match, Target};
     let rules = || table.chains.iter().flat_map(|chain| &chain.rules);
-    let by_rules = rules().filter_map(|rule| match &rule.action {
+    let chains_in_jumps = rules().filter_map(|rule| match &rule.action {
         Action::Jump(chain) => Some(chain.as_str()),
         _ => None,
     });
-    let by_maps = table.sets.iter().flat_map(|set| set.elements.values()).filter_map(|target| match target {
+    let chains_in_maps = table.sets.iter().flat_map(|set| set.elements.values()).filter_map(|target| match target {
         Target::Chain(chain) => Some(chain.as_str()),
         _ => None,
     });
 
-    let maps = rules().filter_map(|rule| match &rule.action {
+    let sets_in_actions = rules().filter_map(|rule| match &rule.action {
         Action::Choose(_, set) | Action::Translate(_, _, set) => Some(set.as_str()),
         _ => None,
     });
-    let sets = rules().flat_map(|rule| &rule.matches).filter_map(|matched| match matched {
+    let sets_in_matches = rules().flat_map(|rule| &rule.matches).filter_map(|matched| match matched {
         Match::Member(_, set) => Some(set.as_str()),
         _ => None,
     });
 
-    (by_rules.chain(by_maps).collect(), maps.chain(sets).collect())
+    (chains_in_jumps.chain(chains_in_maps).collect(), sets_in_actions.chain(sets_in_matches).collect())
 }
 
 /// Asserts that every reference resolves, every regular chain and set is referenced, and names are unique.
