@@ -187,17 +187,17 @@ fn run(config: ConfigFile) -> Result<(), DaemonError> {
 async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFile) -> Result<(), DaemonError> {
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| DaemonError::Signal("SIGTERM", error))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| DaemonError::Signal("SIGINT", error))?;
-    let inherited = config.listener.map(take_listener).transpose()?;
+    let inherited_listener = config.listener.map(take_listener).transpose()?;
 
     // Start the container engine.
-    let opened = std::time::SystemTime::now();
+    let engine_opened_at = std::time::SystemTime::now();
     let runner = open_engine(&config, registries, max_containers).await?;
     let has_checkpoint = config.state_dir.join(CHECKPOINT).is_dir();
     let mut early_listener = None;
     if has_checkpoint {
         // Containers may mount the API socket, so the socket must exist before they are restarted.
         early_listener = Some(listen(&config.socket)?);
-        checkpoint::restore(&runner, &config.state_dir, opened).await.map_err(DaemonError::Checkpoint)?;
+        checkpoint::restore(&runner, &config.state_dir, engine_opened_at).await.map_err(DaemonError::Checkpoint)?;
     }
 
     // Start the swarm node.
@@ -207,7 +207,7 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
         tick: config.election_timeout_ms.map_or(TICK, tick),
         ..NodeOptions::new(config.state_dir.clone(), runner.clone())
     };
-    let (handle, mut running) = core::start(node)?;
+    let (handle, mut event_loop) = core::start(node)?;
     runner.set_node(handle.clone());
     // Don't wait for a leader after restoring a checkpoint, because the cluster may not have had a leader when the
     // checkpoint was taken. Only the process that started this daemon knows whether to expect a leader.
@@ -230,16 +230,16 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
 
     let outcome = tokio::select! {
         served = serve::api(listener, api.clone()) => served.map_err(DaemonError::Api),
-        served = serve_if_any(inherited, api) => served.map_err(DaemonError::InheritedApi),
+        served = serve_if_any(inherited_listener, api) => served.map_err(DaemonError::InheritedApi),
         // After a panic in the event loop, only a new daemon can serve the swarm.
-        _ = &mut running => return Err(DaemonError::NodeCrashed),
+        _ = &mut event_loop => return Err(DaemonError::NodeCrashed),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
 
     info!("node {} is shutting down; its containers keep running", config.node_name);
     handle.shutdown().await;
-    let _ = running.await;
+    let _ = event_loop.await;
     let _ = fs::remove_file(&config.socket);
     outcome
 }

@@ -27,28 +27,27 @@ pub(super) fn container(
     let spec = &task.spec.container;
     let mounts = mounts(task, context)?;
 
-    let no_new_privileges = spec.privileges_json.as_deref().is_some_and(|text| {
-        serde_json::from_str::<Value>(text).is_ok_and(|value| value["NoNewPrivileges"] == Value::Bool(true))
-    });
+    let privileges = spec.privileges_json.as_deref().and_then(|json| serde_json::from_str::<Value>(json).ok());
+    let no_new_privileges = privileges.is_some_and(|privileges| privileges["NoNewPrivileges"] == Value::Bool(true));
     let dns = spec.dns.clone().unwrap_or_default();
     let log = task.spec.log_driver.clone().unwrap_or_default();
     // An empty value means that the image's default applies.
-    let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    let list = |list: &Vec<String>| Some(list.clone()).filter(|list| !list.is_empty());
+    let non_empty_text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let non_empty_list = |list: &Vec<String>| Some(list.clone()).filter(|list| !list.is_empty());
 
     let config = ContainerConfig {
         image: spec.image.clone(),
-        entrypoint: list(&spec.command),
-        cmd: list(&spec.args),
+        entrypoint: non_empty_list(&spec.command),
+        cmd: non_empty_list(&spec.args),
         env: variables(task, context, lab_node)?,
-        user: text(&spec.user),
+        user: non_empty_text(&spec.user),
         groups: spec.groups.clone(),
-        working_dir: text(&spec.dir),
-        hostname: text(&expand(context, "hostname", &spec.hostname)?),
+        working_dir: non_empty_text(&spec.dir),
+        hostname: non_empty_text(&expand(context, "hostname", &spec.hostname)?),
         labels: labels(task),
         tty: spec.tty,
         open_stdin: spec.open_stdin,
-        stop_signal: text(&spec.stop_signal),
+        stop_signal: non_empty_text(&spec.stop_signal),
         stop_grace: spec.stop_grace_period,
         init: spec.init.unwrap_or(false),
         cap_add: spec.capability_add.clone(),

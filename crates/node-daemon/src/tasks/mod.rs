@@ -91,6 +91,7 @@ impl EngineTasks {
         self.engine.of_task(&task.to_string())
     }
 
+    /// Pulls a task's image, creates its bridges, files and container, and returns the container's ID.
     async fn create_container(&self, task: &Task, inputs: &TaskInputs) -> Result<String, RunnerError> {
         // An attachment task's container already exists, as does that of a task that was prepared before.
         if let Some(container) = self.networks.arrived(task, inputs)? {
@@ -106,7 +107,8 @@ impl EngineTasks {
         let pulled = self.engine.try_pull_for_task(image, login).await;
         let is_builtin_image = match (self.engine.runtime().images().resolve(image), pulled) {
             (Ok(found), _) => found.machine_userland,
-            // Docker 28 reports only "No such image", and 29.7 only why the pull failed. Checks look for either.
+            // Docker 28 reports only "No such image", and Docker 29.7 only why the pull failed. The message has both
+            // parts, so that a search for either one finds it.
             (Err(_), Err(why)) => return Err(refused(format!("No such image: {}: {why}", familiar(image)))),
             (Err(_), Ok(())) => return Err(refused(format!("No such image: {}", familiar(image)))),
         };
