@@ -67,25 +67,25 @@ pub(crate) fn test_features() -> Vec<Finding> {
 fn test_nftables() -> Result<Vec<Finding>, NetError> {
     let namespace = NetNamespace::current()?;
     namespace.create_table(&table("probe", vec![]), Balancer::Numgen)?;
-    let mut found = vec![("nftables", Ok(()))];
+    let mut findings = vec![("nftables", Ok(()))];
 
-    let imitated = Missing::known();
+    let treated_as_missing = Missing::known();
     // Without `numgen`, the `statistic` match balances connections. Its result is listed last.
-    let mut substitute = None;
+    let mut statistic_finding = None;
     for (name, chain) in chains() {
         let result = match name {
-            "nft-fib" if imitated.fib => Err(Unsupported::Imitated),
-            "nft-numgen" if imitated.numgen => Err(Unsupported::Imitated),
+            "nft-fib" if treated_as_missing.fib => Err(Unsupported::Imitated),
+            "nft-numgen" if treated_as_missing.numgen => Err(Unsupported::Imitated),
             _ => test_chain(&namespace, name, chain.clone(), Balancer::Numgen),
         };
         if name == "nft-numgen" && result.is_err() {
-            substitute = Some((STATISTIC, test_chain(&namespace, STATISTIC, chain, Balancer::Statistic)));
+            statistic_finding = Some((STATISTIC, test_chain(&namespace, STATISTIC, chain, Balancer::Statistic)));
         }
-        found.push((name, result));
+        findings.push((name, result));
     }
 
-    found.extend(substitute);
-    Ok(found)
+    findings.extend(statistic_finding);
+    Ok(findings)
 }
 
 fn test_chain(namespace: &NetNamespace, name: &str, chain: Chain, balancer: Balancer) -> Result<(), Unsupported> {

@@ -113,11 +113,11 @@ fn a_container_gets_eth0_with_dockers_addresses() {
         assert_eq!((eth0.mac, eth0.mtu), (Some(endpoint.mac), 1500));
         assert_eq!(eth0.addresses, endpoint.addresses);
 
-        let off = inside(container.pid(), || {
-            let own = std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
-            !own.lines().any(|line| line.ends_with("eth0"))
+        let has_ipv6 = inside(container.pid(), || {
+            let addresses = std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
+            addresses.lines().any(|line| line.ends_with("eth0"))
         });
-        assert!(off, "IPv6 should be disabled on an IPv4-only network");
+        assert!(!has_ipv6, "IPv6 should be disabled on an IPv4-only network");
 
         let again = driver.attach("default", "0123456789abcdef", &AUTOMATIC, container.pid(), "eth0").await.unwrap();
         assert_eq!(again, endpoint, "attaching should be idempotent");
@@ -150,12 +150,13 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
         let mut driver = docker0(dir.path()).await;
         let subnet = driver.choose_subnet().await.unwrap().unwrap();
         assert_eq!(subnet.to_string(), "172.18.0.0/16", "docker0 uses the first default subnet");
-        let mut own = network("0123456789abcdef", &subnet.to_string());
-        own.mtu = 1400;
-        driver.ensure(&own).await.unwrap();
+        let mut custom = network("0123456789abcdef", &subnet.to_string());
+        custom.mtu = 1400;
+        driver.ensure(&custom).await.unwrap();
         assert_eq!(driver.choose_subnet().await.unwrap().unwrap().to_string(), "172.19.0.0/16");
         assert_eq!(links().await, ["br-0123456789ab", "docker0", "lo"]);
 
+        // One container joins both networks, with fixed addresses on the custom one. The other joins only that one.
         let both = Container::start();
         let other = Container::start();
         driver.attach("default", "both", &AUTOMATIC, both.pid(), "eth0").await.unwrap();
@@ -164,23 +165,24 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
             mac: Some(overlay_network::Mac([2, 0, 0, 0, 0, 9])),
             ..AUTOMATIC
         };
-        let second = driver.attach(&own.id, "both", &request, both.pid(), "eth1").await.unwrap();
-        assert_eq!((ip(&second), second.mac.to_string().as_str()), (Ipv4Addr::new(172, 18, 7, 7), "02:00:00:00:00:09"));
-        driver.attach(&own.id, "other", &AUTOMATIC, other.pid(), "eth0").await.unwrap();
+        let eth1 = driver.attach(&custom.id, "both", &request, both.pid(), "eth1").await.unwrap();
+        assert_eq!((ip(&eth1), eth1.mac.to_string().as_str()), (Ipv4Addr::new(172, 18, 7, 7), "02:00:00:00:00:09"));
+        driver.attach(&custom.id, "other", &AUTOMATIC, other.pid(), "eth0").await.unwrap();
 
         let seen = NetNamespace::of_pid(both.pid()).unwrap().observe(&NetPlan::default()).await.unwrap();
         assert!(seen.links.contains_key("eth0"));
         assert_eq!((seen.links["eth1"].mtu, seen.links["eth1"].mac), (1400, request.mac));
-        let _listener = listen(both.pid(), ip(&second));
-        assert!(reaches(other.pid(), ip(&second)));
+        let _listener = listen(both.pid(), ip(&eth1));
+        assert!(reaches(other.pid(), ip(&eth1)));
 
-        let taken = driver.reserve(&own.id, "third", &request).unwrap_err();
+        let taken = driver.reserve(&custom.id, "third", &request).unwrap_err();
         assert_eq!(taken.to_string(), "Address already in use");
 
-        driver.remove(&own.id).await.unwrap();
-        driver.remove(&own.id).await.unwrap();
+        // Removal is idempotent, and leaves the default network alone.
+        driver.remove(&custom.id).await.unwrap();
+        driver.remove(&custom.id).await.unwrap();
         assert_eq!(links().await.iter().filter(|name| name.starts_with("br-")).count(), 0);
-        assert!(driver.lookup(&own.id, "both").is_none() && driver.lookup("default", "both").is_some());
+        assert!(driver.lookup(&custom.id, "both").is_none() && driver.lookup("default", "both").is_some());
     });
 }
 
@@ -263,13 +265,15 @@ fn leases_survive_a_restart_and_stale_ones_are_dropped() {
         let kept = driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, container2.pid(), "eth0").await.unwrap();
         drop(driver);
 
+        // A new driver loads both leases, and is told that only the second container still exists.
         let mut driver = docker0(dir.path()).await;
         assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), Some(kept.clone()));
         driver.reconcile(|_, container| container == "bbbbbbbbbbbb").await.unwrap();
         assert_eq!(driver.lookup("default", "aaaaaaaaaaaa"), None);
         // Only docker0, lo and the kept container's veth remain.
         let names = links().await;
-        assert_eq!((names.len(), names[2].starts_with("veth")), (3, true), "{names:?}");
+        assert_eq!(names.len(), 3, "{names:?}");
+        assert!(names[2].starts_with("veth"), "{names:?}");
         let freed = driver.reserve("default", "cccccccccccc", &AUTOMATIC).unwrap();
         assert_eq!(ip(&freed), Ipv4Addr::new(172, 17, 0, 2), "the freed address should be reused");
 
@@ -280,6 +284,8 @@ fn leases_survive_a_restart_and_stale_ones_are_dropped() {
         std::fs::write(&file, text).unwrap();
         let mut driver = docker0(dir.path()).await;
         assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), None, "a corrupt lease file should count as empty");
+
+        // Attaching the container with its old address restores its lease.
         let request = EndpointRequest { ipv4: Some(ip(&kept)), ..AUTOMATIC };
         assert_eq!(driver.attach("default", "bbbbbbbbbbbb", &request, container2.pid(), "eth0").await.unwrap(), kept);
         assert!(driver.reserve("default", "dddddddddddd", &request).is_err(), "the address should be leased again");

@@ -381,6 +381,7 @@ fn a_container_may_have_64_questions_waiting() {
         let silent = upstream(|_| vec![]).await;
         servers.start("c", container.tid, view(&[silent])).await.unwrap();
 
+        // The 65th query is refused immediately. The first 64 fail later, when the silent upstream server times out.
         let socket = container.udp();
         for id in 1..=65 {
             socket.send(&query(id, "example.com.", RecordType::A).to_vec().unwrap()).await.unwrap();

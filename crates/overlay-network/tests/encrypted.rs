@@ -84,9 +84,13 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, plain_net]) = two_nodes(&lab).await;
         let wire = Capture::on(&nodes[0].namespace, "eth0");
-        // The boolean says whether the message was readable.
-        assert_eq!(on_the_wire(&wire, &plain_net, places[1].v4()), (vec![UDP], true));
-        assert_eq!(on_the_wire(&wire, &encrypted_net, places[1].v4()), (vec![ESP], false));
+
+        let (protocols, readable) = on_the_wire(&wire, &plain_net, places[1].v4());
+        assert_eq!(protocols, [UDP]);
+        assert!(readable);
+        let (protocols, readable) = on_the_wire(&wire, &encrypted_net, places[1].v4());
+        assert_eq!(protocols, [ESP]);
+        assert!(!readable);
 
         // A packet that fills the containers' MTU must fit in one underlay packet.
         let ns_a = encrypted_net[0].namespace();
@@ -98,13 +102,13 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
         udp_echo(&ns_b, &ns_a, places[1].v4(), max_payload).unwrap();
         let sizes: Vec<usize> =
             wire.packets().iter().filter(|packet| protocol(packet) == Some(ESP)).map(Vec::len).collect();
-        assert_eq!(sizes, [1500, 1500]);
+        assert_eq!(sizes, [1500, 1500], "the request and its echo should each fill the underlay's MTU");
         assert!(udp_echo(&ns_b, &ns_a, places[1].v4(), max_payload + 1).is_err());
         tcp_echo(&ns_b, &ns_a, places[1].v4()).unwrap();
         tcp_echo(&ns_a, &ns_b, places[0].v6()).unwrap();
-        assert_eq!(wire.udp_to(4789), 0);
+        assert_eq!(wire.udp_to(4789), 0, "no plain VXLAN packet should cross the underlay");
 
-        // The namespace for encryption (ESP) is removed when the last encrypted network is removed.
+        // The namespace for encryption (ESP) is removed with the last encrypted network, which is `NETWORK`.
         let pin = nodes[0].config.netns_dir.join(PIN);
         assert!(pin.exists());
         nodes[0].driver.remove(OTHER).await.unwrap();
@@ -130,7 +134,9 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
         sending.connect(receiving.local_addr().unwrap()).unwrap();
 
         // In each round, the two nodes rotate their keys one after the other, while packets are in flight.
-        for (round, ring) in (0u8..).zip([[3, 4, 2], [4, 5, 3], [5, 6, 4]]) {
+        // A key ring lists the current, next and previous key.
+        let key_rings = [[3, 4, 2], [4, 5, 3], [5, 6, 4]];
+        for (round, ring) in (0u8..).zip(key_rings) {
             let send = |numbers: std::ops::Range<u8>| {
                 numbers.for_each(|number| assert_eq!(sending.send(&[round, number]).unwrap(), 2));
             };
@@ -147,8 +153,9 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
             }
         }
 
+        // Node 2 restarts and rejoins with the latest keys.
         nodes[1].restart().await;
-        nodes[1].driver.set_secrets(secrets(&[5, 6, 4]));
+        nodes[1].driver.set_secrets(secrets(key_rings.last().unwrap()));
         join(&mut nodes[1], 2).await;
         tcp_echo(&ns_b, &ns_a, address_b).unwrap();
         tcp_echo(&ns_a, &ns_b, places[0].v4()).unwrap();
@@ -188,12 +195,14 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
     in_namespaces("injected_plaintext_does_not_enter_an_encrypted_network", async || {
         let lab = Lab::new().await;
         let (nodes, [source, destination], [encrypted_net, plain_net]) = two_nodes(&lab).await;
-        let [into_encrypted, into_plain] =
-            [&encrypted_net, &plain_net].map(|pair| listen(&pair[1].namespace(), destination.v4()));
+        let into_encrypted = listen(&encrypted_net[1].namespace(), destination.v4());
+        let into_plain = listen(&plain_net[1].namespace(), destination.v4());
 
         // Send from a legitimate peer node, so that only the missing encryption can cause a rejection.
         let on_node = within(&nodes[0].namespace, || UdpSocket::bind("0.0.0.0:0").unwrap());
-        for vni in [4097, 4098] {
+        let encrypted_vni = 4097;
+        let plain_vni = 4098;
+        for vni in [encrypted_vni, plain_vni] {
             let packet = forged(vni, &source, &destination, 99, b"open the safe");
             on_node.send_to(&packet, (Ipv4Addr::new(10, 99, 0, 2), 4789)).unwrap();
         }

@@ -153,6 +153,7 @@ fn overlay_links_and_static_tables_are_listed() {
         let port = view.links.iter().find(|link| link.kind == "veth").unwrap();
         assert!(port.up && port.carrier && port.peer.is_some() && port.master.as_deref() == Some("br0"));
 
+        // The remote container has an entry in the bridge, one in the VXLAN link, and a neighbour entry.
         let mac = Mac::of_ip(remote_place.v4()).to_string();
         let of_bridge = view.forwarding.iter().find(|entry| entry.mac == mac && entry.bridge.is_some()).unwrap();
         assert_eq!((of_bridge.dev.as_str(), of_bridge.bridge.as_deref()), ("vxlan0", Some("br0")));
@@ -161,12 +162,10 @@ fn overlay_links_and_static_tables_are_listed() {
         let neighbor = view.neighbors.iter().find(|entry| entry.ip == remote_place.v4()).unwrap();
         assert_eq!((neighbor.mac.as_deref(), neighbor.state), (Some(mac.as_str()), "permanent"));
 
-        let own = Mac::of_ip(local_place.v4()).to_string();
-        assert!(
-            view.forwarding.iter().all(|entry| entry.mac != own || entry.remote.is_none()),
-            "{:?}",
-            view.forwarding
-        );
+        // The local container is never forwarded to another node.
+        let local_mac = Mac::of_ip(local_place.v4()).to_string();
+        let mut local_entries = view.forwarding.iter().filter(|entry| entry.mac == local_mac);
+        assert!(local_entries.all(|entry| entry.remote.is_none()), "{:?}", view.forwarding);
         assert!(view.routes.iter().any(|route| route.destination == "10.0.1.0/24" && route.dev == "br0"));
     });
 }

@@ -9,12 +9,17 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use kernel::{Capture, EchoError, in_namespaces, ping, tcp_echo, udp_echo, until, within};
-use overlay_lab::{Lab, NETWORK, OTHER, network, peers, place, two_nodes};
+use overlay_lab::{Lab, NETWORK, OTHER, Place, network, peers, place, two_nodes};
 use overlay_network::overlay::RemotePort;
 use overlay_network::plan::overlay::veth_name;
 use overlay_network::plan::{LinkKind, LinkPlan, Mac, Namespace, Neighbor, NetPlan};
 use overlay_network::{NetError, NetNamespace};
 use swarm_types::Cidr;
+
+/// Returns a container's endpoint ID, which doesn't depend on its PID.
+fn endpoint_id(place: &Place) -> String {
+    place.port(0).endpoint
+}
 
 #[test]
 fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
@@ -138,8 +143,8 @@ fn the_underlay_may_be_ipv6() {
             containers.push(node.run(NETWORK, &places[index]).await);
 
             // Each node's only peer is the other node's container.
-            let mut peer = places[1 - index].peer();
-            peer.vtep = vteps[1 - index];
+            let other = 1 - index;
+            let peer = RemotePort { vtep: vteps[other], ..places[other].peer() };
             node.driver.set_peers(NETWORK, &BTreeSet::from([peer])).await.unwrap();
             assert_eq!(node.missing(NETWORK).await, 0);
         }
@@ -172,7 +177,7 @@ fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
 fn networks_do_not_see_each_other() {
     in_namespaces("networks_do_not_see_each_other", async || {
         let lab = Lab::new().await;
-        let ([mut node1, mut node2], [_, place_b], [_a, _b]) = two_nodes(&lab).await;
+        let ([mut node1, mut node2], [place_a, place_b], [_a, _b]) = two_nodes(&lab).await;
 
         // Create a second network with the same subnets.
         node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
@@ -190,7 +195,7 @@ fn networks_do_not_see_each_other() {
         tcp_echo(&local_server.namespace(), &client.namespace(), local_place.v4()).unwrap();
 
         // Containers of the first network must not answer at all, not even with a refusal.
-        for stranger in [place_b.v4(), place_b.v6(), place(3, 1).v4()] {
+        for stranger in [place_b.v4(), place_b.v6(), place_a.v4()] {
             let connected = within(&client.namespace(), || {
                 std::net::TcpStream::connect_timeout(&(stranger, 80).into(), std::time::Duration::from_millis(300))
             });
@@ -253,11 +258,11 @@ fn removing_leaves_nothing_behind() {
 
         let pin = node1.driver.pin(NETWORK);
         assert!(pin.ends_with("1-aaaaaaaaaa") && NetNamespace::is_pinned(&pin));
-        let veth = veth_name(&place_a.port(0).endpoint);
+        let veth = veth_name(&endpoint_id(&place_a));
         assert_eq!(links(&pin).await, ["br0", "lo", &veth, "vxlan0"]);
 
-        node1.driver.detach(NETWORK, &place_a.port(0).endpoint).await.unwrap();
-        node1.driver.detach(NETWORK, &place_a.port(0).endpoint).await.unwrap();
+        node1.driver.detach(NETWORK, &endpoint_id(&place_a)).await.unwrap();
+        node1.driver.detach(NETWORK, &endpoint_id(&place_a)).await.unwrap();
         assert_eq!(links(&pin).await, ["br0", "lo", "vxlan0"]);
         assert_eq!(links(&a.namespace()).await, ["lo"], "the container lost its interface");
 
@@ -294,6 +299,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
         let foreign = node1.config.netns_dir.join("0123456789ab");
         NetNamespace::pinned(&foreign, None).unwrap();
 
+        // The new daemon knows only `OTHER`, but keeps only `NETWORK`, whose namespace is named `1-aaaaaaaaaa`.
         node1.restart().await;
         node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
         node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
@@ -320,8 +326,9 @@ fn external_damage_is_repaired() {
         let pin = node1.driver.pin(NETWORK);
         let inside = NetNamespace::at(&pin).unwrap();
         let desired = network(NETWORK, 4097, 1);
-        let veth = veth_name(&place_a.port(0).endpoint);
+        let veth = veth_name(&endpoint_id(&place_a));
 
+        // Delete each link in turn. After the repair, no step of the plan may be missing.
         for link in ["vxlan0", "br0", veth.as_str()] {
             inside.delete_link(link).await.unwrap();
             node1.driver.ensure(&desired).await.unwrap();
@@ -385,26 +392,26 @@ fn setup_recovers_from_a_crash_at_any_step() {
     in_namespaces("setup_recovers_from_a_crash_at_any_step", async || {
         let lab = Lab::new().await;
         let ([mut node1, node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
-        let whole = node1.driver.plan(NETWORK).unwrap();
+        let full_plan = node1.driver.plan(NETWORK).unwrap();
         let desired = network(NETWORK, 4097, 1);
         let underlay = NetNamespace::at(&node1.namespace).unwrap();
 
         // Simulate a daemon crash at each stage of the setup: after the namespace is bind-mounted, and after each link
         // is created. In every case, the peers haven't been set yet.
-        for links_created in 0..=whole.links.len() {
+        for links_created in 0..=full_plan.links.len() {
             node1.driver.remove(NETWORK).await.unwrap();
-            let mut half = NetPlan { links: whole.links.clone(), ..NetPlan::default() };
-            half.links.truncate(links_created);
+            let mut partial_plan = NetPlan { links: full_plan.links.clone(), ..NetPlan::default() };
+            partial_plan.links.truncate(links_created);
             // The newest link was created, but not yet configured.
-            if let Some(last) = half.links.last_mut() {
+            if let Some(last) = partial_plan.links.last_mut() {
                 last.master = None;
                 last.mac = None;
                 last.mtu = None;
             }
             let namespace = NetNamespace::pinned(&node1.driver.pin(NETWORK), None).unwrap();
-            namespace.apply_over(&half, &underlay).await.unwrap();
+            namespace.apply_over(&partial_plan, &underlay).await.unwrap();
 
-            if links_created == whole.links.len() {
+            if links_created == full_plan.links.len() {
                 // Leave a veth pair that has no bridge or addresses.
                 let port = place_a.port(a.pid());
                 let kind = LinkKind::Veth {
@@ -437,23 +444,25 @@ fn a_container_that_moves_is_found_at_once() {
 
         // Move the container from the second node to the first, keeping its address. The first node still has a peer
         // record that places the address on the second node.
-        node2.driver.detach(NETWORK, &place_b.port(0).endpoint).await.unwrap();
+        node2.driver.detach(NETWORK, &endpoint_id(&place_b)).await.unwrap();
         drop(b);
-        let moved = place(4, 1);
+        let moved = Place { node: 1, ..place_b };
         let b = node1.run(NETWORK, &moved).await;
         assert_eq!(node1.missing(NETWORK).await, 0, "the local endpoint should override the stale peer record");
         tcp_echo(&b.namespace(), &a.namespace(), moved.v4()).unwrap();
 
+        // A new container on the second node reaches the moved one too.
+        let place_c = Place { number: 5, node: 2 };
         node2.driver.set_peers(NETWORK, &peers([&place_a, &moved])).await.unwrap();
-        let c = node2.run(NETWORK, &place(5, 2)).await;
-        node1.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
+        let c = node2.run(NETWORK, &place_c).await;
+        node1.driver.set_peers(NETWORK, &peers([&place_c])).await.unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
 
         // Move the container back to its original node while the other containers still have its MAC address cached.
-        node1.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
+        node1.driver.detach(NETWORK, &endpoint_id(&moved)).await.unwrap();
         drop(b);
         let b = node2.run(NETWORK, &place_b).await;
-        node1.driver.set_peers(NETWORK, &peers([&place_b, &place(5, 2)])).await.unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&place_b, &place_c])).await.unwrap();
         node2.driver.set_peers(NETWORK, &peers([&place_a])).await.unwrap();
         tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), place_b.v6()).unwrap();

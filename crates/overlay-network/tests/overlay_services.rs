@@ -24,7 +24,7 @@ fn balancer(node: u8) -> IpAddr {
     Ipv4Addr::new(10, 0, 1, 200 + node).into()
 }
 
-fn balancer_of(node: u8) -> RemotePort {
+fn balancer_peer(node: u8) -> RemotePort {
     let vtep = Ipv4Addr::new(10, 99, 0, node).into();
     RemotePort { addresses: vec![balancer(node)], mac: Mac::of_ip(balancer(node)), vtep }
 }
@@ -40,7 +40,7 @@ async fn exchange_peers(
     of_one: &BTreeSet<RemotePort>,
     of_two: &BTreeSet<RemotePort>,
 ) -> BTreeSet<RemotePort> {
-    let with = |peers: &BTreeSet<RemotePort>, node| peers.iter().cloned().chain([balancer_of(node)]).collect();
+    let with = |peers: &BTreeSet<RemotePort>, node| peers.iter().cloned().chain([balancer_peer(node)]).collect();
     let of_one: BTreeSet<RemotePort> = with(of_one, 1);
     let of_two: BTreeSet<RemotePort> = with(of_two, 2);
     one.driver.set_peers(NETWORK, &of_two).await.unwrap();
@@ -49,7 +49,7 @@ async fn exchange_peers(
 }
 
 /// Connects `times` times and counts the replies from each server.
-fn survey(client: &std::path::Path, at: SocketAddr, times: usize) -> BTreeMap<String, usize> {
+fn replies_by_server(client: &std::path::Path, at: SocketAddr, times: usize) -> BTreeMap<String, usize> {
     let mut answers = BTreeMap::new();
     for _ in 0..times {
         *answers.entry(ask(client, at).unwrap().0).or_default() += 1;
@@ -74,18 +74,19 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
 
         let _servers = [Server::start(&task1.namespace(), 80, "one"), Server::start(&task2.namespace(), 80, "two")];
         let at = (VIRTUAL, 80).into();
-        assert_eq!(survey(&client.namespace(), at, 10), BTreeMap::from([("one".into(), 5), ("two".into(), 5)]));
         assert_eq!(
-            ask(&client.namespace(), at).unwrap().1,
-            balancer(1),
-            "the source should be the load balancer of the client's node"
+            replies_by_server(&client.namespace(), at, 10),
+            BTreeMap::from([("one".into(), 5), ("two".into(), 5)])
         );
-        assert_eq!(ask(&task2.namespace(), at).unwrap().1, balancer(2));
+        let (_, source) = ask(&client.namespace(), at).unwrap();
+        assert_eq!(source, balancer(1), "the source should be the load balancer of the client's node");
+        let (_, source) = ask(&task2.namespace(), at).unwrap();
+        assert_eq!(source, balancer(2));
         ping(&client.namespace(), VIRTUAL).unwrap();
 
         // When a container connects to its own service, the load balancer may route the connection back to the same
         // container.
-        assert_eq!(survey(&task1.namespace(), at, 4).len(), 2);
+        assert_eq!(replies_by_server(&task1.namespace(), at, 4).len(), 2);
 
         // Without backends, connections are refused immediately instead of timing out.
         node1.driver.set_services(NETWORK, &[service(&[], vec![])]).await.unwrap();
@@ -97,7 +98,7 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         ping(&client.namespace(), VIRTUAL).unwrap();
         node1.driver.set_services(NETWORK, &[web]).await.unwrap();
-        assert_eq!(survey(&client.namespace(), at, 4).len(), 2);
+        assert_eq!(replies_by_server(&client.namespace(), at, 4).len(), 2);
 
         // Removing the service also removes its virtual IP.
         node1.driver.set_services(NETWORK, &[]).await.unwrap();
@@ -138,16 +139,18 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
             round_trip(&mut client_end, &mut backend_end).unwrap();
 
             // Once the backend leaves the network too, the connection is reset.
-            if place.v4() == place1.v4() {
+            let is_local_backend = place.node == client_place.node;
+            if is_local_backend {
                 node1.driver.detach(NETWORK, &place1.port(task1.pid()).endpoint).await.unwrap();
             } else {
-                node1.driver.set_peers(NETWORK, &BTreeSet::from([balancer_of(2)])).await.unwrap();
+                node1.driver.set_peers(NETWORK, &BTreeSet::from([balancer_peer(2)])).await.unwrap();
             }
             node1.driver.set_services(NETWORK, &[service(&[replacement.v4()], vec![])]).await.unwrap();
             let mut byte = [0];
             let ended = client_end.write_all(b"x").and_then(|()| client_end.read_exact(&mut byte)).unwrap_err();
             assert_eq!(ended.kind(), std::io::ErrorKind::ConnectionReset, "backend {}", place.v4());
 
+            // Restore the remote backend for the next round.
             node1.driver.set_peers(NETWORK, &peers_on_node2).await.unwrap();
         }
     });
@@ -165,9 +168,13 @@ fn updates_by_difference_leave_the_kernel_as_planned() {
         let moved = place(4, 3);
 
         for (peers, services) in [
+            // A new peer becomes the backend.
             (peers([&place2, &other]), vec![service(&[other.v4()], vec![])]),
+            // The server moves, and the service is removed.
             (peers([&moved]), vec![]),
+            // All peers leave, and the service returns without backends.
             (BTreeSet::new(), vec![service(&[], vec![])]),
+            // The original peers return, with the server as the backend.
             (peers_on_node2, vec![service(&[place2.v4()], vec![])]),
         ] {
             node1.driver.update(NETWORK, &peers, &services).await.unwrap();
@@ -247,17 +254,19 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
 
         let task = nodes[1].run(NETWORK, &task_place).await;
         let mut peers_on_node2 = peers([&task_place]);
-        peers_on_node2.insert(balancer_of(2));
+        peers_on_node2.insert(balancer_peer(2));
         nodes[0].driver.set_peers(NETWORK, &peers_on_node2).await.unwrap();
-        nodes[1].driver.set_peers(NETWORK, &BTreeSet::from([balancer_of(1)])).await.unwrap();
+        nodes[1].driver.set_peers(NETWORK, &BTreeSet::from([balancer_peer(1)])).await.unwrap();
         let _server = Server::start(&task.namespace(), 80, "task");
 
         let outside = lab.node(9).await;
-        for (node, balancer) in [(1, balancer(1)), (2, balancer(2))] {
+        // The task sees the load balancer of the node that accepted the connection as its client.
+        for node in [1, 2] {
             let at = (Ipv4Addr::new(10, 99, 0, node), 8080).into();
-            assert_eq!(ask(&outside.namespace, at).unwrap(), ("task".into(), balancer), "through node {node}");
+            assert_eq!(ask(&outside.namespace, at).unwrap(), ("task".into(), balancer(node)), "through node {node}");
         }
 
+        // The node's end of the ingress veth pair is an isolated bridge port.
         let veth = overlay_network::plan::overlay::ingress_veth_name(NETWORK);
         let node = NetNamespace::at(&nodes[0].namespace).unwrap();
         let port = &node.observe(&NetPlan::default()).await.unwrap().links[&veth];

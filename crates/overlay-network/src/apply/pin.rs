@@ -108,8 +108,9 @@ fn owned_by(users: &File) -> Result<File, Error> {
             // Create the namespace, and send the parent 0 or the error number.
             let entered =
                 libc::setns(users.as_raw_fd(), libc::CLONE_NEWUSER) == 0 && libc::unshare(libc::CLONE_NEWNET) == 0;
-            let errno = if entered { 0 } else { *libc::__errno_location() }.to_ne_bytes();
-            libc::write(status_write.as_raw_fd(), errno.as_ptr().cast(), errno.len());
+            let errno = if entered { 0 } else { *libc::__errno_location() };
+            let status = errno.to_ne_bytes();
+            libc::write(status_write.as_raw_fd(), status.as_ptr().cast(), status.len());
 
             // Block until the parent closes the pipe or exits.
             libc::close(done_write.as_raw_fd());
@@ -120,13 +121,14 @@ fn owned_by(users: &File) -> Result<File, Error> {
 
     // Wait for the child's result, and open its namespace while it is still alive.
     drop(status_write);
-    let mut errno = [0; 4];
-    let read = File::from(status_read).read_exact(&mut errno);
-    let file = match i32::from_ne_bytes(errno) {
+    let mut status = [0; 4];
+    let read = File::from(status_read).read_exact(&mut status);
+    let file = match i32::from_ne_bytes(status) {
         0 => read.and_then(|()| File::open(format!("/proc/{child}/ns/net"))),
         errno => Err(Error::from_raw_os_error(errno)),
     };
 
+    // Let the child exit.
     drop(done_write);
     let _ = nix::sys::wait::waitpid(child, None);
     file

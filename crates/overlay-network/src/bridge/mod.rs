@@ -165,10 +165,11 @@ impl BridgeDriver {
         veth.port.isolated = !known.network.icc;
         let plan = NetPlan { links: vec![veth], ..NetPlan::default() };
 
-        if inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
+        let already_attached = inside.observe(&NetPlan::default()).await?.links.contains_key(interface);
+        if already_attached {
             self.namespace.apply(&plan).await?;
         } else {
-            // An earlier run of this container may have left its veth pair. Once that's gone, there is nothing to observe,
+            // Delete any veth pair from an earlier run of this container. The plan can then start from an empty state,
             // which saves listing the links of all other containers.
             self.namespace.delete_link(&host_veth).await?;
             self.namespace.execute_all(&diff(&Observed::default(), &plan), &self.namespace).await?;

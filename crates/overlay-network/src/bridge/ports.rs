@@ -80,7 +80,7 @@ struct Ports {
     held: Vec<Reservation>,
     /// The last port allocated from each range. The next search starts after it, so that a port isn't reused while
     /// clients may still be trying to reach the previous container.
-    last: BTreeMap<(u16, u16), u16>,
+    last_allocated: BTreeMap<(u16, u16), u16>,
 }
 
 struct Reservation {
@@ -146,14 +146,14 @@ impl PortAllocator {
 
         // Try each port once, starting after the one that was given out last and wrapping around.
         let count = u32::from(last.saturating_sub(first)) + 1;
-        let previous_port = ports.last.get(&(first, last));
+        let previous_port = ports.last_allocated.get(&(first, last));
         let start_offset = previous_port.map_or(0, |port| u32::from(port.saturating_sub(first)) + 1);
         for step in 0..count {
             let offset = u16::try_from((start_offset + step) % count).unwrap_or(0);
             let port = first.saturating_add(offset);
             match ports.take(owner, protocol, addresses, port) {
                 Ok(()) => {
-                    ports.last.insert((first, last), port);
+                    ports.last_allocated.insert((first, last), port);
                     return Ok(port);
                 }
                 Err(TakeError::Allocated(_) | TakeError::Bind { errno: Errno::EADDRINUSE, .. }) => continue,
@@ -345,17 +345,18 @@ mod tests {
         let mut client = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
         client.write_all(b"ping").await.unwrap();
         let (mut server, _) = target.accept().await.unwrap();
-        let mut four = [0; 4];
-        server.read_exact(&mut four).await.unwrap();
+        let mut request = [0; 4];
+        server.read_exact(&mut request).await.unwrap();
         server.write_all(b"pong").await.unwrap();
         drop(server);
         let mut answer = Vec::new();
         client.read_to_end(&mut answer).await.unwrap();
-        assert_eq!((&four, answer.as_slice()), (b"ping", b"pong".as_slice()));
+        assert_eq!((&request, answer.as_slice()), (b"ping", b"pong".as_slice()));
 
         ports.release("a");
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("the port should be free immediately");
 
+        // The same works for UDP, where the reply must come from the published port.
         let echo = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         let port = ports.reserve("a", PortProtocol::Udp, &LOCAL, HostPorts::Any).unwrap();
         ports.forward("a", PortProtocol::Udp, port, echo.local_addr().unwrap());
@@ -363,10 +364,10 @@ mod tests {
         let client = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         client.send_to(b"ping", ("127.0.0.1", port)).await.unwrap();
         let mut buffer = [0; 16];
-        let (n, from) = echo.recv_from(&mut buffer).await.unwrap();
-        echo.send_to(&buffer[..n], from).await.unwrap();
-        let (n, from) = client.recv_from(&mut buffer).await.unwrap();
-        assert_eq!((&buffer[..n], from.port()), (b"ping".as_slice(), port));
+        let (length, from) = echo.recv_from(&mut buffer).await.unwrap();
+        echo.send_to(&buffer[..length], from).await.unwrap();
+        let (length, from) = client.recv_from(&mut buffer).await.unwrap();
+        assert_eq!((&buffer[..length], from.port()), (b"ping".as_slice(), port));
 
         ports.release("a");
         std::net::UdpSocket::bind(("127.0.0.1", port)).expect("the port should be free immediately");

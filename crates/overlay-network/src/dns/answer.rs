@@ -82,6 +82,7 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
         return Err(Answer::Ignore);
     }
 
+    // The opcode is the four bits after the QR flag.
     let opcode = (header[2] >> 3) & 0xf;
     if opcode != u8::from(OpCode::Query) {
         return Err(Answer::Reply(header_only(header, ResponseCode::NotImp)));
@@ -186,19 +187,20 @@ fn wire_name(text: &str) -> Option<Vec<u8>> {
 /// Builds a reply from the header, the original question, as many records as fit, and an OPT record if the query had
 /// one.
 fn reply(parsed: &Message, query: &[u8], code: ResponseCode, records: &[Data], transport: Transport) -> Answer {
-    let Some((name, kind)) = wire::question(query) else { return Answer::Ignore };
+    let Some((name, type_and_class)) = wire::question(query) else { return Answer::Ignore };
     let edns = parsed.edns.as_ref();
     let limit = match transport {
         Transport::Tcp => u16::MAX,
         Transport::Udp => edns.map_or(DEFAULT_UDP_SIZE, Edns::max_payload).clamp(DEFAULT_UDP_SIZE, MAX_UDP_SIZE),
     };
-    let room = usize::from(limit) - if edns.is_some() { OPT } else { 0 };
+    let opt_record_size = if edns.is_some() { OPT } else { 0 };
+    let room = usize::from(limit) - opt_record_size;
 
     // The header is filled in last, because it counts the records.
     let mut reply = Vec::with_capacity(DEFAULT_UDP_SIZE.into());
     reply.extend([0; HEADER]);
     reply.extend(name);
-    reply.extend(kind);
+    reply.extend(type_and_class);
 
     let mut answers = 0_u16;
     for Data(kind, data) in records {

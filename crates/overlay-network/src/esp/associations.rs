@@ -217,6 +217,7 @@ mod tests {
         let mut node1 = node(1, &before);
         let mut node2 = node(2, &before);
 
+        // `seal` takes the number of the receiving node, and `opens` that of the sending node. Node 2 rotates first.
         let early = seal(&mut node1, 2);
         node2.rotate(secrets(&after));
         assert!(opens(&mut node2, 1, &early), "sent before, received after");
@@ -227,6 +228,7 @@ mod tests {
         node1.rotate(secrets(&after));
         assert!(opens(&mut node1, 2, &seal(&mut node2, 1)) && opens(&mut node2, 1, &seal(&mut node1, 2)));
 
+        // Node 2 gets two rotations ahead and drops secret 3, with which node 1 still encrypts.
         node2.rotate(secrets(&[5, 6, 4]));
         assert!(!opens(&mut node2, 1, &seal(&mut node1, 2)), "the packet's secret has been removed");
     }

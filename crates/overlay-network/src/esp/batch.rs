@@ -63,14 +63,14 @@ impl SendBatch {
 
     /// Sends all queued packets. Packets that can't be sent are dropped.
     pub fn send(&mut self, socket: &UdpSocket) {
-        let mut parts: Vec<libc::iovec> = Vec::with_capacity(self.packets.len());
+        let mut iovecs: Vec<libc::iovec> = Vec::with_capacity(self.packets.len());
         for (range, _) in &self.packets {
             let bytes = &mut self.bytes[range.clone()];
-            parts.push(libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() });
+            iovecs.push(libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() });
         }
-        let mut messages = Vec::with_capacity(parts.len());
-        for (part, (_, to)) in parts.iter_mut().zip(&self.packets) {
-            messages.push(message(part, to.as_ptr().cast_mut().cast(), to.len()));
+        let mut messages = Vec::with_capacity(iovecs.len());
+        for (iovec, (_, to)) in iovecs.iter_mut().zip(&self.packets) {
+            messages.push(message(iovec, to.as_ptr().cast_mut().cast(), to.len()));
         }
 
         // One call may send only some of the packets. An error concerns the first packet, which is then skipped.
@@ -79,11 +79,11 @@ impl SendBatch {
             // SAFETY: The messages point to iovecs, addresses and bytes that outlive the call. The kernel only writes
             // each `msg_len`.
             let sent = unsafe { libc::sendmmsg(socket.as_raw_fd(), rest.as_mut_ptr(), rest.len() as u32, 0) };
-            let done = Errno::result(sent).unwrap_or_else(|error| {
+            if let Err(error) = Errno::result(sent) {
                 tracing::debug!(%error, "failed to send an ESP packet");
-                1
-            });
-            rest = rest.get_mut(done.max(1) as usize..).unwrap_or_default();
+            }
+            let sent_or_skipped = sent.max(1) as usize;
+            rest = rest.get_mut(sent_or_skipped..).unwrap_or_default();
         }
 
         self.packets.clear();

@@ -68,13 +68,14 @@ impl Association {
         payload: Range<usize>,
     ) -> Option<Range<usize>> {
         // Lay out the packet around the payload: header | payload, padding, trailer | ICV.
-        let padding = (ALIGNMENT - (payload.len() + TRAILER) % ALIGNMENT) % ALIGNMENT;
-        let sealed_length = payload.len() + padding + TRAILER;
+        let sealed_length = (payload.len() + TRAILER).next_multiple_of(ALIGNMENT);
+        let padding = sealed_length - payload.len() - TRAILER;
         let start = payload.start.checked_sub(HEADER_SIZE)?;
         let range = start..start + HEADER_SIZE + sealed_length + ICV;
         let (head, rest) = buffer.get_mut(range.clone())?.split_at_mut_checked(HEADER_SIZE)?;
         let (sealed, icv) = rest.split_at_mut_checked(sealed_length)?;
 
+        // The header is the SPI, the sequence number and the IV. The first two are the associated data (AAD).
         let iv = iv.to_be_bytes();
         head[..4].copy_from_slice(&self.spi.to_be_bytes());
         head[4..AUTHENTICATED].copy_from_slice(&sequence.to_be_bytes());
@@ -158,7 +159,12 @@ mod tests {
     #[test]
     fn packets_are_those_of_the_published_test_vector() {
         let key = *bytes("feffe992 8665731c 6d6a8f94 67308308").first_chunk().unwrap();
-        let association = Association::new(0xa5f8, &key, [0xca, 0xfe, 0xba, 0xbe]).unwrap();
+        let spi = 0xa5f8;
+        let salt = [0xca, 0xfe, 0xba, 0xbe];
+        let association = Association::new(spi, &key, salt).unwrap();
+        let sequence = 10;
+        let iv = 0xfaced_baddecaf888;
+        let protocol = 1;
         let payload = bytes(
             "4500003e 698f0000 80114dcc c0a80102 c0a80101 0a980035 002a2343 b2d00100 00010000 00000000 03736970
              09637962 65726369 74790264 6b000001 0001",
@@ -171,11 +177,11 @@ mod tests {
 
         let mut buffer = [vec![0; HEADER_SIZE], payload.clone(), vec![0; MAX_TRAILER_SIZE]].concat();
         let range = HEADER_SIZE..HEADER_SIZE + payload.len();
-        let packet = association.seal(10, 0xfaced_baddecaf888, 1, &mut buffer, range.clone()).unwrap();
+        let packet = association.seal(sequence, iv, protocol, &mut buffer, range.clone()).unwrap();
         assert_eq!(buffer[packet.clone()], expected);
-        assert_eq!(spi_and_sequence(&buffer[packet.clone()]), Some((0xa5f8, 10)));
+        assert_eq!(spi_and_sequence(&buffer[packet.clone()]), Some((spi, sequence)));
 
-        assert_eq!(association.open(&mut buffer[packet]), Some((1, range.clone())));
+        assert_eq!(association.open(&mut buffer[packet]), Some((protocol, range.clone())));
         assert_eq!(buffer[range], payload);
     }
 
@@ -201,24 +207,26 @@ mod tests {
         fn payloads_round_trip_and_corruption_is_detected(
             payload in proptest::collection::vec(any::<u8>(), 0..100),
             at in any::<proptest::sample::Index>(),
-            by in 1..=255u8,
+            flipped_bits in 1..=255u8,
         ) {
             let association = Association::new(700, &[7; KEY], [9; SALT]).unwrap();
             let mut buffer = [vec![0; HEADER_SIZE], payload.clone(), vec![0; MAX_TRAILER_SIZE]].concat();
-            let packet = association.seal(1, 2, 17, &mut buffer, HEADER_SIZE..HEADER_SIZE + payload.len()).unwrap();
+            let udp = 17;
+            let sealed = association.seal(1, 2, udp, &mut buffer, HEADER_SIZE..HEADER_SIZE + payload.len()).unwrap();
+            let packet = buffer[sealed].to_vec();
             prop_assert_eq!((packet.len() - HEADER_SIZE) % ALIGNMENT, 0);
-            let packet = buffer[packet].to_vec();
 
-            let mut same = packet.clone();
-            let (protocol, range) = association.open(&mut same).unwrap();
-            prop_assert_eq!((protocol, &same[range]), (17, &payload[..]));
+            let mut intact = packet.clone();
+            let (protocol, range) = association.open(&mut intact).unwrap();
+            prop_assert_eq!((protocol, &intact[range]), (udp, &payload[..]));
 
             let mut damaged = packet.clone();
             // Corrupt one randomly chosen byte. It may be in the security parameter index (SPI), which the receiver
             // would normally use to select the key.
-            damaged[at.index(packet.len())] ^= by;
+            damaged[at.index(packet.len())] ^= flipped_bits;
             prop_assert!(association.open(&mut damaged).is_none());
-            prop_assert!(association.open(&mut packet[..at.index(packet.len())].to_vec()).is_none());
+            let mut truncated = packet[..at.index(packet.len())].to_vec();
+            prop_assert!(association.open(&mut truncated).is_none());
         }
     }
 }

@@ -113,18 +113,18 @@ impl Headers {
     }
 
     /// Updates the lengths and checksums in the headers for a payload of `payload` bytes.
-    fn fit(self, head: &mut [u8], payload: usize) {
+    fn set_lengths(self, head: &mut [u8], payload: usize) {
         let total = self.end + payload;
         put(head, LENGTH, total as u16);
         let (at, length) = if self.ipv6 { (IP + 4, total - IP - 40) } else { (IP + 2, total - IP) };
-        let before = self.change(head, at, length as u16);
+        let before = self.set_ip_field(head, at, length as u16);
         // The checksum of the TCP pseudo-header covers the length, so adjust the checksum by the change in length.
         let sum = number(head, self.tcp + TCP_CHECKSUM).unwrap_or(0);
         put(head, self.tcp + TCP_CHECKSUM, update_checksum(sum, before, length as u16));
     }
 
     /// Replaces a 16-bit field of the IP header and updates the IPv4 checksum. Returns the old value.
-    fn change(self, head: &mut [u8], at: usize, new: u16) -> u16 {
+    fn set_ip_field(self, head: &mut [u8], at: usize, new: u16) -> u16 {
         let before = number(head, at).unwrap_or(0);
         put(head, at, new);
         if !self.ipv6 {
@@ -193,31 +193,31 @@ fn unpack_checksum_location(packed: u16) -> (usize, usize) {
 }
 
 /// Cuts the TCP payload into pieces of `segment_size` bytes, and calls `each` with every piece and its own headers.
-fn split_tcp(datagram: &[u8], head: Headers, segment_size: usize, mut each: impl FnMut(u8, &[u8], &[u8])) {
-    let (headers, payload) = datagram.split_at(head.end);
-    let first_sequence = head.sequence(headers);
+fn split_tcp(datagram: &[u8], layout: Headers, segment_size: usize, mut each: impl FnMut(u8, &[u8], &[u8])) {
+    let (headers, payload) = datagram.split_at(layout.end);
+    let first_sequence = layout.sequence(headers);
     let last_index = payload.len().saturating_sub(1) / segment_size;
 
     for (index, piece) in payload.chunks(segment_size).enumerate() {
         let mut segment_headers = headers.to_vec();
-        head.fit(&mut segment_headers, piece.len());
+        layout.set_lengths(&mut segment_headers, piece.len());
 
         // Advance the IPv4 packet ID and the TCP sequence number.
-        if !head.ipv6 {
+        if !layout.ipv6 {
             let id_offset = IP + 4;
             let id = number(headers, id_offset).unwrap_or(0);
-            head.change(&mut segment_headers, id_offset, id.wrapping_add(index as u16));
+            layout.set_ip_field(&mut segment_headers, id_offset, id.wrapping_add(index as u16));
         }
         let sequence = first_sequence.wrapping_add((index * segment_size) as u32);
-        let sequence_field = head.tcp + 4..head.tcp + 8;
+        let sequence_field = layout.tcp + 4..layout.tcp + 8;
         segment_headers[sequence_field].copy_from_slice(&sequence.to_be_bytes());
 
         // Some flags belong only to the first or the last segment.
         if index > 0 {
-            segment_headers[head.tcp + FLAGS] &= !WINDOW_REDUCED;
+            segment_headers[layout.tcp + FLAGS] &= !WINDOW_REDUCED;
         }
         if index < last_index {
-            segment_headers[head.tcp + FLAGS] &= !(FIN | PUSH);
+            segment_headers[layout.tcp + FLAGS] &= !(FIN | PUSH);
         }
 
         each(PARTIAL_CHECKSUM, &segment_headers, piece);
@@ -228,7 +228,7 @@ fn split_tcp(datagram: &[u8], head: Headers, segment_size: usize, mut each: impl
 pub(super) struct Coalescer {
     /// Free space for prepending headers, followed by the datagram.
     pub buffer: Vec<u8>,
-    room: usize,
+    headroom: usize,
     /// The length of the pending datagram, or 0 if no datagram is pending.
     length: usize,
     from: Option<IpAddr>,
@@ -259,10 +259,10 @@ impl ExpectedSegment {
 }
 
 impl Coalescer {
-    /// Creates an empty coalescer that leaves `room` bytes of headroom before each datagram.
-    pub fn new(room: usize, enabled: bool) -> Self {
-        let buffer = vec![0; room + MAX_DATAGRAM];
-        Self { buffer, room, length: 0, from: None, offload: Offload::default(), expected: None, enabled }
+    /// Creates an empty coalescer that leaves `headroom` free bytes before each datagram.
+    pub fn new(headroom: usize, enabled: bool) -> Self {
+        let buffer = vec![0; headroom + MAX_DATAGRAM];
+        Self { buffer, headroom, length: 0, from: None, offload: Offload::default(), expected: None, enabled }
     }
 
     /// Starts a new datagram with this segment, or appends the segment to the pending datagram. Returns `false` if the
@@ -289,7 +289,7 @@ impl Coalescer {
 
     /// Makes `datagram` the pending datagram, or drops it if it is too long.
     fn start(&mut self, from: IpAddr, datagram: &[u8], sum: Option<(usize, usize)>, head: Option<Headers>) {
-        let Some(copy) = self.buffer.get_mut(self.room..self.room + datagram.len()) else { return };
+        let Some(copy) = self.buffer.get_mut(self.headroom..self.headroom + datagram.len()) else { return };
         copy.copy_from_slice(datagram);
         if sum.is_some() {
             put(copy, UDP_CHECKSUM, 0);
@@ -302,33 +302,33 @@ impl Coalescer {
     }
 
     /// Appends a TCP segment's payload to the pending datagram. Returns `false` if it doesn't continue that datagram.
-    fn append(&mut self, from: IpAddr, datagram: &[u8], head: Headers) -> bool {
+    fn append(&mut self, from: IpAddr, datagram: &[u8], layout: Headers) -> bool {
         let Some(expected) = &mut self.expected else { return false };
-        let (headers, payload) = datagram.split_at(head.end);
+        let (headers, payload) = datagram.split_at(layout.end);
         // The first segment's payload sets the size of all segments.
-        let segment_size =
-            if self.offload.segment > 0 { self.offload.segment } else { self.length - expected.head.end };
+        let holds_one_segment = self.offload.segment == 0;
+        let segment_size = if holds_one_segment { self.length - expected.head.end } else { self.offload.segment };
 
         let continues = self.from == Some(from)
-            && head == expected.head
-            && head.sequence(headers) == expected.sequence
+            && layout == expected.head
+            && layout.sequence(headers) == expected.sequence
             && payload.len() <= segment_size
             && self.length + payload.len() <= MAX_DATAGRAM
-            && head.common_fields(headers) == expected.common_fields;
+            && layout.common_fields(headers) == expected.common_fields;
         if !continues {
             return false;
         }
 
-        let end = self.room + self.length;
+        let end = self.headroom + self.length;
         self.buffer[end..end + payload.len()].copy_from_slice(payload);
         self.length += payload.len();
         self.offload.segment = segment_size;
         expected.sequence = expected.sequence.wrapping_add(payload.len() as u32);
 
         // A segment that is short or has one of these flags is the datagram's last.
-        let flags = datagram[head.tcp + FLAGS] & (FIN | PUSH);
-        self.buffer[self.room + head.tcp + FLAGS] |= flags;
-        if flags != 0 || payload.len() < segment_size {
+        let final_flags = datagram[layout.tcp + FLAGS] & (FIN | PUSH);
+        self.buffer[self.headroom + layout.tcp + FLAGS] |= final_flags;
+        if final_flags != 0 || payload.len() < segment_size {
             self.close();
         }
         true
@@ -338,7 +338,7 @@ impl Coalescer {
         if let Some(ExpectedSegment { head, .. }) = self.expected.take()
             && self.offload.segment > 0
         {
-            head.fit(&mut self.buffer[self.room..], self.length - head.end);
+            head.set_lengths(&mut self.buffer[self.headroom..], self.length - head.end);
         }
     }
 
@@ -409,6 +409,23 @@ mod tests {
         header
     }
 
+    /// Sets the TCP sequence number to `bytes` past the one that [`tcp_header`] writes.
+    fn advance_sequence(datagram: &mut [u8], offload: Offload, bytes: usize) {
+        let (tcp, _) = offload.sum.unwrap();
+        let sequence = 0xffff_ff00_u32.wrapping_add(bytes as u32);
+        datagram[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
+    }
+
+    /// Sets the IPv4 ID to `packets` past the one that [`ip_header`] writes, and recomputes the header checksum.
+    fn advance_ipv4_id(datagram: &mut [u8], packets: usize) {
+        let id_offset = IP + 4;
+        let checksum_offset = IP + 10;
+        put(datagram, id_offset, 0x1ff + packets as u16);
+        put(datagram, checksum_offset, 0);
+        let sum = !folded(&datagram[IP..IP + 20]);
+        put(datagram, checksum_offset, sum);
+    }
+
     fn segments_of(whole: &[u8], offload: Offload) -> Vec<Vec<u8>> {
         let mut pieces = Vec::new();
         split(&mut whole.to_vec(), offload, |protocol, head, payload| {
@@ -435,33 +452,26 @@ mod tests {
             let count = payload.len().div_ceil(segment);
             prop_assert_eq!(pieces.len(), count);
 
-            for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
+            for (index, (piece, payload_chunk)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
                 // The segment must equal a segment built by the kernel, apart from the sequence number, the IP ID and
                 // the marker for a pending checksum.
-                let (mut expected, _) = datagram(ipv6, options, part, if index + 1 < count { ACK } else { flags });
-                let tcp = offload.sum.unwrap().0;
-                // The sequence number and the IP ID count up from the values in `datagram`.
-                let sequence = 0xffff_ff00_u32.wrapping_add((index * segment) as u32);
-                expected[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
-                expected[UDP_CHECKSUM..UDP_CHECKSUM + 2].copy_from_slice(&piece[UDP_CHECKSUM..UDP_CHECKSUM + 2]);
+                let segment_flags = if index + 1 == count { flags } else { ACK };
+                let (mut expected, _) = datagram(ipv6, options, payload_chunk, segment_flags);
+                advance_sequence(&mut expected, offload, index * segment);
                 if !ipv6 {
-                    let ip_id = IP + 4;
-                    let ip_checksum = IP + 10;
-                    put(&mut expected, ip_id, 0x1ff + index as u16);
-                    put(&mut expected, ip_checksum, 0);
-                    let sum = !folded(&expected[IP..IP + 20]);
-                    put(&mut expected, ip_checksum, sum);
+                    advance_ipv4_id(&mut expected, index);
                 }
+                put(&mut expected, UDP_CHECKSUM, number(piece, UDP_CHECKSUM).unwrap());
 
                 prop_assert_eq!(piece, &expected);
                 prop_assert!(coalescer.take(FROM, PARTIAL_CHECKSUM, piece), "{}", index);
             }
 
             // Merging all segments restores the original.
-            let (from, length, back) = coalescer.finish().unwrap();
+            let (from, length, merged_offload) = coalescer.finish().unwrap();
             prop_assert_eq!(from, FROM);
             prop_assert_eq!(&coalescer.buffer[headroom..headroom + length], &whole[..]);
-            prop_assert_eq!(back, if count > 1 { offload } else { Offload { segment: 0, ..offload } });
+            prop_assert_eq!(merged_offload, if count > 1 { offload } else { Offload { segment: 0, ..offload } });
             prop_assert_eq!(coalescer.finish(), None);
         }
 
@@ -487,8 +497,11 @@ mod tests {
 
     #[test]
     fn only_consecutive_segments_of_one_flow_are_coalesced() {
+        // Split an IPv4 datagram into three segments.
         let (whole, offload) = datagram(false, 3, &[1; 300], ACK);
         let pieces = segments_of(&whole, Offload { segment: 100, ..offload });
+        let (tcp_start, _) = offload.sum.unwrap();
+        // Returns whether the second segment, after a change to it, merges with the first.
         let merges_after = |change: &dyn Fn(&mut Vec<u8>)| {
             let mut coalescer = Coalescer::new(0, true);
             let mut next = pieces[1].clone();
@@ -498,7 +511,7 @@ mod tests {
 
         assert!(merges_after(&|_| {}));
         assert!(!merges_after(&|next| next[0] ^= 1), "the outer UDP port differs");
-        assert!(!merges_after(&|next| next[51] ^= 1), "the TCP port differs");
+        assert!(!merges_after(&|next| next[tcp_start + 1] ^= 1), "the TCP port differs");
         assert!(!merges_after(&|next| *next = pieces[2].clone()), "a segment is missing");
         assert!(!merges_after(&|next| next.push(1)), "the segment is longer than the first");
 

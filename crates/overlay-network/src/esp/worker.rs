@@ -32,7 +32,7 @@ const BATCH_SIZE: usize = 16;
 ///
 /// Linux 6.17 and some later versions expect that offset to include a 14-byte Ethernet header, although TUN devices
 /// have no Ethernet header. Newer versions expect the true offset.
-const OFFSETS: [usize; 2] = [0, 14];
+const OFFSET_CORRECTIONS: [usize; 2] = [0, 14];
 
 /// The state of the worker thread.
 pub(super) struct Worker {
@@ -43,8 +43,8 @@ pub(super) struct Worker {
     rotations: Receiver<Vec<SecretBytes>>,
     woken: Arc<EventFd>,
     coalescer: Coalescer,
-    /// The entries of [`OFFSETS`] that the kernel hasn't rejected.
-    offsets: &'static [usize],
+    /// The entries of [`OFFSET_CORRECTIONS`] that the kernel hasn't rejected.
+    corrections: &'static [usize],
 }
 
 impl Worker {
@@ -71,7 +71,7 @@ impl Worker {
             rotations,
             woken,
             coalescer: Coalescer::new(VNET_HEADER_SIZE + HEADROOM, coalesce),
-            offsets: &OFFSETS,
+            corrections: &OFFSET_CORRECTIONS,
         }
     }
 
@@ -200,8 +200,9 @@ impl Worker {
         let ip_header_size = datagram_start - packet.start;
         let with_header = packet.start - VNET_HEADER_SIZE..packet.end;
 
-        // Kernels differ in the virtio-net header that they expect for a coalesced packet, so try each correction.
-        while let Some(correction) = self.offsets.first() {
+        // Kernels differ in the UDP offset that they expect in the virtio-net header of a coalesced packet. Try each
+        // correction to that offset, and permanently discard those that the kernel rejects.
+        while let Some(correction) = self.corrections.first() {
             let vnet_header = offload.vnet_header(ip_header_size, *correction, &buffer[datagram_start..packet.end]);
             buffer[with_header.start..packet.start].copy_from_slice(&vnet_header);
 
@@ -210,12 +211,12 @@ impl Worker {
             if accepted || !coalesced {
                 return Ok(());
             }
-            self.offsets = &self.offsets[1..];
+            self.corrections = &self.corrections[1..];
         }
 
-        // The kernel rejected the coalesced packet with every correction in `OFFSETS`, so stop coalescing. The packet
-        // is dropped, and TCP will retransmit its data.
-        self.offsets = &OFFSETS[..1];
+        // The kernel rejected every correction, so stop coalescing. Keep one so that the loop above still writes plain
+        // packets. This packet is dropped, and TCP will retransmit its data.
+        self.corrections = &OFFSET_CORRECTIONS[..1];
         self.coalescer.stop_coalescing();
         Ok(())
     }

@@ -97,19 +97,20 @@ fn chain_rules<'r>(
 ) -> Vec<String> {
     let mut rules = rules.peekable();
     let mut lines = Vec::new();
-    while let Some(next) = rules.next() {
-        let stand_in = if is_ours { raise::turn(&next.expressions, anonymous) } else { None };
+    while let Some(current) = rules.next() {
+        // A stand-in parses as a rule that balances over one backend. Any other rule is shown unchanged.
+        let stand_in = if is_ours { raise::turn(&current.expressions, anonymous) } else { None };
         let Some(Rule { matches, action: Action::Balance(mut backends, port) }) = stand_in else {
-            lines.push(rule(&next.expressions, anonymous));
+            lines.push(rule(&current.expressions, anonymous));
             continue;
         };
 
-        // Each stand-in has one backend. Collect those of the following rules that have the same conditions.
+        // Merge in the backends of the following stand-ins that have the same conditions.
         while let Some(following) = rules.peek().and_then(|rule| raise::turn(&rule.expressions, anonymous))
             && following.matches == matches
-            && let Action::Balance(more, _) = following.action
+            && let Action::Balance(more_backends, _) = following.action
         {
-            backends.extend(more);
+            backends.extend(more_backends);
             rules.next();
         }
 

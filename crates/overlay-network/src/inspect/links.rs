@@ -41,6 +41,7 @@ impl NetNamespace {
         Ok(routes.collect())
     }
 
+    /// Lists the forwarding database (FDB) entries of all bridges and VXLAN links. `name` looks up a link by its index.
     pub(super) fn inspect_forwarding(
         &self,
         links: &[Link],
@@ -53,7 +54,8 @@ impl NetNamespace {
         let mut all = BTreeSet::new();
         for entry in found {
             let in_bridge = entry.bridge.is_some_and(|bridge| fdb_owners.contains(&bridge));
-            if !in_bridge && !fdb_owners.contains(&entry.index) {
+            let is_fdb_entry = in_bridge || fdb_owners.contains(&entry.index);
+            if !is_fdb_entry {
                 continue;
             }
             let Some(mac) = entry.mac else { continue };
@@ -63,7 +65,8 @@ impl NetNamespace {
             // Skip multicast addresses and the bridge ports' own MAC addresses, which the kernel marks as permanent.
             let multicast = mac[0] & 1 == 1;
             let permanent = entry.state & libc::NUD_PERMANENT != 0;
-            if multicast || (permanent && remote.is_none()) {
+            let is_own_address = permanent && remote.is_none();
+            if multicast || is_own_address {
                 continue;
             }
 

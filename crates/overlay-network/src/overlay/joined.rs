@@ -194,8 +194,9 @@ impl Joined {
         let before = self.desired.ports.insert(port.endpoint.clone(), port.clone());
 
         // A local container overrides another node's claim to its addresses, which changes the tables.
-        let unchanged = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
-        if !unchanged && self.desired.is_claimed(port) {
+        let has_new_addresses =
+            before.is_none_or(|before| before.mac != port.mac || before.addresses != port.addresses);
+        if has_new_addresses && self.desired.is_claimed(port) {
             self.settle(config).await?;
         }
         Ok(())

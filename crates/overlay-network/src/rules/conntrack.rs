@@ -216,6 +216,7 @@ mod tests {
             ..OverlayRules::default()
         };
 
+        // The arguments are a UDP flow's destination before and after NAT.
         let is_stale = |original, translated| flow(original, translated).is_stale_in_overlay(&rules);
         assert!(!is_stale("10.0.0.2:53", "10.0.0.5:53"));
         assert!(is_stale("10.0.0.2:53", "10.0.0.6:53"), "the destination is not a backend");
@@ -226,6 +227,7 @@ mod tests {
         assert!(is_stale("172.18.0.2:8080", "10.0.0.5:53"), "the port is only published for TCP");
         assert!(!is_stale("10.0.0.7:53", "10.0.0.7:53"), "the flow is unrelated to any service");
 
+        // Only the ingress network serves published ports.
         let inside = OverlayRules { ingress_interface: None, ..rules.clone() };
         assert!(flow("172.18.0.2:5353", "10.0.0.5:53").is_stale_in_overlay(&inside));
     }
@@ -278,14 +280,17 @@ mod tests {
             }),
         };
 
+        // The arguments are a UDP flow's destination before and after NAT.
         let is_stale = |original, translated| flow(original, translated).is_stale_on_node(&rules);
         assert!(!is_stale("192.0.2.1:53", "172.17.0.2:53"));
         assert!(is_stale("192.0.2.1:53", "172.17.0.3:53"), "the port belongs to another container");
         assert!(is_stale("192.0.2.1:53", "192.0.2.1:53"), "the flow began before the port was published");
-        assert!(is_stale("192.0.2.1:54", "172.17.0.3:53") && !is_stale("127.0.0.1:54", "172.17.0.3:53"));
-        assert!(!is_stale("192.0.2.1:55", "172.17.0.4:53"));
+        assert!(is_stale("192.0.2.1:54", "172.17.0.3:53"), "the port is only published on 127.0.0.1");
+        assert!(!is_stale("127.0.0.1:54", "172.17.0.3:53"));
+        assert!(!is_stale("192.0.2.1:55", "172.17.0.4:53"), "0.0.0.0 stands for every address");
         assert!(is_stale("192.0.2.1:56", "172.17.0.2:53"), "the port is no longer published");
-        assert!(!is_stale("192.0.2.1:30000", "172.18.0.2:30000") && is_stale("192.0.2.1:30001", "172.18.0.2:30001"));
+        assert!(!is_stale("192.0.2.1:30000", "172.18.0.2:30000"));
+        assert!(is_stale("192.0.2.1:30001", "172.18.0.2:30001"), "the ingress port is only published for TCP");
         assert!(
             !is_stale("192.0.2.1:56", "192.0.2.1:56") && !is_stale("172.17.0.2:53", "172.17.0.2:53"),
             "the flows are unrelated to published ports"

@@ -127,8 +127,11 @@ fn field_match(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match,
         (Some(Field::Interface(side)), [Compare { operator: operator @ (EQUAL | UNEQUAL), value, .. }, ..]) => {
             Some((Match::Interface(side, attributes::text(value), *operator == EQUAL), 2))
         }
-        // A bare check of the address family comes last, because the other two may start with one.
-        _ => network(rest).or_else(|| member(rest)).or_else(|| Some((Match::Family(family(rest)?), 2))),
+        // A bare check of the address family comes last, because a subnet or set match may start with one.
+        _ => {
+            let family_only = || Some((Match::Family(family(rest)?), 2));
+            network(rest).or_else(|| member(rest)).or_else(family_only)
+        }
     }
 }
 
@@ -239,12 +242,13 @@ fn backends(members: &[Element]) -> Option<Vec<IpAddr>> {
 fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
     let mut consumed = 0;
     let mut families = Vec::new();
-    while let Some(family) = rest.get(consumed..).and_then(family) {
-        families.push(family);
+    while let Some(checked_family) = rest.get(consumed..).and_then(family) {
+        families.push(checked_family);
         // A family check is a load and a comparison.
         consumed += 2;
     }
 
+    // The key's fields are loaded into consecutive registers. Recognize each by the expression that would load it.
     let mut fields = Vec::new();
     let mut register = FIRST;
     while let Some(expression) = rest.get(consumed)

@@ -66,6 +66,7 @@ fn a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones() {
             let mut connections: Vec<_> = (0..6).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
 
             net.balancer.overlay(&rules(vec![service(0, &[1, 3])]));
+            // Backends 1 and 3 share the new connections, while backend 2 keeps its third of the old ones.
             let fresh = count((0..20).map(|_| client.connect(target(v4, 0)).unwrap().server));
             assert_eq!(fresh, [("1".to_owned(), 10), ("3".to_owned(), 10)].into());
             assert_eq!(connections.iter().filter(|connection| connection.server == "2").count(), 2);
@@ -131,19 +132,21 @@ fn udp_flows_move_away_from_a_removed_backend() {
     in_namespaces("balancing::udp_flows_move_away_from_a_removed_backend", || {
         let net = Overlay::new(3);
         let client = &net.containers[0];
+        let backend_of = |socket: &std::net::UdpSocket| ask(socket, TIMEOUT).unwrap().0;
         for v4 in FAMILIES {
+            // Services 0 and 1 both start with container 1 as their backend. Each gets one UDP flow.
             net.balancer.overlay(&rules(vec![service(0, &[1]), service(1, &[1])]));
-            let socket = client.udp(target(v4, 0));
-            let other = client.udp(target(v4, 1));
-            assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "1");
-            assert_eq!(ask(&other, TIMEOUT).unwrap().0, "1");
+            let to_service0 = client.udp(target(v4, 0));
+            let to_service1 = client.udp(target(v4, 1));
+            assert_eq!(backend_of(&to_service0), "1");
+            assert_eq!(backend_of(&to_service1), "1");
 
             net.balancer.overlay(&rules(vec![service(0, &[2]), service(1, &[1, 2])]));
-            assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "2", "the old backend was removed from this service");
-            assert_eq!(ask(&other, TIMEOUT).unwrap().0, "1", "the old backend still belongs to the other service");
+            assert_eq!(backend_of(&to_service0), "2", "the old backend was removed from this service");
+            assert_eq!(backend_of(&to_service1), "1", "the old backend still belongs to the other service");
 
             net.balancer.overlay(&rules(vec![service(1, &[1, 2])]));
-            assert!(ask(&socket, SILENCE_TIMEOUT).is_err(), "the service is gone");
+            assert!(ask(&to_service0, SILENCE_TIMEOUT).is_err(), "the service is gone");
         }
     });
 }
@@ -190,8 +193,8 @@ fn no_connection_fails_while_the_rules_are_replaced() {
                     for v4 in FAMILIES {
                         net.containers[0].connect(target(v4, 0)).unwrap();
                         net.containers[0].ask(target(v4, 0)).unwrap();
+                        made += 2;
                     }
-                    made += 4;
                 }
                 made
             });

@@ -15,9 +15,9 @@ fn drop_of(peer: Option<IpAddr>, protocol: Option<Protocol>, port: Option<u16>, 
     FaultRule::Drop { peer, protocol, port, direction }
 }
 
-/// Sends a datagram with `port` as both its source and destination port. Asserts that it arrives if `comes` is true,
+/// Sends a datagram with `port` as both its source and destination port. Asserts that it arrives if `arrives` is true,
 /// and that it doesn't arrive otherwise.
-fn datagram(from: &Net, to: IpAddr, destination: &Net, port: u16, comes: bool) {
+fn assert_delivery(from: &Net, to: IpAddr, destination: &Net, port: u16, arrives: bool) {
     let any: IpAddr = if to.is_ipv4() { "0.0.0.0" } else { "::" }.parse().unwrap();
     let socket = |net: &Net, port: u16| {
         let socket = net.run(|| std::net::UdpSocket::bind((any, port)).unwrap());
@@ -30,14 +30,14 @@ fn datagram(from: &Net, to: IpAddr, destination: &Net, port: u16, comes: bool) {
 
     // Ignore the result, because the send fails if a rule on the sending side drops the packet.
     let _ = sender.send_to(b"x", (to, port));
-    if !comes {
+    if !arrives {
         // Send a second datagram to a port that has no faults. Once it arrives, the first datagram can no longer be in
         // flight.
         socket(from, SENTINEL_PORT).send_to(b"y", (to, SENTINEL_PORT)).unwrap();
         sentinel_receiver.recv_from(&mut [0; 8]).unwrap();
         receiver.set_nonblocking(true).unwrap();
     }
-    assert_eq!(receiver.recv_from(&mut [0; 8]).is_ok(), comes, "to port {port} of {to}");
+    assert_eq!(receiver.recv_from(&mut [0; 8]).is_ok(), arrives, "to port {port} of {to}");
 }
 
 #[test]
@@ -48,27 +48,27 @@ fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
             let outside_ip = outside_address(v4);
             let node_ip = node_address(v4);
             for port in [4789, 7946] {
-                // Asserts whether a datagram gets out of the node, and whether one gets in.
-                let passes = |outbound, inbound| {
-                    datagram(&node.net, outside_ip, &node.outside, port, outbound);
-                    datagram(&node.outside, node_ip, &node.net, port, inbound);
+                let assert_open = |open: &[Direction]| {
+                    assert_delivery(&node.net, outside_ip, &node.outside, port, open.contains(&Direction::Out));
+                    assert_delivery(&node.outside, node_ip, &node.net, port, open.contains(&Direction::In));
                 };
-                passes(true, true);
+                assert_open(&[Direction::In, Direction::Out]);
 
                 let cut = |direction| {
                     node.net.faults(&[drop_of(Some(outside_ip), Some(Protocol::Udp), Some(port), direction)])
                 };
                 cut(Direction::Both);
-                passes(false, false);
+                assert_open(&[]);
                 cut(Direction::In);
-                passes(true, false);
+                assert_open(&[Direction::Out]);
                 cut(Direction::Out);
-                passes(false, true);
+                assert_open(&[Direction::In]);
 
+                // Cutting another port has no effect.
                 node.net.faults(&[drop_of(Some(outside_ip), None, Some(port + 1), Direction::Both)]);
-                passes(true, true);
+                assert_open(&[Direction::In, Direction::Out]);
                 node.net.faults(&[]);
-                passes(true, true);
+                assert_open(&[Direction::In, Direction::Out]);
             }
         }
     });
@@ -90,6 +90,7 @@ fn a_cut_tcp_port_is_silent_and_others_are_not() {
             assert!(node.outside.is_silent(manager));
             assert!(node.outside.connect(gossip).is_ok());
 
+            // Cut off every peer, protocol and port.
             node.net.faults(&[drop_of(None, None, None, Direction::Both)]);
             assert!(node.outside.is_silent(gossip));
             assert!(node.net.connect(([127, 0, 0, 1], 2377).into()).is_ok(), "loopback traffic should be unaffected");
@@ -150,15 +151,17 @@ fn the_loss_rate_matches_the_configured_percentage() {
                     arrived += 1;
                 }
 
-                let expected = f64::from(PACKETS) * (1.0 - percent / 100.0);
+                let loss = percent / 100.0;
+                let expected = f64::from(PACKETS) * (1.0 - loss);
                 // Allow a difference of six standard deviations, so that the test fails by chance only about once in a
                 // billion runs.
-                let deviation = (f64::from(PACKETS) * percent / 100.0 * (1.0 - percent / 100.0)).sqrt();
+                let deviation = (f64::from(PACKETS) * loss * (1.0 - loss)).sqrt();
                 let off = (f64::from(arrived) - expected).abs();
                 assert!(off <= 6.0 * deviation, "{arrived} of {PACKETS} arrived at {percent} % loss");
             }
         }
 
+        // The node answers again once the faults are removed.
         assert!(ask(&node.outside.udp((node_address(true), NODE_PORT).into()), TIMEOUT).is_ok());
     });
 }
@@ -180,9 +183,9 @@ fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
         let through = ([10, 9, 9, 2], PORT).into();
         assert_eq!(node.net.connect(through).unwrap().server, "outside");
 
-        let known = || node.net.run(|| std::fs::read_to_string("/proc/thread-self/net/nf_conntrack"));
-        match known() {
-            Ok(known) => assert!(known.contains("dst=10.9.9.2") && !known.contains("port=4789"), "{known}"),
+        // Conntrack follows the connection inside the tunnel, but not the VXLAN packets that carry it.
+        match node.net.run(|| std::fs::read_to_string("/proc/thread-self/net/nf_conntrack")) {
+            Ok(flows) => assert!(flows.contains("dst=10.9.9.2") && !flows.contains("port=4789"), "{flows}"),
             Err(error) => println!("note: cannot read the conntrack table: {error}"),
         }
 

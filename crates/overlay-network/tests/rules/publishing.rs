@@ -45,6 +45,7 @@ fn a_published_port_is_reachable_on_every_address() {
                 println!("note: {:?}", node.net.connect(at("::1".parse().unwrap())).map(|t| t.seen));
             }
 
+            // Connections from containers are masqueraded, so the server sees its gateway as the client.
             for address in [node_address(v4), gateway(v4)] {
                 assert_eq!(answers(&node.docker0[1], at(address)), seen_as(gateway(v4)), "from the same bridge");
                 assert_eq!(answers(&node.docker0[0], at(address)), seen_as(gateway(v4)), "from itself");
@@ -149,6 +150,22 @@ pub fn mesh(backends: &[usize], published: u16) -> VirtualService {
     VirtualService { ports: [Protocol::Tcp, Protocol::Udp].map(port).into(), ..overlay::service(0, backends) }
 }
 
+/// Asserts that each of three tasks gets two of six flows, over UDP and over TCP, and sees `balancer` as the client.
+fn assert_balanced(from: &Net, to: SocketAddr, balancer: IpAddr) {
+    // Keep all sockets open, so that no two share a source port and become a single flow.
+    let sockets: Vec<_> = (0..6).map(|_| from.udp(to)).collect();
+    let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
+    let connections = (0..6).map(|_| from.connect(to).unwrap());
+    let tcp = connections.map(|connection| (connection.server, connection.seen)).collect();
+
+    for answers in [udp, tcp] {
+        assert!(answers.iter().all(|(_, seen)| *seen == balancer));
+        let mut servers: Vec<String> = answers.into_iter().map(|(server, _)| server).collect();
+        servers.sort();
+        assert_eq!(servers, ["0", "0", "1", "1", "2", "2"], "to {to}");
+    }
+}
+
 #[test]
 fn a_routing_mesh_port_balances_across_tasks() {
     in_namespaces("publishing::a_routing_mesh_port_balances_across_tasks", || {
@@ -160,28 +177,20 @@ fn a_routing_mesh_port_balances_across_tasks() {
         net.balancer.overlay(&services);
 
         for v4 in FAMILIES {
-            let mut sources = vec![(&node.outside, node_address(v4)), (&node.net, node_address(v4))];
-            sources.extend([(&node.net, gateway(v4)), (&node.docker0[0], gateway(v4)), (&node.user[0], gateway(v4))]);
+            // Each client is paired with the node address that it connects to.
+            let mut sources = vec![
+                (&node.outside, node_address(v4)),
+                (&node.net, node_address(v4)),
+                (&node.net, gateway(v4)),
+                (&node.docker0[0], gateway(v4)),
+                (&node.user[0], gateway(v4)),
+            ];
             if v4 {
                 sources.push((&node.net, LOCALHOST));
             }
 
             for (from, address) in sources {
-                let to = SocketAddr::new(address, 8080);
-                // Keep all sockets open, so that no two share a source port and become a single flow.
-                let sockets: Vec<_> = (0..6).map(|_| from.udp(to)).collect();
-                let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
-                let tcp = (0..6)
-                    .map(|_| from.connect(to).unwrap())
-                    .map(|connection| (connection.server, connection.seen))
-                    .collect();
-
-                for answers in [udp, tcp] {
-                    assert!(answers.iter().all(|(_, seen)| *seen == overlay::balancer(v4)));
-                    let mut servers: Vec<String> = answers.into_iter().map(|(server, _)| server).collect();
-                    servers.sort();
-                    assert_eq!(servers, ["0", "0", "1", "1", "2", "2"], "to {to}");
-                }
+                assert_balanced(from, SocketAddr::new(address, 8080), overlay::balancer(v4));
             }
 
             // Port 8081 is published but has no tasks, and 8082 isn't published.

@@ -99,18 +99,24 @@ fn replacing_the_rules_of_many_services() {
     in_namespaces("speed::replacing_the_rules_of_many_services", || {
         let net = Net::new();
         for (services, backends) in [(1, 2), (10, 10), (100, 10), (200, 20), (1000, 2)] {
-            let (times, (unchanged_clock, unchanged_cpu)) = net.with(async |namespace| {
-                // Add and remove one backend per service, so that each round changes the rules.
-                time_rules(&namespace, &many(services, backends, 1), true).await;
-                let mut times = Vec::new();
+            let without_extra = || many(services, backends, 0);
+            let with_extra = || many(services, backends, 1);
+            let (changed_times, unchanged_time) = net.with(async |namespace| {
+                // Add and remove one extra backend per service, so that each round changes the rules.
+                time_rules(&namespace, &with_extra(), true).await;
+                let mut changed_times = Vec::new();
                 for round in 0..9 {
-                    let extra_backends = round % 2;
-                    times.push(time_rules(&namespace, &many(services, backends, extra_backends), true).await);
+                    let rules = if round % 2 == 0 { without_extra() } else { with_extra() };
+                    changed_times.push(time_rules(&namespace, &rules, true).await);
                 }
-                (times, time_rules(&namespace, &many(services, backends, 0), false).await)
+
+                // Applying the last round's rules again changes nothing.
+                let unchanged_time = time_rules(&namespace, &without_extra(), false).await;
+                (changed_times, unchanged_time)
             });
 
-            let (clock, cpu) = times.into_iter().unzip();
+            let (clock, cpu) = changed_times.into_iter().unzip();
+            let (unchanged_clock, unchanged_cpu) = unchanged_time;
             println!(
                 "note: {services} services, {backends} backends each: {:.1} ms, {:.1} ms of CPU time; unchanged: {:.1} and {:.1} ms",
                 median(clock),
@@ -226,6 +232,7 @@ fn through_the_ingress_network() {
         let node = Node::new();
         let (net, mut rules) = ingress(&node, 1);
         let task = &net.containers[0];
+        // Port 90 measures throughput, and port 91 measures the connection rate.
         sink(task, 90);
         greet(task, 91);
 

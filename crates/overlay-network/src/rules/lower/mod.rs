@@ -68,7 +68,8 @@ fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError
             if balancer == Balancer::Statistic
                 && let Action::Balance(backends, port) = &rule.action
             {
-                // Each backend gets its own rule. With N backends remaining, it takes every Nth connection.
+                // Each backend gets its own rule, which takes an equal share of what the earlier rules left. Of three
+                // backends, the first takes every third connection, the next every second, and the last all the rest.
                 for (index, backend) in backends.iter().enumerate() {
                     let remaining = u32::try_from(backends.len() - index).ok().and_then(NonZeroU32::new);
                     let period = remaining.ok_or_else(|| invalid("too many backends"))?;
@@ -78,12 +79,11 @@ fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError
                     requests.append(&mut anonymous.requests);
                     requests.push(filter::add_periodic_rule(&table.name, &chain.name, &conditions, period, &action));
                 }
-                continue;
+            } else {
+                let expressions = Lowering::of(rule, &mut anonymous)?;
+                requests.append(&mut anonymous.requests);
+                requests.push(filter::add_rule(&table.name, &chain.name, &expressions));
             }
-
-            let expressions = Lowering::of(rule, &mut anonymous)?;
-            requests.append(&mut anonymous.requests);
-            requests.push(filter::add_rule(&table.name, &chain.name, &expressions));
         }
     }
     Ok(requests)
