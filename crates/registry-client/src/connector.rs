@@ -106,6 +106,8 @@ impl Connector {
             return Err(DialError::NotPublic(host.to_owned()).into());
         }
         let socket = self.open_proxy(proxy.uri()).await.map_err(|error| ConnectError::Proxy(Box::new(error)))?;
+
+        // Plain HTTP requests go to the proxy itself. HTTPS needs a tunnel through it.
         if !is_https(target) {
             return Ok(Stream { socket, ends_at_proxy: true });
         }

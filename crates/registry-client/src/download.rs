@@ -41,8 +41,11 @@ impl Repository {
             attempts = if part.received > max_received { 1 } else { attempts + 1 };
             max_received = max_received.max(part.received);
 
+            if attempts == MAX_ATTEMPTS {
+                return Err(error);
+            }
             let delay = match error {
-                _ if attempts == MAX_ATTEMPTS => return Err(error),
+                // Resume a broken transfer soon, but back off exponentially while the registry doesn't respond.
                 Error::Failed { .. } if part.got_response => RESUME_DELAY,
                 Error::Failed { .. } => OUTAGE_DELAY * (1 << (attempts - 1)),
                 // The registry has nothing past this offset, so the data received so far may be wrong. Start over.

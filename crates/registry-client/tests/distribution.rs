@@ -69,15 +69,18 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
     }
     let values = |name| form_urlencoded::parse(&form).filter(move |(key, _)| key == name).map(|(_, value)| value);
 
-    let secret = header("authorization: Basic ").map(|login| STANDARD.decode(login).unwrap());
-    let secret = secret.or_else(|| values("refresh_token").next().map(|token| token.as_bytes().to_vec()));
-    if secret.as_deref().is_some_and(|secret| secret != b"ann:secret" && secret != b"r3fresh") {
-        return stream
-            .write_all(b"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
-            .unwrap();
-    }
+    let basic_login = header("authorization: Basic ").map(|login| STANDARD.decode(login).unwrap());
+    let identity_token = values("refresh_token").next().map(|token| token.as_bytes().to_vec());
+    let is_ann = match basic_login.or(identity_token).as_deref() {
+        None => false,
+        Some(b"ann:secret" | b"r3fresh") => true,
+        Some(_) => {
+            stream.write_all(b"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").unwrap();
+            return;
+        }
+    };
 
-    let access: Vec<_> = values("scope").map(|scope| grant(&scope, secret.is_some())).collect();
+    let access: Vec<_> = values("scope").map(|scope| grant(&scope, is_ann)).collect();
     let body = json!({ "access_token": signed_token(&access, identity) }).to_string();
     write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
 }
@@ -192,10 +195,12 @@ async fn tokens_decide_who_may_pull_and_push() {
     let ann = Some(("ann", "secret"));
     let denied = "denied: requested access to the resource is denied";
 
+    // Anyone may pull from `library/`, but only Ann may push.
     push(&open("library/app", ann)).await.unwrap();
     pull(&open("library/app", None)).await.unwrap();
     assert_eq!(push(&open("library/app", None)).await.unwrap_err().to_string(), denied);
 
+    // A private repository needs Ann's identity token or her password.
     let header = STANDARD.encode(r#"{"username":"ann","identitytoken":"r3fresh"}"#);
     let Login { user, password } = Login::from_header(&header).unwrap();
     push(&open("ann/private", Some((&user, &password)))).await.unwrap();
@@ -205,6 +210,8 @@ async fn tokens_decide_who_may_pull_and_push() {
         let error = pull(&open("ann/private", Some(wrong))).await.unwrap_err();
         assert_eq!(error.to_string(), "unauthorized: authentication required");
     }
+
+    // Mounting a layer needs access to two repositories.
     assert!(open("ann/copy", ann).mount(&describe("", &layer()).digest, "ann/private").await.unwrap());
 }
 
@@ -217,14 +224,15 @@ async fn transfers_pass_through_a_proxy_that_needs_a_password() {
             format!("Listen 127.0.0.1\nPort {port}\nBasicAuth bob hunter2\n")
         });
         let address = proxy.address.clone();
-        let open = |login: &str, except: &str| {
+        let open = |login: &str, no_proxy: &str| {
             let url = format!("http://{login}{address}");
-            registry.repository("library/app", Some(("ann", "secret")), &Proxies::new(&url, &url, except))
+            registry.repository("library/app", Some(("ann", "secret")), &Proxies::new(&url, &url, no_proxy))
         };
 
         push(&open("bob:hunter2@", "")).await.unwrap();
         pull(&open("bob:hunter2@", "")).await.unwrap();
 
+        // A missing password is reported, and a wrong one isn't repeated in the error.
         let error = pull(&open("", "")).await.unwrap_err().to_string();
         assert!(
             error.contains(&format!("the proxy {address} responded with 407 Proxy Authentication Required; check")),
@@ -233,6 +241,7 @@ async fn transfers_pass_through_a_proxy_that_needs_a_password() {
         let error = pull(&open("bob:guess@", "")).await.unwrap_err().to_string();
         assert!(!error.contains("guess"), "{error}");
 
+        // Once the proxy is gone, only a pull that bypasses it works.
         drop(proxy);
         let error = pull(&open("bob:hunter2@", "")).await.unwrap_err().to_string();
         assert!(
