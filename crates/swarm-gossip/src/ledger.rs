@@ -93,7 +93,8 @@ impl Ledger {
 
         let bytes = encoded_len(&record);
         let is_new = before.is_none_or(|entry| entry.record.is_none());
-        let total_records = self.entries.len() - self.removals.len() + usize::from(is_new);
+        let live_records = self.entries.len() - self.removals.len();
+        let total_records = live_records + usize::from(is_new);
         let total_bytes = self.bytes + bytes - before.map_or(0, |entry| entry.bytes);
         if !limits::record_is_valid(&record)
             || bytes > limits::MAX_RECORD_BYTES
@@ -126,12 +127,12 @@ impl Ledger {
             self.removals.remove(&before.version);
             self.bytes -= before.bytes;
         }
-        self.collect();
+        self.discard_tombstones();
     }
 
     /// Discards the tombstones that every member has acknowledged. If too many tombstones remain, also discards the
     /// oldest ones.
-    pub(crate) fn collect(&mut self) {
+    pub(crate) fn discard_tombstones(&mut self) {
         let known = self.readers.values().map(|reader| reader.acknowledged).min().unwrap_or(self.version);
         while let Some(version) = self.removals.first().copied() {
             if version > known && self.removals.len() <= limits::MAX_RECORDS {
@@ -151,7 +152,7 @@ impl Ledger {
         self.generation = generation;
         let members: Vec<NodeId> = self.readers.keys().copied().collect();
         self.readers.clear();
-        self.collect();
+        self.discard_tombstones();
         members.into_iter().for_each(|member| self.add_reader(member));
     }
 
@@ -163,7 +164,7 @@ impl Ledger {
 
     pub(crate) fn remove_reader(&mut self, member: NodeId) {
         self.readers.remove(&member);
-        self.collect();
+        self.discard_tombstones();
     }
 
     /// Records that a member has all changes up to `complete`. Returns `false` if that version was never issued.
@@ -177,18 +178,19 @@ impl Ledger {
         let Some(reader) = self.readers.get_mut(&member) else { return true };
         let before = std::mem::replace(&mut reader.acknowledged, complete);
         if complete >= reader.sent {
+            // The member has everything that it was sent, so there is nothing to retransmit.
             reader.sent = complete;
             reader.resend_at = None;
             reader.wait = resend;
         } else if complete != before {
-            // The acknowledged version can decrease if an old message arrives late, or if the member dropped our
-            // records because it considered this node down.
+            // Changes are still outstanding, but the version has moved, so restart the backoff. It moves backwards if
+            // an old message arrives late, or if the member considered this node down and dropped its records.
             reader.resend_at = Some(now.plus(resend));
             reader.wait = resend;
         }
 
         if complete > before {
-            self.collect();
+            self.discard_tombstones();
         }
         true
     }

@@ -152,6 +152,8 @@ impl Replica {
     /// Applies a delta. The caller must have checked that it belongs to the owner's current generation.
     pub(crate) fn apply(&mut self, delta: Delta) -> Applied {
         let Delta { after, through, whole, entries, .. } = delta;
+
+        // A `whole` delta is a snapshot of all the owner's records, so it removes older records that it doesn't list.
         let is_new_snapshot = whole && through > self.complete;
         let snapshot = is_new_snapshot.then(|| Snapshot {
             generation: self.generation,
@@ -242,7 +244,10 @@ impl Replica {
         }
     }
 
-    /// Marks a version range as fully received. Returns whether that is new information.
+    /// Marks the versions above `after`, up to and including `through`, as received. Returns whether that is new
+    /// information.
+    ///
+    /// All versions up to `self.complete` have arrived. `self.ahead` maps the start of each later range to its end.
     fn advance(&mut self, after: u64, through: u64) -> bool {
         if through <= self.complete {
             return false;

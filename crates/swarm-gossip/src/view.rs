@@ -149,21 +149,23 @@ impl<'a> MergedService<'a> {
         self.ports.extend(binding.ports.iter().cloned());
     }
 
+    /// Adds the service's DNS names to the view, and its load balancing entry if it has a virtual IP or ports.
     fn add_to(self, id: ServiceId, view: &mut NetworkView) {
         let Self { binding, ports, backends } = self;
         let mut names = vec![binding.name.clone()];
         names.extend(binding.aliases.iter().filter(|alias| **alias != binding.name).cloned());
-        let tasks = names.iter().map(|name| format!("tasks.{name}")).collect();
+        let task_names = names.iter().map(|name| format!("tasks.{name}")).collect();
         let backends: Vec<IpAddr> = backends.into_iter().collect();
 
-        // A service without a healthy task has no name, which is why nginx fails to start before its upstream does.
+        // Without a healthy task, the names get no addresses and are dropped below, so they don't resolve. That is
+        // why nginx fails to start before its upstream service does.
         let resolves_to_vip = !binding.virtual_ips.is_empty() && !backends.is_empty();
         let addresses = if resolves_to_vip { binding.virtual_ips.clone() } else { backends.clone() };
 
         // As in Docker, a reverse DNS lookup never returns a service name. For a task's address it returns the task's
         // name, and for a virtual IP it returns nothing.
         view.names.push(NameView { names, addresses, reverse: None });
-        view.names.push(NameView { names: tasks, addresses: backends.clone(), reverse: None });
+        view.names.push(NameView { names: task_names, addresses: backends.clone(), reverse: None });
         view.names.retain(|entry| !entry.addresses.is_empty());
 
         if !binding.virtual_ips.is_empty() || !ports.is_empty() {

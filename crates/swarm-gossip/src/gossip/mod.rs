@@ -267,30 +267,31 @@ impl Gossip {
         match body {
             Body::Hello { you, answer } => self.handle_hello(addr, &from, you, answer),
             Body::Bye => {
-                self.membership.learn(self.now, &from, true);
+                let is_leaving = true;
+                self.membership.learn(self.now, &from, is_leaving);
                 self.drain_membership();
                 self.evict(from.node());
             }
-            // A sender that isn't a live member is told our view of it, so that it can renew its identity.
             Body::Delta(delta) => {
                 let is_live = self.learn(&from);
                 if is_live {
                     return self.delta(&from, delta);
                 }
-                self.answer(&from, true);
+                self.ask_to_renew(&from);
             }
             Body::Digest { summaries, members, answer } => {
                 let is_live = self.learn(&from);
                 if is_live {
                     self.compare(&from, &summaries, members, answer);
                 } else {
-                    self.answer(&from, true);
+                    self.ask_to_renew(&from);
                 }
             }
         }
         true
     }
 
+    /// Handles a `Hello`, which introduces its sender and says how the sender sees this node.
     fn handle_hello(&mut self, addr: SocketAddr, from: &Identity, view_of_us: Option<MemberStatus>, wants_reply: bool) {
         if self.seeds.contains(&addr) {
             self.answered.insert(addr, from.node());
@@ -315,9 +316,10 @@ impl Gossip {
             self.membership.ask_for_members(self.now, from);
         }
 
-        // A sender that we consider down must renew its identity and reply with the new one.
-        if wants_reply || !is_live {
-            self.answer(from, !is_live);
+        if !is_live {
+            self.ask_to_renew(from);
+        } else if wants_reply {
+            self.reply_with_hello(from, false);
         }
     }
 
@@ -334,13 +336,14 @@ impl Gossip {
             match event {
                 MemberEvent::Up(identity) => self.up(identity),
                 MemberEvent::Down(node) => self.down(node),
-                MemberEvent::Renamed(identity) => self.renamed(identity),
+                MemberEvent::Renamed(identity) => self.update_identity(identity),
             }
         }
         let packets = std::mem::take(&mut self.membership.packets);
         self.out.extend(packets.into_iter().map(|(to, bytes)| Output::Datagram { to, bytes }));
     }
 
+    /// Starts replicating with a member that has come up.
     fn up(&mut self, identity: Identity) {
         let node = identity.node();
         self.ledger.add_reader(node);
@@ -358,7 +361,7 @@ impl Gossip {
             // The member was declared down, but showed before its deadline that it is alive. Restore it without
             // reporting a `Down` event.
             self.live.insert(node, missing.identity);
-            return self.renamed(identity);
+            return self.update_identity(identity);
         }
 
         self.replicas.insert(node, Replica::new(identity.epoch.generation));
@@ -393,7 +396,7 @@ impl Gossip {
         self.out.push_back(Output::Event(Event::Down(node)));
     }
 
-    fn renamed(&mut self, identity: Identity) {
+    fn update_identity(&mut self, identity: Identity) {
         let node = identity.node();
         let Some(known) = self.live.get_mut(&node) else { return };
         let before = std::mem::replace(known, identity.clone());
@@ -464,8 +467,13 @@ impl Gossip {
         self.live.values().any(|identity| identity.peer.addr == addr)
     }
 
+    /// Tells a node that isn't a live member our view of it, so that it replies with a renewed identity.
+    fn ask_to_renew(&mut self, node: &Identity) {
+        self.reply_with_hello(node, true);
+    }
+
     /// Replies to the node `to` with a `Hello` that carries our view of that node's state. Replies are rate-limited.
-    fn answer(&mut self, to: &Identity, answer: bool) {
+    fn reply_with_hello(&mut self, to: &Identity, answer: bool) {
         if !self.reply_limit.admit(self.now) {
             return;
         }

@@ -27,7 +27,8 @@ impl Gossip {
         let owner = delta.owner;
         // Check the node that owns the records, which may not be the node that sent the delta. The owner must be a live
         // member, and the delta must be from the owner's current generation.
-        if self.live.get(&owner).is_none_or(|identity| identity.epoch.generation != delta.generation) {
+        let live_generation = self.live.get(&owner).map(|identity| identity.epoch.generation);
+        if live_generation != Some(delta.generation) {
             return true;
         }
         let Some(replica) = self.replicas.get_mut(&owner) else { return true };
@@ -36,22 +37,21 @@ impl Gossip {
         let forward = should_forward.then(|| delta.clone());
         let floor = delta.floor;
         let applied = replica.apply(delta);
+        if applied == Applied::Refused {
+            return false;
+        }
 
         // Only the owner knows which tombstones may be discarded.
-        if from.node() == owner && applied != Applied::Refused {
+        if from.node() == owner {
             replica.forget(floor);
             self.acknowledge.insert(owner);
         }
 
-        match applied {
-            Applied::Refused => return false,
-            Applied::Unchanged => {}
-            Applied::Updated(changes) => {
-                self.announce(owner, changes);
-                self.acknowledge.insert(owner);
-                if let Some(delta) = forward {
-                    self.forward(from.node(), delta);
-                }
+        if let Applied::Updated(changes) = applied {
+            self.announce(owner, changes);
+            self.acknowledge.insert(owner);
+            if let Some(delta) = forward {
+                self.forward(from.node(), delta);
             }
         }
         true
@@ -71,11 +71,11 @@ impl Gossip {
     /// Compares a member's digest (a summary of the record versions that the member has) with the local state. The two
     /// nodes then exchange the changes that either of them lacks.
     pub(super) fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, wants_reply: bool) {
-        let member = from.node();
-        let mut behind_on = Vec::new();
+        let sender = from.node();
+        let mut outdated_owners = Vec::new();
         for remote in summaries {
             if remote.owner == self.membership.me().node() {
-                self.handle_own_summary(member, *remote);
+                self.handle_own_summary(sender, *remote);
                 continue;
             }
 
@@ -85,13 +85,15 @@ impl Gossip {
             }
 
             // Only the owner knows which tombstones may be discarded.
-            if remote.owner == member {
+            if remote.owner == sender {
                 replica.forget(remote.floor);
             }
+
+            // `complete` is the version up to which a node has all of the owner's changes.
             if remote.complete > replica.complete() {
-                behind_on.push(remote.owner);
-            } else if remote.complete < replica.complete() && remote.owner != member {
-                self.relay(member, remote.owner, remote.complete);
+                outdated_owners.push(remote.owner);
+            } else if remote.complete < replica.complete() && remote.owner != sender {
+                self.relay(sender, remote.owner, remote.complete);
             }
         }
 
@@ -104,10 +106,10 @@ impl Gossip {
         }
 
         // Ask for the changes that we lack by replying with our own summaries.
-        if wants_reply && (members_differ || !behind_on.is_empty()) {
-            let summaries = behind_on.into_iter().filter_map(|owner| self.summary(owner)).collect();
+        if wants_reply && (members_differ || !outdated_owners.is_empty()) {
+            let summaries = outdated_owners.into_iter().filter_map(|owner| self.summary(owner)).collect();
             self.send(
-                member,
+                sender,
                 Body::Digest { summaries, members: members_differ.then_some(local_digest), answer: false },
             );
         }
@@ -146,6 +148,7 @@ impl Gossip {
             if chosen.contains(&member) {
                 batches.entry(reader.sent).or_default().push(member);
             }
+            // Members that weren't chosen count as sent too, because they should get a forwarded copy.
             reader.sent = version;
             reader.resend_at.get_or_insert(self.now.plus(reader.wait + forwarding_delay));
         }
@@ -307,12 +310,11 @@ fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<
         if used + size > room
             && let Some(last) = part.entries.last()
         {
-            // The delta may contain entries with versions above `head.through`, but no part's version range may end
-            // later than the whole delta's.
-            let end = last.version.min(head.through);
-            let next = Delta { after: end, through: head.through, entries: Vec::new(), ..part };
-            parts.push(Delta { through: end, ..part });
-            part = next;
+            // The part is full. Its version range ends at its last entry, where the next part's range begins. Entries
+            // may be newer than `head.through`, but no range may extend past it.
+            let boundary = last.version.min(head.through);
+            parts.push(Delta { through: boundary, ..part });
+            part = Delta { after: boundary, entries: Vec::new(), ..head };
             used = 0;
         }
 

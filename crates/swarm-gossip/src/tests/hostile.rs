@@ -92,8 +92,9 @@ fn a_forged_future_version_triggers_a_new_generation() {
 #[test]
 fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     let mut net = Net::joined(2, 4);
-    let now = generation(&net);
-    let honest = || identity(1, now);
+    let current_generation = generation(&net);
+    let honest = || identity(1, current_generation);
+    let delta_of = |entries| delta(1, current_generation, entries);
 
     let mut long_id = record("a", 0);
     long_id.id = "x".repeat(limits::MAX_ID + 1);
@@ -105,35 +106,38 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     many_addresses.addresses = vec![addr(0).ip(); 1000];
     for bad in [long_id, long_name, many_aliases, many_addresses] {
         let entries = vec![Entry { version: 1, update: Update::Here(bad) }];
-        refused(&mut net, Body::Delta(delta(1, now, entries)), honest());
+        assert_refused(&mut net, Body::Delta(delta_of(entries)), honest());
     }
 
     let many = (1..=limits::MAX_ENTRIES as u64 + 1).map(|version| live_entry(version, &version.to_string())).collect();
-    refused(&mut net, Body::Delta(delta(1, now, many)), honest());
-    // Versions out of order, a duplicate key, a backward version range, and too many hops.
-    refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(2, "a"), live_entry(1, "b")])), honest());
-    refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(1, "a"), live_entry(2, "a")])), honest());
-    refused(&mut net, Body::Delta(Delta { after: 2, through: 1, ..delta(1, now, vec![]) }), honest());
-    refused(&mut net, Body::Delta(Delta { hops: 200, ..delta(1, now, vec![]) }), honest());
+    assert_refused(&mut net, Body::Delta(delta_of(many)), honest());
 
-    let summary = Summary { owner: node(1), generation: now, complete: 0, floor: 0 };
-    refused(&mut net, Body::Digest { summaries: vec![summary; 100], members: None, answer: true }, honest());
+    let versions_out_of_order = delta_of(vec![live_entry(2, "a"), live_entry(1, "b")]);
+    let duplicate_key = delta_of(vec![live_entry(1, "a"), live_entry(2, "a")]);
+    let backward_range = Delta { after: 2, through: 1, ..delta_of(vec![]) };
+    let too_many_hops = Delta { hops: 200, ..delta_of(vec![]) };
+    for bad in [versions_out_of_order, duplicate_key, backward_range, too_many_hops] {
+        assert_refused(&mut net, Body::Delta(bad), honest());
+    }
+
+    let summary = Summary { owner: node(1), generation: current_generation, complete: 0, floor: 0 };
+    assert_refused(&mut net, Body::Digest { summaries: vec![summary; 100], members: None, answer: true }, honest());
 
     // Senders with an impossible generation, address or name.
-    refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, 0));
-    refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, u64::MAX));
+    assert_refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, 0));
+    assert_refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, u64::MAX));
     for bad in ["0.0.0.0:7946", "224.0.0.1:7946", "255.255.255.255:7946", "10.0.0.1:0"] {
-        let mut from = identity(5, now);
+        let mut from = identity(5, current_generation);
         from.peer.addr = bad.parse().unwrap();
-        refused(&mut net, Body::Hello { you: None, answer: true }, from);
+        assert_refused(&mut net, Body::Hello { you: None, answer: true }, from);
     }
-    let mut from = identity(5, now);
+    let mut from = identity(5, current_generation);
     from.peer.name = "x".repeat(100);
-    refused(&mut net, Body::Hello { you: None, answer: true }, from);
+    assert_refused(&mut net, Body::Hello { you: None, answer: true }, from);
 }
 
 /// Asserts that node 0 counts a frame as malformed and ignores it.
-fn refused(net: &mut Net, body: Body, from: Identity) {
+fn assert_refused(net: &mut Net, body: Body, from: Identity) {
     let before = net.node(0).stats().malformed;
     let bytes = wire::frame_payload(&Frame { from, body }).unwrap();
     net.input(0, Input::Stream { from: addr(9), bytes });
@@ -293,10 +297,8 @@ proptest! {
         // The payload claims to be from node 1, so only that node's records may be wrong.
         net.until(secs(40), "the honest nodes converge again", |net| {
             let truth = net.expected_records();
-            net.live().iter().all(|n| {
-                let mut held = net.records_on(*n).into_keys();
-                held.all(|(owner, id)| truth.contains_key(&(owner, id)) || owner == node(1))
-            })
+            let mut held = net.live().into_iter().flat_map(|n| net.records_on(n).into_keys());
+            held.all(|(owner, id)| owner == node(1) || truth.contains_key(&(owner, id)))
         });
     }
 }

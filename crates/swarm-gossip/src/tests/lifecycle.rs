@@ -41,6 +41,7 @@ fn a_restarted_node_rejoins_immediately_and_keeps_its_records_meanwhile() {
     }
     net.until(secs(1), "known", Net::converged);
 
+    // Node 1 restarts, and republishes `a` but not `b`.
     net.crash(1);
     net.run(secs(1));
     net.start(1);
@@ -81,6 +82,7 @@ fn an_evicted_node_rejoins_with_its_records() {
         }
         net.until(secs(1), "known", Net::converged);
 
+        // Each node has one record. After the evictions, a node holds only those from its side of the partition.
         net.partition(&partition);
         net.run(secs(20));
         for n in partition.iter() {
