@@ -57,7 +57,7 @@ pub(crate) struct Client {
     final_phase: Option<Timestamp>,
     last_created: bool,
     /// The number of role changes whose outcome is unknown.
-    roles: u64,
+    pending_role_changes: u64,
     pub acknowledged: u64,
     pub history: History,
     /// The restart delay for tasks whose image always fails.
@@ -82,7 +82,7 @@ impl Client {
             waiting: BTreeMap::new(),
             final_phase: None,
             last_created: false,
-            roles: 0,
+            pending_role_changes: 0,
             acknowledged: 0,
             history: History::default(),
             failing_restart_delay: RESTART_DELAY,
@@ -101,7 +101,7 @@ impl Client {
 
     /// Returns whether a requested promotion or demotion may still take effect.
     pub fn awaits_roles(&self) -> bool {
-        self.roles > 0
+        self.pending_role_changes > 0
     }
 
     /// Returns the client's next request, based on the current store.
@@ -109,15 +109,17 @@ impl Client {
     /// `busy` means that the simulated operator is replacing a node. `choice` is a random seed that picks the request.
     /// It is `None` in the run's final phase, after the faults have stopped.
     pub fn next(&mut self, now: Timestamp, store: &Store, busy: bool, choice: Option<u64>) -> Option<ClientRequest> {
-        if let Some(calm) = self.final_phase {
-            return self.next_final_request(now >= calm && !busy, store);
+        if let Some(calm_from) = self.final_phase {
+            let is_calm = now >= calm_from && !busy;
+            return self.next_final_request(is_calm, store);
         }
 
         self.random = IdSource::from_seed(choice?);
-        let services = store.services().len() as u64;
+        let may_create = store.services().len() < 6;
+        // The width of each range is the request's weight. If its guard fails, the client skips this turn.
         match self.random.below(18) {
-            0..=3 if services < 6 => Some(self.create(store)),
-            4 if services < 6 => Some(self.create_job(store)),
+            0..=3 if may_create => Some(self.create(store)),
+            4 if may_create => Some(self.create_job(store)),
             5..=7 => self.update(store),
             8 => self.remove(store),
             9..=10 => self.update_node(store),
@@ -132,6 +134,8 @@ impl Client {
         }
     }
 
+    /// Returns the next request of the final phase. That phase reactivates all nodes, removes failing services, and
+    /// creates the service [`LAST`] once the swarm is `calm` and all nodes are ready.
     fn next_final_request(&mut self, calm: bool, store: &Store) -> Option<ClientRequest> {
         let drained = store.nodes().iter().find(|node| node.spec.availability != NodeAvailability::Active);
         if let Some(node) = drained {
@@ -160,6 +164,7 @@ impl Client {
             return None;
         }
 
+        // Ask for more replicas than there are nodes, to test how evenly they are spread.
         let replicas = store.nodes().len() as u64 + 1 + self.random.below(5);
         let spec = service(LAST, STEADY, ServiceMode::Replicated { replicas });
         Some(ClientRequest {
@@ -204,7 +209,7 @@ impl Client {
             task.placement = Some(Placement { preferences: vec![preference], ..Placement::default() });
         }
         task.networks = self.networks(store);
-        self.refer(store, task);
+        self.add_secret_and_config(store, task);
         spec.endpoint = self.endpoint();
 
         let what = format!("create {name} {image} {mode:?}");
@@ -224,13 +229,13 @@ impl Client {
         let mut spec = service(&name, FINISHING, mode.clone());
         let task = Arc::make_mut(&mut spec.task);
         task.networks = self.networks(store);
-        self.refer(store, task);
+        self.add_secret_and_config(store, task);
         let what = format!("create {name} {mode:?}");
         ClientRequest { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
     }
 
     /// Randomly adds an existing secret and an existing config to the task.
-    fn refer(&mut self, store: &Store, task: &mut TaskSpec) {
+    fn add_secret_and_config(&mut self, store: &Store, task: &mut TaskSpec) {
         let secrets: Vec<_> = store.secrets().iter().collect();
         if let Some(secret) = self.pick(&secrets)
             && self.random.below(2) == 0
@@ -375,7 +380,7 @@ impl Client {
 
         // Change one part of the spec at random.
         match self.random.below(5) {
-            0 if spec.mode.is_job() => self.refer(store, Arc::make_mut(&mut spec.task)),
+            0 if spec.mode.is_job() => self.add_secret_and_config(store, Arc::make_mut(&mut spec.task)),
             0 => {
                 let image = self.image();
                 self.set_image(Arc::make_mut(&mut spec.task), image);
@@ -430,7 +435,7 @@ impl Client {
             Subject::Update(service, from, to) => {
                 self.history.on_request((host, request), service, RegisterOp::Swap(from, to), now);
             }
-            Subject::Role => self.roles += 1,
+            Subject::Role => self.pending_role_changes += 1,
             _ => {}
         }
         self.waiting.insert((host, request), client_request.subject);
@@ -480,12 +485,18 @@ impl Client {
                 // A rejected role change is no longer pending. The exception is an `Unavailable` error, because the
                 // change may have reached the Raft log and could still take effect.
                 if matches!(subject, Subject::Role) && outcome == WriteOutcome::Refused {
-                    self.roles -= 1;
+                    self.pending_role_changes -= 1;
                 }
                 return Some(format!("request rejected: {error}"));
             }
         };
 
+        self.record_acknowledged(subject, response, version);
+        None
+    }
+
+    /// Records a successful change, which every store must have from `version` on.
+    fn record_acknowledged(&mut self, subject: Subject, response: ControlResponse, version: Version) {
         self.acknowledged += 1;
         match (subject, response) {
             (Subject::Create, ControlResponse::Created { id: ObjectId::Service(id), .. }) => {
@@ -497,11 +508,10 @@ impl Client {
                     *known = revision.max(*known);
                 }
             }
-            (Subject::Role, _) => self.roles -= 1,
+            (Subject::Role, _) => self.pending_role_changes -= 1,
             (Subject::Remove(id), _) => drop(self.known.insert(id, KnownState::Removed { since: version })),
             _ => {}
         }
-        None
     }
 
     /// Checks that no acknowledged change was lost. Each change must be present in every store that has reached the

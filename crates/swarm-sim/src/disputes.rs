@@ -6,13 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use swarm_types::NetworkId;
+use swarm_types::{NetworkId, NodeId};
 
 use crate::gossip::GossipSim;
 
 /// The addresses that currently have two owners. Empty by default.
 #[derive(Debug, Default)]
 pub(crate) struct Disputes(BTreeSet<(NetworkId, IpAddr)>);
+
+/// The owner of an address: an endpoint (its ID and node) or a service. All services count as the same owner.
+#[derive(Clone, Copy, PartialEq)]
+enum Owner<'a> {
+    Endpoint(&'a str, Option<NodeId>),
+    AnyService,
+}
 
 impl Disputes {
     /// Finds the addresses that belong to two endpoints, or to an endpoint and a service. A withdrawn endpoint still
@@ -25,15 +32,16 @@ impl Disputes {
             .members
             .iter()
             .flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
-        let known = gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
+        let replicated =
+            gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
+        let records = published.chain(replicated.map(|(node, record)| (Some(node), record)));
 
         let mut owners = BTreeMap::new();
         let mut disputed = BTreeSet::new();
-        for (node, record) in published.chain(known.map(|(node, record)| (Some(node), record))) {
-            // An owner is an endpoint on a node. All services count as the same owner, `None`.
-            let endpoint = Some((record.id.as_str(), node));
+        for (node, record) in records {
+            let endpoint = Owner::Endpoint(record.id.as_str(), node);
             let own_addresses = record.addresses.iter().map(|ip| (ip, endpoint));
-            let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, None));
+            let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, Owner::AnyService));
             for (ip, owner) in own_addresses.chain(vips) {
                 let first_owner = *owners.entry((record.network, *ip)).or_insert(owner);
                 if first_owner != owner {

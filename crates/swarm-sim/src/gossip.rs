@@ -63,7 +63,7 @@ pub(crate) struct HostGossip {
     /// The number of gossip events received from other hosts.
     pub events_received: u64,
     /// The values of the host's change counters when it last published its endpoints, used to detect new changes.
-    seen: (u64, u64),
+    change_counters: (u64, u64),
     managers: Vec<ManagerPeer>,
     /// When the host first contacted a manager after starting. Before that, the host knows no gossip peers, because the
     /// peer list isn't stored on disk (as in Docker).
@@ -197,12 +197,13 @@ impl GossipSim {
         }
 
         // This runs after every event and usually nothing has changed, so compare the counters first.
-        let seen = (host.runtime.changes(), host.facts.changes);
+        let change_counters = (host.runtime.changes(), host.facts.changes);
         let restarted = std::mem::take(&mut member.restarted);
-        if restarted || member.seen != seen {
-            if !restarted {
-                member.seen = seen;
-            }
+        let changed_while_running = !restarted && member.change_counters != change_counters;
+        if changed_while_running {
+            member.change_counters = change_counters;
+        }
+        if restarted || changed_while_running {
             member.publish_changes(endpoints::of(host), restarted, now, &mut inputs);
         }
 
@@ -314,6 +315,8 @@ impl GossipSim {
         self.drain(host, network);
     }
 
+    /// Handles a host's pending gossip output, and notes its next timeout. The network may lose or duplicate a
+    /// datagram. A stream arrives at most once, and takes three times as long.
     fn drain(&mut self, host: usize, network: &Network) {
         while let Some(output) =
             self.members.get_mut(host).and_then(|member| member.gossip.as_mut()).and_then(Gossip::poll_output)
@@ -370,9 +373,10 @@ impl GossipSim {
             Event::Changed { record, .. } => {
                 let key = (record.network, record.id.clone());
                 let seen_withdrawn = self.members[host].seen_withdrawn.contains(&(owner, key.clone()));
+                let reappeared = seen_withdrawn && publisher.withdrawn.contains(&key);
                 // A withdrawn endpoint must never reappear. Load balancer endpoints are exempt, because a node that
                 // rejoins a network republishes that endpoint under the same ID.
-                if seen_withdrawn && publisher.withdrawn.contains(&key) && record.kind != EndpointKind::LoadBalancer {
+                if reappeared && record.kind != EndpointKind::LoadBalancer {
                     self.violation = Some(GossipError::EndpointReappeared { name: record.name.clone(), host });
                 }
             }
@@ -435,7 +439,7 @@ impl HostGossip {
             seen_withdrawn: BTreeSet::new(),
             restarted: false,
             events_received: 0,
-            seen: (0, 0),
+            change_counters: (0, 0),
             managers: Vec::new(),
             introduced: None,
             last_disrupted: BTreeMap::new(),
@@ -460,12 +464,11 @@ impl HostGossip {
         }
 
         for (key, record) in wanted {
-            let same = self.published.get(&key).is_some_and(|published| published.record == record);
-            if same && !restarted {
-                continue;
+            let changed = self.published.get(&key).is_none_or(|published| published.record != record);
+            if changed || restarted {
+                inputs.push(Input::Publish(record.clone()));
             }
-            inputs.push(Input::Publish(record.clone()));
-            if !same {
+            if changed {
                 self.withdrawn.remove(&key);
                 if let Some(replaced) = self.published.insert(key, Published { record, since: now }) {
                     self.past.push_back((now, replaced.record));

@@ -39,20 +39,22 @@ fn after(value: Option<u64>, op: RegisterOp) -> Option<u64> {
 /// Returns whether `calls` are linearizable. `first` is the register's initial value, or `None` if that is unknown.
 pub(crate) fn is_linearizable(first: Option<u64>, calls: &[Call]) -> bool {
     // Search depth first. A state is the set of calls that are already ordered, and the resulting value.
-    let mut seen = BTreeSet::new();
+    let mut visited = BTreeSet::new();
     let mut stack = vec![(vec![false; calls.len()], first)];
     while let Some((is_ordered, value)) = stack.pop() {
         // Unanswered calls may never take effect, so the search succeeds once only those remain.
         let remaining = calls.iter().enumerate().filter(|(index, _)| !is_ordered[*index]);
-        let Some(first_end) = remaining.clone().filter_map(|(_, call)| call.completed).min() else { return true };
+        let Some(earliest_completion) = remaining.clone().filter_map(|(_, call)| call.completed).min() else {
+            return true;
+        };
 
         // The next call must have begun before any remaining call completed.
-        for (index, call) in remaining.filter(|(_, call)| call.invoked <= first_end) {
+        for (index, call) in remaining.filter(|(_, call)| call.invoked <= earliest_completion) {
             let Some(next_value) = after(value, call.op) else { continue };
-            let mut is_ordered = is_ordered.clone();
-            is_ordered[index] = true;
-            let state = (is_ordered, Some(next_value));
-            if seen.insert(state.clone()) {
+            let mut next_ordered = is_ordered.clone();
+            next_ordered[index] = true;
+            let state = (next_ordered, Some(next_value));
+            if visited.insert(state.clone()) {
                 stack.push(state);
             }
         }

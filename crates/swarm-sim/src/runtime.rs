@@ -259,6 +259,7 @@ impl Runtime {
                 exited(0)
             }
             TimerKind::StopDone => {
+                // One container in four dies of SIGKILL (137), and the others of SIGTERM (143).
                 let code = if self.random.below(4) == 0 { 137 } else { 143 };
                 container.state = State::Exited(code);
                 exited(code)

@@ -17,18 +17,19 @@ pub fn shrink(scenario: &Scenario, mut tries: usize, fails: &mut dyn FnMut(&Scen
     // Remove chunks of `size` operations, halving the size until no single operation can be removed.
     let mut size = best.acts.len().div_ceil(2).max(1);
     loop {
-        let mut index = 0;
-        let before = best.acts.len();
-        while index < best.acts.len() {
+        let mut chunk_start = 0;
+        let length_before = best.acts.len();
+        while chunk_start < best.acts.len() {
             let mut shorter = best.clone();
-            shorter.acts.drain(index..(index + size).min(best.acts.len()));
+            let chunk_end = (chunk_start + size).min(best.acts.len());
+            shorter.acts.drain(chunk_start..chunk_end);
             match find_failing_seed(&shorter, &mut tries, fails) {
                 Some(failing) => best = failing,
-                None => index += size,
+                None => chunk_start += size,
             }
         }
 
-        if size == 1 && best.acts.len() == before {
+        if size == 1 && best.acts.len() == length_before {
             break;
         }
         size = size.div_ceil(2).min(best.acts.len().max(1));

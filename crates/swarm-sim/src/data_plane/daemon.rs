@@ -99,7 +99,7 @@ impl Reconciler<'_> {
     }
 
     /// Counts a step, or crashes the daemon if it has no steps left.
-    fn step(&mut self) -> Result<(), Stop> {
+    fn count_step_or_crash(&mut self) -> Result<(), Stop> {
         match &mut self.steps_left {
             Some(0) => return Err(Stop::Crashed),
             Some(left) => *left -= 1,
@@ -115,7 +115,7 @@ impl Reconciler<'_> {
         let left: Vec<String> = self.daemon.joined.keys().filter(gone).cloned().collect();
         for container in left {
             for network in self.daemon.joined.remove(&container).unwrap_or_default() {
-                self.step()?;
+                self.count_step_or_crash()?;
                 self.kernel.delete_link(network, &veth_name(&container));
                 let Some(desired) = self.daemon.desired.get_mut(&network) else { continue };
                 if let Some(port) = desired.ports.remove(&container)
@@ -128,6 +128,7 @@ impl Reconciler<'_> {
         Ok(())
     }
 
+    /// Attaches a container to all of its networks, in order, unless it already is attached to them.
     fn join(&mut self, local: &Local) -> Result<(), Stop> {
         let joined_networks = self.daemon.joined.get(&local.container).map_or(0, Vec::len);
         if joined_networks == local.attachments.len() {
@@ -147,7 +148,8 @@ impl Reconciler<'_> {
             // Record this attachment now, so that the container is detached from this network later even if attaching
             // it to the next network fails.
             let joined = self.daemon.joined.entry(local.container.clone()).or_default();
-            if joined.len() == number {
+            let is_first_unrecorded = joined.len() == number;
+            if is_first_unrecorded {
                 joined.push(*network);
             }
         }
@@ -218,9 +220,10 @@ impl Reconciler<'_> {
         self.execute(id, &diff(&observed, &plan))
     }
 
+    /// Executes steps in a network's namespace. Asks for a retry if another desired network still holds the VXLAN ID.
     fn execute(&mut self, id: NetworkId, steps: &[Step]) -> Result<(), Stop> {
         for step in steps {
-            self.step()?;
+            self.count_step_or_crash()?;
             let mut result = self.kernel.execute(id, step);
             if let Err(StepError::VniTaken(holder)) = result {
                 if self.daemon.desired.contains_key(&holder) {
@@ -254,7 +257,7 @@ impl Reconciler<'_> {
         let Some(rules) = self.daemon.desired.get(&id).and_then(DesiredOverlay::rules) else { return Ok(()) };
         let table = overlay_table(&rules);
         if self.kernel.overlays.get(&id).is_some_and(|overlay| overlay.table != table) {
-            self.step()?;
+            self.count_step_or_crash()?;
             if let Some(overlay) = self.kernel.overlays.get_mut(&id) {
                 overlay.table = table;
             }
@@ -262,6 +265,7 @@ impl Reconciler<'_> {
         Ok(())
     }
 
+    /// Connects a container to a network's bridge with a veth pair.
     fn attach(&mut self, id: NetworkId, port: &OverlayPort) -> Result<(), Stop> {
         // Delete a leftover veth that leads somewhere else.
         let name = veth_name(&port.endpoint);
@@ -273,7 +277,7 @@ impl Reconciler<'_> {
                     port.endpoint, port.interface
                 )));
             }
-            self.step()?;
+            self.count_step_or_crash()?;
             self.kernel.delete_link(id, &name);
         }
 
@@ -285,15 +289,16 @@ impl Reconciler<'_> {
         self.execute(id, &diff(&overlay.namespace.observe(&veth), &veth))?;
         let Some(inside) = self.kernel.containers.get(&port.pid) else { return Ok(()) };
         for step in diff(&inside.namespace.observe(&interface), &interface) {
-            self.step()?;
+            self.count_step_or_crash()?;
             self.kernel.execute_inside(port.pid, &step).map_err(|error| Stop::Invalid(format!("{error:?}")))?;
         }
 
         // If a remote endpoint also claims the new port's addresses, the network's entries must be updated.
         let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
         let before = desired.ports.insert(port.endpoint.clone(), port.clone());
-        let was_there = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
-        if !was_there && desired.is_claimed(port) {
+        let has_new_addresses =
+            before.is_none_or(|before| before.mac != port.mac || before.addresses != port.addresses);
+        if has_new_addresses && desired.is_claimed(port) {
             self.apply_plan(id)?;
         }
         Ok(())
@@ -302,10 +307,10 @@ impl Reconciler<'_> {
     /// Removes a network's namespace, link by link.
     fn remove(&mut self, id: NetworkId) -> Result<(), Stop> {
         for link in self.kernel.own_links(id) {
-            self.step()?;
+            self.count_step_or_crash()?;
             self.kernel.delete_link(id, &link);
         }
-        self.step()?;
+        self.count_step_or_crash()?;
         self.kernel.overlays.remove(&id);
         Ok(())
     }

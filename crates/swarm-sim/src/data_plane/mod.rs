@@ -53,7 +53,7 @@ pub(crate) struct Plane {
     audited: Timestamp,
     /// Each of the daemon's inputs has a counter that increases when the input changes. These are the counters' values
     /// at the last reconciliation pass.
-    seen: Option<(u64, u64, u64)>,
+    change_counters: Option<(u64, u64, u64)>,
     /// The networks that couldn't be set up in the last reconciliation pass and must be retried.
     retry: BTreeSet<NetworkId>,
     /// The networks that have had a simulated manual change since the daemon last compared the kernel with the desired
@@ -134,6 +134,7 @@ impl FaultInjector<'_> {
 }
 
 impl Plane {
+    /// Runs one reconciliation pass on a host, possibly after injecting a manual change or a daemon crash.
     fn run_pass(&mut self, pass: &Pass<'_>, injector: &mut FaultInjector<'_>) -> Result<(), PlaneError> {
         let Pass { number, host, member, now, at_rest } = *pass;
         let local = self.sync_with_host(host, member);
@@ -145,6 +146,7 @@ impl Plane {
             self.drift(injector.random);
         }
 
+        // A daemon that has just started handles only containers. Later it handles networks too, with periodic audits.
         let scope = if now.since(member.since) < STARTUP_HOLD {
             Scope::Containers
         } else if at_rest || now.since(self.audited) >= AUDIT_INTERVAL {
@@ -154,8 +156,8 @@ impl Plane {
         };
 
         // Skip the pass if no input has changed and nothing else is due.
-        let seen = (host.runtime.changes(), host.facts.changes, member.events_received);
-        if self.seen == Some(seen) && self.retry.is_empty() && scope != Scope::Audit {
+        let change_counters = (host.runtime.changes(), host.facts.changes, member.events_received);
+        if self.change_counters == Some(change_counters) && self.retry.is_empty() && scope != Scope::Audit {
             return Ok(());
         }
 
@@ -177,7 +179,7 @@ impl Plane {
         }
         self.complete_pass(&inputs, scope, injector)?;
 
-        self.seen = Some(seen);
+        self.change_counters = Some(change_counters);
         self.reconciled = scope != Scope::Containers;
         if scope == Scope::Audit {
             self.audited = now;
@@ -198,7 +200,9 @@ impl Plane {
         injector: &mut FaultInjector<'_>,
     ) -> Result<(), PlaneError> {
         let steps_left = Some(injector.random.below(MAX_STEPS_BEFORE_CRASH));
-        if let Err(Stop::Invalid(reason)) = self.work(inputs, steps_left, injector, |work| work.reconcile(scope)) {
+        if let Err(Stop::Invalid(reason)) =
+            self.with_reconciler(inputs, steps_left, injector, |reconciler| reconciler.reconcile(scope))
+        {
             return Err(PlaneError::InvalidStep { reason });
         }
         self.daemon = Daemon::default();
@@ -212,10 +216,10 @@ impl Plane {
         scope: Scope,
         injector: &mut FaultInjector<'_>,
     ) -> Result<(), PlaneError> {
-        let retry = self.work(inputs, None, injector, |work| match work.reconcile(scope) {
+        let retry = self.with_reconciler(inputs, None, injector, |reconciler| match reconciler.reconcile(scope) {
             // Retry the networks that couldn't be set up. The reconciliation pass may have released a resource that
             // they were waiting for.
-            Ok(retry) if !retry.is_empty() => work.reconcile(scope),
+            Ok(retry) if !retry.is_empty() => reconciler.reconcile(scope),
             other => other,
         });
         self.retry = retry.map_err(PlaneError::Stopped)?;
@@ -227,14 +231,15 @@ impl Plane {
             if self.retry.contains(network) {
                 continue;
             }
-            if let Some(step) = self.work(inputs, None, injector, |work| work.due(*network)).first() {
+            let pending_steps = self.with_reconciler(inputs, None, injector, |reconciler| reconciler.due(*network));
+            if let Some(step) = pending_steps.first() {
                 return Err(PlaneError::StepPending { network: *network, step: Box::new(step.clone()) });
             }
         }
         Ok(())
     }
 
-    fn work<T>(
+    fn with_reconciler<T>(
         &mut self,
         inputs: &Inputs<'_>,
         steps_left: Option<u64>,
@@ -251,12 +256,14 @@ impl Plane {
     /// Applies the changes that happen outside the daemon: reboots, daemon restarts, and containers starting and
     /// exiting. Returns the running containers.
     fn sync_with_host(&mut self, host: &Host, member: &HostGossip) -> Vec<Local> {
-        if self.boots != host.boots {
+        let rebooted = self.boots != host.boots;
+        let daemon_restarted = self.incarnation != host.incarnation || self.since != member.since;
+        if rebooted {
             self.kernel = Kernel::default();
         }
-        if self.incarnation != host.incarnation || self.boots != host.boots || self.since != member.since {
+        if rebooted || daemon_restarted {
             self.daemon = Daemon::default();
-            self.seen = None;
+            self.change_counters = None;
             self.drifted.clear();
         }
         if self.node != Some(host.node) {

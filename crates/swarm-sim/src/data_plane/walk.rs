@@ -91,6 +91,7 @@ fn read_backends(
             return Err(PathError::MissingRule { vip: *vip, service: service.name.clone() });
         };
 
+        // If several services claim the virtual IP, the kernel may serve any of them, so use this service's own list.
         if belongs_to_a_claimant(view, *vip, found) {
             backends.extend(backends_for(service, *vip));
         } else {
@@ -98,6 +99,7 @@ fn read_backends(
         }
     }
 
+    // The kernel can't know the backends in an IP family without a virtual IP.
     backends.extend(backends_without_virtual_ip(service));
     Ok(backends.into_iter().collect())
 }

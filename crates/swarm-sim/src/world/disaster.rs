@@ -104,6 +104,7 @@ pub(crate) fn force_new_cluster(world: &mut World<'_>, host: usize) -> Result<()
     start_single_manager(world, host, config, &state, version.unwrap_or_default())
 }
 
+/// Makes `host` the only manager of a new Raft group that starts from `state`. Changes after `version` are lost.
 fn start_single_manager(
     world: &mut World<'_>,
     host: usize,

@@ -25,17 +25,14 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
+    /// Checks the events of one Raft entry that a manager applied, and that all managers get the same events for it.
     pub fn applied(&mut self, host: usize, events: &[Event], store: &Store) -> Result<(), InvariantError> {
         let mut index = 0;
         let mut digest = Digest::default();
         for event in events {
             match event {
                 Event::Updated { old: Object::Task(old), new: Object::Task(new) } => check_task_progress(old, new)?,
-                Event::Removed(Object::Task(task))
-                    if task.status.state == TaskState::Running
-                        && task.desired_state < DesiredState::Shutdown
-                        && task.service_id.is_some_and(|service| store.services().get(service).is_some()) =>
-                {
+                Event::Removed(Object::Task(task)) if must_keep_running(task, store) => {
                     return Err(InvariantError::RunningTaskDeleted { task: task.id });
                 }
                 _ => {}
@@ -194,7 +191,11 @@ fn check_service_runs(
     let wanted: Vec<_> =
         store.service_tasks(service.id).filter(|t| t.desired_state <= DesiredState::Complete).collect();
     // A global service's tasks all have slot 0 and differ by node.
-    let slots: BTreeSet<_> = wanted.iter().map(|t| (t.slot, if t.slot == 0 { t.node_id } else { None })).collect();
+    let mut slots = BTreeSet::new();
+    for task in &wanted {
+        let global_node = if task.slot == 0 { task.node_id } else { None };
+        slots.insert((task.slot, global_node));
+    }
     let expected = match service.spec.mode {
         ServiceMode::Replicated { replicas } => usize::try_from(replicas).unwrap_or(usize::MAX),
         _ => live_nodes,
@@ -221,6 +222,13 @@ fn check_service_runs(
         }
     }
     Ok(())
+}
+
+/// Returns whether a task is running, hasn't been told to stop, and belongs to a service that still exists.
+fn must_keep_running(task: &Task, store: &Store) -> bool {
+    task.status.state == TaskState::Running
+        && task.desired_state < DesiredState::Shutdown
+        && task.service_id.is_some_and(|service| store.services().get(service).is_some())
 }
 
 /// Checks that a job has the expected number of completions.

@@ -391,6 +391,7 @@ fn remove_old_node(world: &mut World<'_>, host: usize, replacement: Replacement)
 
     let old = replacement.old;
     let Some(node) = manager.store().nodes().get(old) else {
+        // The old node is gone. Derive the new ID from the old one and a counter.
         world.membership.replaced += 1;
         let new = Id::from_bits(old.bits() ^ (world.membership.replaced << 20));
         world.membership.replacements.insert(host, Replacement { step: Step::Admit { new }, ..replacement });

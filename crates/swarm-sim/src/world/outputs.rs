@@ -41,11 +41,12 @@ impl World<'_> {
 
             ManagerOutput::SendAgent { node, message } => {
                 let Some(to) = self.host_of(node) else { return Ok(()) };
-                let Some((connection, _)) = self.hosts[to].connection.filter(|(_, target)| *target == host) else {
+                let Some((connection, connected_manager)) = self.hosts[to].connection else { return Ok(()) };
+                if connected_manager != host {
                     return Ok(());
-                };
+                }
                 let incarnation = self.hosts[to].incarnation;
-                let wait = self.in_order(to, connection, true);
+                let wait = self.ordered_delay(to, connection, true);
                 let message = Box::new(message);
                 self.later(wait, Event::ToAgent { from: host, host: to, incarnation, connection, message });
             }
@@ -60,8 +61,8 @@ impl World<'_> {
                 locks::applied(self, host)?;
             }
 
-            ManagerOutput::Leader { this, .. } => {
-                if this {
+            ManagerOutput::Leader { this: is_leader, .. } => {
+                if is_leader {
                     self.trace(&format!("host {host} becomes the leader"));
                 }
             }
@@ -127,7 +128,7 @@ impl World<'_> {
             AgentOutput::Send(message) => {
                 let Some((connection, to)) = self.hosts[host].connection else { return Ok(()) };
                 let to_incarnation = self.hosts[to].incarnation;
-                let wait = self.in_order(host, connection, false);
+                let wait = self.ordered_delay(host, connection, false);
                 let message = Box::new(message);
                 self.later(wait, Event::ToManager { host, connection, to, to_incarnation, message });
             }
@@ -198,7 +199,7 @@ impl World<'_> {
 
     /// Returns the delay of the next message on a connection. A message never arrives before the previous message on
     /// the same connection.
-    fn in_order(&mut self, host: usize, connection: u64, to_agent: bool) -> Duration {
+    fn ordered_delay(&mut self, host: usize, connection: u64, to_agent: bool) -> Duration {
         let at = self.now.plus(self.network.draw_delay());
         let last = self.hosts[host].arrival.entry((connection, to_agent)).or_default();
         *last = at.max(*last);

@@ -16,7 +16,7 @@ use crate::world::views::PROPAGATION_TIME;
 
 /// Runs the simulation for `span` and returns each change of the node's state in the leader's store, with the elapsed
 /// time.
-fn states(world: &mut World<'_>, node: NodeId, span: Duration) -> Vec<(Duration, NodeState)> {
+fn watch_node(world: &mut World<'_>, node: NodeId, span: Duration) -> Vec<(Duration, NodeState)> {
     let start = world.now;
     let mut seen = Vec::new();
     let end = start.plus(span);
@@ -52,18 +52,16 @@ fn a_dead_leader_is_marked_down_within_a_minute() {
         world.hosts[leader].kill();
         world.break_connections_to(leader);
 
-        let seen = states(&mut world, dead, Duration::from_secs(120));
-        let kinds: Vec<NodeState> = seen.iter().map(|(_, state)| *state).collect();
+        let seen = watch_node(&mut world, dead, Duration::from_secs(120));
         // Check only the last two states. Before them, the store still holds the node state that the old leader wrote.
-        let last_two = &kinds[kinds.len().saturating_sub(2)..];
-        assert_eq!(last_two, [NodeState::Unknown, NodeState::Down], "seed {seed}: {seen:?}");
-
-        let down_after = seen.last().unwrap().0;
+        let [.., (unknown_after, NodeState::Unknown), (down_after, NodeState::Down)] = seen[..] else {
+            panic!("seed {seed}: {seen:?}");
+        };
         assert!(down_after < Duration::from_secs(60), "seed {seed}: {seen:?}");
-        let unknown_for = down_after - seen[seen.len() - 2].0;
+        let unknown_for = down_after - unknown_after;
         assert!(unknown_for <= Duration::from_secs(31), "seed {seed}: {seen:?}");
 
-        let other = states(&mut world, alive, Duration::from_secs(5));
+        let other = watch_node(&mut world, alive, Duration::from_secs(5));
         assert_eq!(other.last().unwrap().1, NodeState::Ready, "seed {seed}");
     }
 }
@@ -82,7 +80,7 @@ fn a_new_leader_marks_a_previously_dead_node_down() {
             world.break_connections_to(host);
         }
 
-        let seen = states(&mut world, dead, Duration::from_secs(120));
+        let seen = watch_node(&mut world, dead, Duration::from_secs(120));
         let down = *seen.last().unwrap();
         assert_eq!(down.1, NodeState::Down, "seed {seed}: {seen:?}");
         assert!(down.0 < Duration::from_secs(60), "seed {seed}: {seen:?}");
@@ -99,7 +97,8 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
         let mut world = World::of(IdSource::from_seed(seed), 5, 2, &mut silent);
         world.form_swarm().unwrap();
         let leader = world.leader().unwrap();
-        let node = world.hosts[6].node;
+        let worker = 6;
+        let node = world.hosts[worker].node;
 
         let web = ServiceSpec {
             annotations: Annotations::named("web"),
@@ -120,26 +119,27 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
         assert!(running(&world).contains(&node));
 
         let died = world.now;
-        cut_power(&mut world, 6, seed);
+        cut_power(&mut world, worker, seed);
         cut_power(&mut world, leader, seed);
-        let deadline = world.now.plus(Duration::from_secs(60));
-        world
-            .until("a new leader", deadline, |world| world.leader().is_some_and(|successor| successor != leader))
-            .unwrap();
+        wait_for_successor(&mut world, leader);
 
-        states(&mut world, node, Duration::from_secs(20));
+        // The successor dies 20 s into its 30 s grace period.
+        watch_node(&mut world, node, Duration::from_secs(20));
         let successor = world.leader().unwrap();
         cut_power(&mut world, successor, seed);
-        let seen = states(&mut world, node, Duration::from_secs(90));
-        let down = seen.last().unwrap();
-        assert_eq!(down.1, NodeState::Down, "seed {seed}: {seen:?}");
+        let seen = watch_node(&mut world, node, Duration::from_secs(90));
+        let (down_after, last_state) = *seen.last().unwrap();
+        assert_eq!(last_state, NodeState::Down, "seed {seed}: {seen:?}");
+        let min_election = Duration::from_secs(8);
+        let grace_period = Duration::from_secs(30);
         assert!(
-            down.0 > Duration::from_secs(8 + 30),
+            down_after > min_election + grace_period,
             "seed {seed}: expected at least an election and six periods: {seen:?}"
         );
 
+        // Allow for an election, the successor's term, another election, the grace period, and rescheduling.
         let due = died.plus(Duration::from_secs(40 + 20 + 40 + 30 + 30));
-        let gone = [6, leader, successor].map(|host| world.hosts[host].node);
+        let gone = [worker, leader, successor].map(|host| world.hosts[host].node);
         world
             .until("seven tasks on the surviving nodes", due, |world| {
                 let nodes = running(world);
@@ -158,6 +158,11 @@ fn running(world: &World<'_>) -> Vec<NodeId> {
         .filter(|task| task.status.state == TaskState::Running && task.desired_state == DesiredState::Running)
         .filter_map(|task| task.node_id)
         .collect()
+}
+
+fn wait_for_successor(world: &mut World<'_>, old_leader: usize) {
+    let deadline = world.now.plus(Duration::from_secs(60));
+    world.until("a new leader", deadline, |world| world.leader().is_some_and(|leader| leader != old_leader)).unwrap();
 }
 
 fn cut_power(world: &mut World<'_>, host: usize, seed: u64) {
@@ -193,19 +198,18 @@ fn ca_rotation_waits_for_all_nodes_across_a_leader_change() {
         };
         world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
         let deadline = world.now.plus(Duration::from_secs(30));
-        let renewed = |world: &World<'_>| (0..4).all(|host| world.hosts[host].credentials.issuer == b"second root");
+        let renewed = |world: &World<'_>| (0..away).all(|host| world.hosts[host].credentials.issuer == b"second root");
         world.until("new certificates for all running nodes", deadline, renewed).unwrap();
 
+        // A new leader keeps waiting for the missing worker.
         world.hosts[leader].kill();
         world.break_connections_to(leader);
-        let deadline = world.now.plus(Duration::from_secs(60));
-        world
-            .until("a new leader", deadline, |world| world.leader().is_some_and(|successor| successor != leader))
-            .unwrap();
+        wait_for_successor(&mut world, leader);
         let missing = world.hosts[away].node;
-        states(&mut world, missing, Duration::from_secs(30));
+        watch_node(&mut world, missing, Duration::from_secs(30));
         assert_eq!(cluster(&world).unwrap().root_ca.certificate, "first root", "seed {seed}: a node is still down");
 
+        // The rotation completes once all nodes are back.
         world.start(leader).unwrap();
         world.start(away).unwrap();
         let deadline = world.now.plus(Duration::from_secs(120));
@@ -223,7 +227,7 @@ fn without_a_change_of_leader_a_dead_node_is_down_after_three_periods() {
     let mut world = swarm(1, &mut silent);
     let dead = world.hosts[4].node;
     world.hosts[4].kill();
-    let seen = states(&mut world, dead, Duration::from_secs(60));
+    let seen = watch_node(&mut world, dead, Duration::from_secs(60));
     let kinds: Vec<NodeState> = seen.iter().map(|(_, state)| *state).collect();
     assert_eq!(kinds, [NodeState::Ready, NodeState::Down]);
     let down = seen[1].0;
@@ -316,7 +320,7 @@ fn run(world: &mut World<'_>, span: Duration) {
 }
 
 /// Returns the remote hosts in a host's view of the network, and the number of backends of its service.
-fn seen(world: &World<'_>, host: usize, network: NetworkId) -> (Vec<usize>, usize) {
+fn remote_hosts_and_backends(world: &World<'_>, host: usize, network: NetworkId) -> (Vec<usize>, usize) {
     let gossip = world.gossip_sim.members[host].gossip.as_ref().unwrap();
     let peers: std::collections::BTreeMap<_, _> = gossip.peers().map(|peer| (peer.id, peer.clone())).collect();
     let view = network_view(world.hosts[host].node, network, gossip.records(), &peers);
@@ -341,7 +345,7 @@ fn without_a_quorum_no_view_loses_a_running_endpoint() {
         run(&mut world, Duration::from_secs(1));
         for host in 0..5 {
             let others: Vec<usize> = (0..5).filter(|other| *other != host).collect();
-            assert_eq!(seen(&world, host, network), (others, 5), "host {host}");
+            assert_eq!(remote_hosts_and_backends(&world, host, network), (others, 5), "host {host}");
         }
     }
 
@@ -360,11 +364,12 @@ fn workers_partitioned_from_the_managers_keep_each_others_endpoints() {
     world.gossip_sim.record_disruption(&world.network, world.now);
     world.network.partition([0].into());
 
+    // Hosts 1 to 3 are the workers. Every host runs one task, so at least their three backends must remain.
     let end = world.now.plus(Duration::from_secs(60));
     while world.now < end {
         run(&mut world, Duration::from_secs(1));
         for host in 1..4 {
-            let (visible_hosts, backends) = seen(&world, host, network);
+            let (visible_hosts, backends) = remote_hosts_and_backends(&world, host, network);
             assert!(
                 (1..4).all(|other| other == host || visible_hosts.contains(&other)),
                 "host {host} sees {visible_hosts:?}"
@@ -372,11 +377,15 @@ fn workers_partitioned_from_the_managers_keep_each_others_endpoints() {
             assert!(backends >= 3, "host {host} has {backends} backends");
         }
     }
-    assert_eq!(seen(&world, 1, network), (vec![2, 3], 3), "unreachable tasks must not be backends");
+    assert_eq!(
+        remote_hosts_and_backends(&world, 1, network),
+        (vec![2, 3], 3),
+        "unreachable tasks must not be backends"
+    );
 
     world.heal();
     run(&mut world, Duration::from_secs(45));
-    assert_eq!(seen(&world, 1, network), (vec![0, 2, 3], 4));
+    assert_eq!(remote_hosts_and_backends(&world, 1, network), (vec![0, 2, 3], 4));
     world.check_views(PROPAGATION_TIME).unwrap();
 }
 
@@ -386,24 +395,19 @@ fn a_removed_service_disappears_from_all_views() {
     let mut silent = |_: &str| {};
     let mut world = swarm(5, &mut silent);
     let network = deploy(&mut world);
-    assert_eq!(seen(&world, 4, network), (vec![0, 1, 2, 3], 5));
+    assert_eq!(remote_hosts_and_backends(&world, 4, network), (vec![0, 1, 2, 3], 5));
 
     let leader = world.leader().unwrap();
     let remove = ControlRequest::RemoveService("web".to_owned());
     world.on_manager(leader, |manager, now| manager.control(now, &remove).map(|_| ())).unwrap();
     run(&mut world, Duration::from_millis(300));
-    assert_eq!(seen(&world, 4, network).1, 0, "tasks that are stopping must not be backends");
+    assert_eq!(remote_hosts_and_backends(&world, 4, network).1, 0, "tasks that are stopping must not be backends");
 
     run(&mut world, Duration::from_secs(10));
     world.check_views(PROPAGATION_TIME).unwrap();
-    assert!(
-        world
-            .gossip_sim
-            .members
-            .iter()
-            .flat_map(|member| member.published.values())
-            .all(|published| published.record.service.is_none())
-    );
+    for member in &world.gossip_sim.members {
+        assert!(member.published.values().all(|published| published.record.service.is_none()));
+    }
 }
 
 /// Returns three values from the leader's store: the number of running tasks, the number of tasks that are starting
@@ -423,59 +427,61 @@ fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<Updat
 /// least eight tasks must always be running with the `stop-first` order, and at least ten with `start-first`.
 #[test]
 fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
-    for (seed, order, min_running) in
-        (0..4).flat_map(|seed| [(seed, UpdateOrder::StopFirst, 8), (seed, UpdateOrder::StartFirst, 10)])
-    {
-        let mut silent = |_: &str| {};
-        let mut world = swarm(seed, &mut silent);
-        let leader = world.leader().unwrap();
+    for seed in 0..4 {
+        update_while_the_leader_dies(seed, UpdateOrder::StopFirst, 8);
+        update_while_the_leader_dies(seed, UpdateOrder::StartFirst, 10);
+    }
+}
 
-        let mut spec = service("web", STEADY, ServiceMode::Replicated { replicas: 10 });
-        let delay = Duration::from_secs(1);
-        let monitor = Some(Duration::from_secs(1));
-        spec.update = Some(UpdateConfig { parallelism: 2, delay, order, monitor, ..UpdateConfig::default() });
-        let create = ControlRequest::CreateService(Box::new(spec.clone()));
-        world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
-        let due = world.now.plus(Duration::from_secs(30));
-        world
-            .until("ten tasks", due, |world| progress(world, "web").is_some_and(|(running, ..)| running == 10))
-            .unwrap();
+/// Updates ten replicas two at a time and kills the leader midway. At least `min_running` tasks must always be running.
+fn update_while_the_leader_dies(seed: u64, order: UpdateOrder, min_running: usize) {
+    let mut silent = |_: &str| {};
+    let mut world = swarm(seed, &mut silent);
+    let leader = world.leader().unwrap();
 
-        std::sync::Arc::make_mut(&mut spec.task).force_update += 1;
-        let store = world.hosts[leader].manager.as_ref().unwrap().store();
-        let version = store.services().by_name("web").unwrap().meta.version;
-        let update =
-            ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec), rollback: false };
-        world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
+    let mut spec = service("web", STEADY, ServiceMode::Replicated { replicas: 10 });
+    let delay = Duration::from_secs(1);
+    let monitor = Some(Duration::from_secs(1));
+    spec.update = Some(UpdateConfig { parallelism: 2, delay, order, monitor, ..UpdateConfig::default() });
+    let create = ControlRequest::CreateService(Box::new(spec.clone()));
+    world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
+    let due = world.now.plus(Duration::from_secs(30));
+    world.until("ten tasks", due, |world| progress(world, "web").is_some_and(|(running, ..)| running == 10)).unwrap();
 
-        // Check the update's limits after every event, and kill the leader partway through.
-        let began = world.now;
-        let mut leader_died = false;
-        loop {
-            world.step().unwrap();
-            if let Some((running, starting, state)) = progress(&world, "web") {
-                let at = world.now.since(began);
-                assert!(
-                    running >= min_running && starting <= 2,
-                    "seed {seed}, {order:?}, {at:?}: {running} running, {starting} starting"
-                );
-                if state == Some(UpdateState::Completed) {
-                    break;
-                }
-            }
+    std::sync::Arc::make_mut(&mut spec.task).force_update += 1;
+    let store = world.hosts[leader].manager.as_ref().unwrap().store();
+    let version = store.services().by_name("web").unwrap().meta.version;
+    let update =
+        ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec), rollback: false };
+    world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
 
+    // Check the update's limits after every event, and kill the leader partway through.
+    let began = world.now;
+    let mut leader_died = false;
+    loop {
+        world.step().unwrap();
+        if let Some((running, starting, state)) = progress(&world, "web") {
+            let at = world.now.since(began);
             assert!(
-                world.now.since(began) < Duration::from_secs(180),
-                "seed {seed}, {order:?}: the update did not complete"
+                running >= min_running && starting <= 2,
+                "seed {seed}, {order:?}, {at:?}: {running} running, {starting} starting"
             );
-            if !leader_died && world.now.since(began) > Duration::from_secs(1 + seed) {
-                leader_died = true;
-                world.hosts[leader].manager = None;
-                world.break_connections_to(leader);
+            if state == Some(UpdateState::Completed) {
+                break;
             }
         }
-        assert!(leader_died, "seed {seed}, {order:?}: the update completed before the leader died");
+
+        assert!(
+            world.now.since(began) < Duration::from_secs(180),
+            "seed {seed}, {order:?}: the update did not complete"
+        );
+        if !leader_died && world.now.since(began) > Duration::from_secs(1 + seed) {
+            leader_died = true;
+            world.hosts[leader].manager = None;
+            world.break_connections_to(leader);
+        }
     }
+    assert!(leader_died, "seed {seed}, {order:?}: the update completed before the leader died");
 }
 
 #[test]
@@ -483,7 +489,7 @@ fn a_disputed_address_does_not_excuse_other_faults() {
     let mut silent = |_: &str| {};
     let mut world = swarm(0, &mut silent);
     let node = world.hosts[0].node;
-    states(&mut world, node, Duration::from_secs(30));
+    watch_node(&mut world, node, Duration::from_secs(30));
     world.check_views(PROPAGATION_TIME).unwrap();
 
     // Inject two faults: a second host claims an address that is in use, and that claim never reaches the other hosts.

@@ -57,14 +57,14 @@ pub(crate) fn check(
         }
 
         let members = gossip_sim.members.iter().enumerate();
-        let near = members.filter(|(other, _)| near(gossip_sim, network, now, number, *other)).collect();
+        let synced_hosts = members.filter(|(other, _)| is_in_sync(gossip_sim, network, now, number, *other)).collect();
         let me =
             NetworkPeer { id: host.node, name: String::new(), addr: address(number), data_path: address(number).ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
-        let view = HostView { number, near, grace, now, disputes, peers, records: gossip.records().collect() };
+        let view = HostView { number, synced_hosts, grace, now, disputes, peers, records: gossip.records().collect() };
 
         view.check_peers()?;
-        if steady && view.near.len() == hosts_up {
+        if steady && view.synced_hosts.len() == hosts_up {
             view.check_no_other_peers()?;
         }
         for id in host.facts.networks.keys() {
@@ -72,30 +72,27 @@ pub(crate) fn check(
         }
     }
 
-    let in_sync = |one, other| near(gossip_sim, network, now, one, other);
+    let in_sync = |one, other| is_in_sync(gossip_sim, network, now, one, other);
     Ok(planes.check_paths(gossip_sim, hosts, now, grace, disputes, &in_sync)?)
 }
 
 /// Returns whether host `one` is expected to know all of the endpoints of host `other`.
-fn near(gossip_sim: &GossipSim, network: &Network, now: Timestamp, one: usize, other: usize) -> bool {
+fn is_in_sync(gossip_sim: &GossipSim, network: &Network, now: Timestamp, one: usize, other: usize) -> bool {
     one == other || gossip_sim.connected_since(one, other, network).is_some_and(|since| now.since(since) >= RESYNC_TIME)
 }
 
+/// Checks that no two published endpoints on a network share an address, unless that address is in `disputes`.
 fn check_unique_addresses(gossip_sim: &GossipSim, disputes: &Disputes) -> Result<(), ViewError> {
     let mut holders: BTreeMap<(NetworkId, IpAddr), (usize, &str)> = BTreeMap::new();
     for (number, member) in gossip_sim.members.iter().enumerate() {
-        for published in member.published.values() {
-            for ip in published.record.addresses.iter().filter(|ip| !disputes.contains(published.record.network, **ip))
-            {
-                let holder = (number, published.record.id.as_str());
-                if let Some(other) = holders.insert((published.record.network, *ip), holder) {
-                    let network = published.record.network;
-                    return Err(ViewError::DuplicateAddress {
-                        ip: *ip,
-                        network,
-                        other: Box::new((other.0, other.1.to_owned())),
-                        holder: Box::new((holder.0, holder.1.to_owned())),
-                    });
+        for record in member.published.values().map(|published| &published.record) {
+            let network = record.network;
+            for &ip in record.addresses.iter().filter(|ip| !disputes.contains(network, **ip)) {
+                if let Some((other_host, other_endpoint)) = holders.insert((network, ip), (number, record.id.as_str()))
+                {
+                    let other = Box::new((other_host, other_endpoint.to_owned()));
+                    let holder = Box::new((number, record.id.clone()));
+                    return Err(ViewError::DuplicateAddress { ip, network, other, holder });
                 }
             }
         }
@@ -107,7 +104,7 @@ fn check_unique_addresses(gossip_sim: &GossipSim, disputes: &Disputes) -> Result
 struct HostView<'a> {
     number: usize,
     /// The hosts whose endpoints this host must know, including itself.
-    near: BTreeMap<usize, &'a HostGossip>,
+    synced_hosts: BTreeMap<usize, &'a HostGossip>,
     grace: Duration,
     now: Timestamp,
     disputes: &'a Disputes,
@@ -163,7 +160,7 @@ impl<'a> HostView<'a> {
     /// Checks that the host knows the expected peers and exactly their records.
     fn check_peers(&self) -> Result<(), ViewError> {
         let number = self.number;
-        for (other, member) in &self.near {
+        for (other, member) in &self.synced_hosts {
             let Some(owner) = member.node else { continue };
             if !self.peers.contains_key(&owner) {
                 return Err(ViewError::MissingPeer { host: number, other: *other });
@@ -197,7 +194,7 @@ impl<'a> HostView<'a> {
     /// Checks that the host has no unexpected peers. This applies only when the host is in sync with every running
     /// host, and no host has recently started or stopped.
     fn check_no_other_peers(&self) -> Result<(), ViewError> {
-        let known: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
+        let known: BTreeSet<NodeId> = self.synced_hosts.values().filter_map(|member| member.node).collect();
         match self.peers.keys().find(|node| !known.contains(node)) {
             Some(ghost) => Err(ViewError::StalePeer { host: self.number, node: *ghost }),
             None => Ok(()),
@@ -206,7 +203,7 @@ impl<'a> HostView<'a> {
 
     /// Checks that the view lists exactly the other hosts' endpoints.
     fn check_endpoints(&self, id: NetworkId, view: &NetworkView) -> Result<(), ViewError> {
-        for (other, member) in self.near.iter().filter(|(other, _)| **other != self.number) {
+        for (other, member) in self.synced_hosts.iter().filter(|(other, _)| **other != self.number) {
             let data_path = address(*other).ip();
             let mut allowed = BTreeSet::new();
             for (record, required) in self.expected_records(member).filter(|(record, _)| record.network == id) {
@@ -228,21 +225,24 @@ impl<'a> HostView<'a> {
 
     /// Returns what a view of the network must and may say about each service.
     fn expected_services(&self, id: NetworkId) -> BTreeMap<ServiceId, ExpectedService<'a>> {
-        let synced = self.near.values().flat_map(|member| self.expected_records(member));
+        let synced = self.synced_hosts.values().flat_map(|member| self.expected_records(member));
         // Records from hosts that may be unreachable are optional: the view may contain them or not.
-        let near: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
-        let others = self.records.iter().filter(|(owner, _)| !near.contains(owner)).map(|(_, record)| (*record, false));
+        let synced_nodes: BTreeSet<NodeId> = self.synced_hosts.values().filter_map(|member| member.node).collect();
+        let others =
+            self.records.iter().filter(|(owner, _)| !synced_nodes.contains(owner)).map(|(_, record)| (*record, false));
 
         let mut services: BTreeMap<ServiceId, ExpectedService<'a>> = BTreeMap::new();
         for (record, required) in synced.chain(others).filter(|(record, _)| record.network == id) {
             let Some(binding) = &record.service else { continue };
             let expected = services.entry(binding.id).or_default();
-            expected.required |= required && !binding.virtual_ips.is_empty();
+            if required && !binding.virtual_ips.is_empty() {
+                expected.required = true;
+            }
             expected.virtual_ips.insert(&binding.virtual_ips);
             if record.serving {
-                expected.may.extend(&record.addresses);
+                expected.allowed_backends.extend(&record.addresses);
                 if required {
-                    expected.must.extend(&record.addresses);
+                    expected.required_backends.extend(&record.addresses);
                 }
             }
         }
@@ -263,10 +263,9 @@ impl<'a> HostView<'a> {
                     vips: service.virtual_ips.clone(),
                 });
             }
-            if !expected.must.is_subset(&backends) || !backends.is_subset(&expected.may) {
-                let name = &service.name;
-                let must = &expected.must;
-                return Err(ViewError::WrongBackends { name: name.clone(), backends, serving: must.clone() });
+            if !expected.required_backends.is_subset(&backends) || !backends.is_subset(&expected.allowed_backends) {
+                let serving = expected.required_backends.clone();
+                return Err(ViewError::WrongBackends { name: service.name.clone(), backends, serving });
             }
         }
 
@@ -284,8 +283,8 @@ impl<'a> HostView<'a> {
 struct ExpectedService<'a> {
     required: bool,
     virtual_ips: BTreeSet<&'a Vec<IpAddr>>,
-    must: BTreeSet<IpAddr>,
-    may: BTreeSet<IpAddr>,
+    required_backends: BTreeSet<IpAddr>,
+    allowed_backends: BTreeSet<IpAddr>,
 }
 
 /// Checks that, after convergence, the published endpoints match the managers' store exactly. [`check`] verifies that
