@@ -128,7 +128,8 @@ pub fn parse_since(text: &str, now: UnixTime) -> Result<UnixTime, TimeError> {
 
 /// Parses a Go duration such as `1h30m`, `250ms` or `-1.5s` into nanoseconds. Only `0` may omit the unit.
 pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
-    let invalid = || TimeError::Duration(text.chars().take(64).collect());
+    let excerpt = || text.chars().take(64).collect::<String>();
+    let invalid = || TimeError::Duration(excerpt());
     let negative = text.starts_with('-');
     let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
     if rest == "0" {
@@ -139,26 +140,27 @@ pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
     }
 
     // Add up the parts, each of which is a number and a unit.
+    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
     let mut total: i128 = 0;
     while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let (number, tail) = rest.split_at(end);
+        let number_len = rest.find(|c: char| !is_numeric(c)).unwrap_or(rest.len());
+        let (number, after_number) = rest.split_at(number_len);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
             return Err(invalid());
         }
 
-        if tail.is_empty() {
-            return Err(TimeError::MissingUnit(text.chars().take(64).collect()));
+        if after_number.is_empty() {
+            return Err(TimeError::MissingUnit(excerpt()));
         }
-        let end = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(end);
-        let scale = unit_nanos(unit).ok_or_else(|| TimeError::UnknownUnit {
-            unit: unit.chars().take(16).collect(),
-            text: text.chars().take(64).collect(),
-        })?;
+        let unit_len = after_number.find(is_numeric).unwrap_or(after_number.len());
+        let (unit, after_unit) = after_number.split_at(unit_len);
+        let Some(scale) = unit_nanos(unit) else {
+            return Err(TimeError::UnknownUnit { unit: unit.chars().take(16).collect(), text: excerpt() });
+        };
+
         total += scaled(whole, fraction, scale).ok_or_else(invalid)?;
-        rest = tail;
+        rest = after_unit;
     }
 
     let total = if negative { -total } else { total };
