@@ -128,6 +128,8 @@ impl Watch {
 }
 
 impl Tasks {
+    /// Returns the progress lines to redraw, and whether all the wanted tasks are running. `active` holds the IDs of
+    /// the active nodes.
     fn update(
         &mut self,
         service: &Value,
@@ -136,19 +138,16 @@ impl Tasks {
         rollback: bool,
     ) -> (Vec<Message>, bool) {
         let mut out = Vec::new();
+        // There is one chosen task per replica slot, or per node for a global service.
         let chosen = self.choose(tasks, active);
         let wanted =
             if self.global { chosen.len() as u64 } else { int(service, "Spec.Mode.Replicated.Replicas").max(0) as u64 };
 
-        // The first poll lays out the progress lines.
         if !self.started {
             if self.global && wanted == 0 {
                 return (vec![Message::new("overall progress", "waiting for new tasks")], false);
             }
-            out.push(overall(0, wanted, rollback));
-            if !self.global && wanted <= MAX_BARS {
-                out.extend((1..=wanted).map(|slot| Message::new(format!("{slot}/{wanted}"), " ")));
-            }
+            out = self.first_lines(wanted, rollback);
             self.started = true;
         }
 
@@ -169,11 +168,21 @@ impl Tasks {
             out.extend(self.task_line(task, wanted));
         }
 
+        let is_converged = running == wanted;
         if !self.done {
             out.push(overall(running, wanted, rollback));
-            self.done = running == wanted;
+            self.done = is_converged;
         }
-        (out, running == wanted)
+        (out, is_converged)
+    }
+
+    /// Returns the lines that the first poll lays out: the overall progress, and a blank line for each replica's bar.
+    fn first_lines(&self, wanted: u64, rollback: bool) -> Vec<Message> {
+        let mut lines = vec![overall(0, wanted, rollback)];
+        if !self.global && wanted <= MAX_BARS {
+            lines.extend((1..=wanted).map(|slot| Message::new(format!("{slot}/{wanted}"), " ")));
+        }
+        lines
     }
 
     /// Picks one task per replica slot, or one task per node for a global service. During a restart, a slot has both an

@@ -232,28 +232,30 @@ impl Engine {
     }
 
     /// Creates and updates a service with each client, and compares the specs that the engine stores.
+    /// `line` has the form `CREATE ARGUMENTS # UPDATE FLAGS`. Returns a report, which is empty if the specs agree.
     fn compare_service(&self, line: &str) -> Result<String> {
         let (create, update) = line.split_once('#').unwrap_or((line, ""));
-        let mut results = Vec::new();
-        for program in ["docker".to_owned(), self.ours.display().to_string()] {
-            // The engine modifies a new service when it allocates the service's ports. A `service update` that runs at
-            // the same moment fails with "out of sequence", whichever CLI sends it, so retry the update.
-            let script = format!(
-                "{program} service create -d --no-resolve-image --name compared {create} >/dev/null; \
-                 docker service inspect -f '{{{{json .Spec}}}}' compared; \
-                 for try in 1 2 3; do {program} service update -d --no-resolve-image {update} compared && break; done; \
-                 docker service inspect -f '{{{{json .Spec}}}}' compared; docker service rm compared >/dev/null"
-            );
-            results.push(text(&self.shell(&script)?.stdout).lines().map(sorted_env).collect::<Vec<_>>().join("\n"));
-        }
-
-        let official = &results[0];
-        let ours = &results[1];
+        let official = self.stored_specs("docker", create, update)?;
+        let ours = self.stored_specs(&self.ours.display().to_string(), create, update)?;
         if official == ours && !official.is_empty() {
             Ok(String::new())
         } else {
-            Ok(diff_report(&format!("service create {line}"), official, ours))
+            Ok(diff_report(&format!("service create {line}"), &official, &ours))
         }
+    }
+
+    /// Creates and updates a service with the client `program`. Returns the output, with the spec after each step.
+    fn stored_specs(&self, program: &str, create: &str, update: &str) -> Result<String> {
+        // The engine modifies a new service when it allocates the service's ports. A `service update` that runs at
+        // the same moment fails with "out of sequence", whichever CLI sends it, so retry the update.
+        let print_spec = "docker service inspect -f '{{json .Spec}}' compared";
+        let script = format!(
+            "{program} service create -d --no-resolve-image --name compared {create} >/dev/null; {print_spec}; \
+             for try in 1 2 3; do {program} service update -d --no-resolve-image {update} compared && break; done; \
+             {print_spec}; docker service rm compared >/dev/null"
+        );
+        let output = text(&self.shell(&script)?.stdout);
+        Ok(output.lines().map(sorted_env).collect::<Vec<_>>().join("\n"))
     }
 
     /// Runs a script line by line with each client and compares the results.

@@ -40,11 +40,16 @@ pub fn group(command: &Command, path: &str) -> String {
     let usage = if is_root { "docker [OPTIONS] COMMAND".to_owned() } else { format!("{path} COMMAND") };
     let mut out = format!("Usage:  {usage}\n\n{}\n", command.about);
 
+    const MIN_NAME_WIDTH: usize = 11;
+    let longest_name = command.commands.iter().map(|c| c.name.len()).max().unwrap_or(0);
+    let width = longest_name.max(MIN_NAME_WIDTH);
+
     // Only the root page is divided into sections. A group lists all its commands under one heading.
     let sections: &[&str] =
         if is_root { &["Common Commands", "Management Commands", "Swarm Commands", "Commands"] } else { &["Commands"] };
     for section in sections {
         let mut listed: Vec<&Command> = command.commands.iter().filter(|c| !is_root || c.section == *section).collect();
+        // The common commands stay in the order in which they are declared.
         if *section != "Common Commands" {
             listed.sort_by_key(|c| c.name);
         }
@@ -52,7 +57,6 @@ pub fn group(command: &Command, path: &str) -> String {
             continue;
         }
 
-        let width = command.commands.iter().map(|c| c.name.len()).max().unwrap_or(0).max(11);
         out.push_str(&format!("\n{section}:\n"));
         for c in listed {
             out.push_str(&format!("  {:width$} {}\n", c.name, c.about));

@@ -221,20 +221,23 @@ async fn create(context: &Context, flags: CreateFlags, args: Vec<String>) -> Res
         return fail(format!("context {name:?} already exists"));
     }
 
-    let (mut metadata, endpoint_config) = if flags.docker.is_empty() {
+    if !flags.docker.is_empty() && !flags.from.is_empty() {
+        return fail("cannot use --docker flag when --from is set");
+    }
+
+    // Without `--docker`, the new context is a copy of another one.
+    let (mut metadata, endpoint) = if flags.docker.is_empty() {
         let from = if flags.from.is_empty() { DEFAULT } else { &flags.from };
         (find_described(context, from)?["Metadata"].clone(), copy_endpoint(context, from)?)
-    } else if flags.from.is_empty() {
-        (json!({}), endpoint_config(context, &flags.docker).map_err(endpoint_error)?)
     } else {
-        return fail("cannot use --docker flag when --from is set");
+        (json!({}), endpoint_config(context, &flags.docker).map_err(endpoint_error)?)
     };
     if !flags.description.is_empty() {
         metadata["Description"] = flags.description.into();
     }
 
-    let metadata = json!({ "Name": name, "Metadata": metadata, "Endpoints": { "docker": endpoint_config.engine } });
-    store(context, &metadata, Some(&endpoint_config.files)).await?;
+    let definition = json!({ "Name": name, "Metadata": metadata, "Endpoints": { "docker": endpoint.engine } });
+    store(context, &definition, Some(&endpoint.files)).await?;
     context.line(name);
     context.warn(format_args!("Successfully created context {name:?}"));
     Ok(())

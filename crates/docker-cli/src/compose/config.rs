@@ -10,6 +10,9 @@ use serde_json::{Map, Value, json};
 /// The version assumed for a file that doesn't specify one.
 const DEFAULT_VERSION: &str = "3.13";
 
+/// The N of the newest supported format 3.N.
+const NEWEST_MINOR: u8 = 13;
+
 /// The Compose options that swarm mode ignores. The list is the same as Docker's.
 const UNSUPPORTED: [&str; 16] = [
     "build",
@@ -158,6 +161,7 @@ fn version(file: &Value) -> String {
     version.unwrap_or_else(|| DEFAULT_VERSION.to_owned())
 }
 
+/// Parses one Compose file, substitutes its variables and validates it against the schema of its version.
 fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, ComposeError> {
     let written = yaml::parse(text)?;
     if let Some(options) = explain_used(&written, &FORBIDDEN) {
@@ -170,8 +174,10 @@ fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, 
     }
 
     let version = version(&written);
-    let minor = (0..=13).find(|minor| version == format!("3.{minor}"));
-    let minor = minor.ok_or_else(|| ComposeError::UnsupportedVersion { version: version.clone() })?;
+    let Some(minor) = (0..=NEWEST_MINOR).find(|minor| version == format!("3.{minor}")) else {
+        return Err(ComposeError::UnsupportedVersion { version });
+    };
+
     let mut sections = Reader { env, minor }.file(&filled, &written)?;
     let mut file = File {
         version,
@@ -427,6 +433,7 @@ mod tests {
 
     #[test]
     fn short_syntax_is_expanded_and_variables_are_interpolated() {
+        // `file` loads the text in the directory `/work/shop`, with `REPLICAS=3`.
         let file = file(&["
 services:
   web:

@@ -119,7 +119,8 @@ pub(crate) fn build_spec(
     Ok(spec)
 }
 
-/// The orders and the empty `Privileges` match Docker's, because any difference restarts tasks on a redeploy.
+/// Converts a Compose service to a `ContainerSpec`. The order of list items and the empty `Privileges` match Docker's,
+/// because any difference restarts tasks on a redeploy.
 fn container_spec(
     stack: &str,
     service: &Value,
@@ -143,6 +144,8 @@ fn container_spec(
     ] {
         set(&mut container, key, service[field].clone());
     }
+
+    // `set` would drop `false` and 0, which are meaningful in these two fields.
     if service["init"].is_boolean() {
         object_mut(&mut container).insert("Init".into(), service["init"].clone());
     }
@@ -157,8 +160,8 @@ fn container_spec(
     }
     set(&mut container["Privileges"], "CredentialSpec", credentials);
 
-    let host = |text: String| text.split_once(':').map(|(name, ip)| format!("{ip} {name}"));
-    set(&mut container, "Hosts", strings(service, "extra_hosts").into_iter().filter_map(host).collect());
+    let hosts_file_line = |entry: String| entry.split_once(':').map(|(name, ip)| format!("{ip} {name}"));
+    set(&mut container, "Hosts", strings(service, "extra_hosts").into_iter().filter_map(hosts_file_line).collect());
     let mut dns = json!({});
     set(&mut dns, "Nameservers", service["dns"].clone());
     set(&mut dns, "Search", service["dns_search"].clone());

@@ -96,6 +96,8 @@ impl Reader<'_> {
     /// interpolation.
     fn read(&self, shape: Shape, value: &Value, written: &Value, at: &str) -> Result {
         let read_as = |shape| self.read(shape, value, written, at);
+        let is_interpolated = || value != written;
+
         match shape {
             // Scalars.
             Text => Ok(string(value, at)?.into()),
@@ -112,7 +114,7 @@ impl Reader<'_> {
             Scalar => Err(must_be(at, "string or number")),
 
             // Wrappers around another shape. `Cast` converts a string such as `"3"` only if it came from a variable.
-            Cast(shape) if value != written && value.is_string() => {
+            Cast(shape) if is_interpolated() && value.is_string() => {
                 let converted = cast(*shape, string(value, at)?, at)?;
                 self.read(*shape, &converted, written, at)
             }
@@ -135,15 +137,15 @@ impl Reader<'_> {
             Test if value.is_string() => Ok(json!(["CMD-SHELL", string(value, at)?])),
             Words | Test => read_as(Texts),
 
-            // Mappings.
+            // Mappings with arbitrary keys.
+            Named(shape) => self.named(*shape, value, written, at),
             Pairs(is_nullable) => self.pairs(is_nullable, value, written, at),
             Options(is_optional) => scalars(value, at, is_optional.then(|| "".into())),
+
+            // Mappings with known fields. The last argument selects the unknown fields to ignore instead of rejecting.
             Fields(fields) => self.fields(fields, value, written, at, &|_| false),
-            Extensible(fields) => {
-                self.fields(fields, value, written, at, &|name| self.minor >= 7 && name.starts_with("x-"))
-            }
+            Extensible(fields) => self.fields(fields, value, written, at, &|name| self.is_extension(name)),
             Open(fields) => self.fields(fields, value, written, at, &|_| true),
-            Named(shape) => self.named(*shape, value, written, at),
 
             // Options with a syntax of their own.
             Hosts if value.is_array() => Ok(hosts(&read_as(schema::SET)?)),
@@ -156,6 +158,11 @@ impl Reader<'_> {
             External => self.external(value, written, at),
             Build => self.build(value, written, at),
         }
+    }
+
+    /// Returns `true` for an `x-` field, if the file's format is at least 3.7.
+    fn is_extension(&self, name: &str) -> bool {
+        self.minor >= 7 && name.starts_with("x-")
     }
 
     /// Reads a mapping, or a list of `NAME=VALUE` strings.

@@ -20,17 +20,20 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
     while let Some(at) = rest.find('$') {
         out.push_str(&rest[..at]);
         rest = &rest[at + 1..];
+
+        // `$$` is a literal dollar sign.
         if let Some(after) = rest.strip_prefix('$') {
             out.push('$');
             rest = after;
             continue;
         }
 
+        // Anything else must be `${EXPRESSION}` or `$EXPRESSION`.
         let (inner, closing) = match rest.strip_prefix('{') {
             Some(inner) => (inner, "}"),
             None => (rest, ""),
         };
-        let (expression, after) = inner.split_at(substitution(inner));
+        let (expression, after) = inner.split_at(expression_len(inner));
         if expression.is_empty() || !after.starts_with(closing) {
             return Err(TemplateError::Malformed { text: text.to_owned() });
         }
@@ -44,7 +47,7 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
 
 /// Returns the combined length of the variable name and its modifier (such as `:-default`), or 0 if `text` doesn't
 /// start with a name.
-fn substitution(text: &str) -> usize {
+fn expression_len(text: &str) -> usize {
     let is_name = |(at, c): (usize, char)| c == '_' || c.is_ascii_alphabetic() || (at > 0 && c.is_ascii_digit());
     let name = text.char_indices().take_while(|entry| is_name(*entry)).count();
     let after = &text[name..];

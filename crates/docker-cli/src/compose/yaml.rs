@@ -128,6 +128,9 @@ impl<'a> Document<'a> {
     }
 
     /// Reads one value. Returns `None` at the end of a collection.
+    ///
+    /// The node records its size and its height (the levels nested inside it), so that an alias of it can be checked
+    /// against the document's limits before it is copied.
     fn node(&mut self, depth: usize) -> Result<Option<Node>, YamlError> {
         let size_before = self.size;
         let mut height = 0;
@@ -139,8 +142,9 @@ impl<'a> Document<'a> {
                 // Every 64 bytes of text count as one more value towards `MAX_SIZE`.
                 self.grow(value.len() / 64, depth)?;
                 is_merge = value == "<<" && matches!(style, ScalarStyle::Plain { .. });
-                let scalar = scalar(&value, style, tag.as_deref());
-                (scalar.map_err(|why| YamlError::Scalar { line: self.line, why })?, anchor_id)
+                let parsed =
+                    scalar(&value, style, tag.as_deref()).map_err(|why| YamlError::Scalar { line: self.line, why })?;
+                (parsed, anchor_id)
             }
             Some(Event::SequenceStart { anchor_id, .. }) => (self.sequence(depth + 1, &mut height)?.into(), anchor_id),
             Some(Event::MappingStart { anchor_id, .. }) => (self.mapping(depth + 1, &mut height)?.into(), anchor_id),
@@ -152,7 +156,7 @@ impl<'a> Document<'a> {
         };
 
         let node = Node { value, size: self.size - size_before, height, is_merge };
-        // The ID 0 means that the value has no anchor.
+        // The ID 0 means that the value has no anchor. An anchor stores a copy, which counts towards the size again.
         if anchor != 0 {
             self.grow(node.size, depth)?;
             self.anchors.insert(anchor, node.clone());
@@ -190,7 +194,8 @@ impl<'a> Document<'a> {
         Ok(())
     }
 
-    /// Reads the entries of a mapping, including those merged in with `<<`, and raises `height` above that of each.
+    /// Reads the entries of a mapping, including those merged in with `<<`. Raises `height` to the number of levels
+    /// nested inside the mapping.
     fn mapping(&mut self, depth: usize, height: &mut usize) -> Result<Map<String, Value>, YamlError> {
         let mut map = Map::new();
         let mut line_of_key = BTreeMap::new();
@@ -198,6 +203,7 @@ impl<'a> Document<'a> {
         while let Some(key) = self.node(depth)? {
             let line = self.line;
             let name = match key.value {
+                // An unquoted date is stored as a string with this prefix, but it doesn't count as a string.
                 Value::String(name) if !name.starts_with(TIMESTAMP) => name,
                 _ => return Err(YamlError::NonStringKey { line }),
             };
@@ -207,10 +213,12 @@ impl<'a> Document<'a> {
 
             let Some(node) = self.node(depth)? else { break };
             *height = (*height).max(node.height + 1);
-            match (key.is_merge, node.value) {
-                (false, value) => drop(map.insert(name, value)),
-                (true, Value::Array(sources)) => merge_sources = sources,
-                (true, source) => merge_sources = vec![source],
+            match node.value {
+                Value::Array(sources) if key.is_merge => merge_sources = sources,
+                source if key.is_merge => merge_sources = vec![source],
+                value => {
+                    map.insert(name, value);
+                }
             }
         }
 
@@ -294,29 +302,38 @@ fn float(text: &str) -> Option<Value> {
 
 /// Recognizes a date or a date and time, and returns it as Go prints it, after [`TIMESTAMP`].
 fn timestamp(text: &str) -> Option<String> {
-    let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "0:0:0"));
-    let (time, zone) = time.split_at(time.find(['Z', '+', '-']).unwrap_or(time.len()));
-    let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
+    // The full form is `2001-12-14T21:59:43.10+02:00`.
+    let (date, after_date) = text.split_once(['T', 't', ' ']).unwrap_or((text, "0:0:0"));
+    let zone_start = after_date.find(['Z', '+', '-']).unwrap_or(after_date.len());
+    let (precise_time, zone) = after_date.split_at(zone_start);
+    let (time, fraction) = precise_time.split_once('.').unwrap_or((precise_time, "0"));
 
     let [year, month, day] = three_numbers(date, '-', 4)?;
     let [hour, minute, second] = three_numbers(time, ':', 2)?;
-    let is_date = date.find('-') == Some(4) && (1..=days_in_month(year, month)?).contains(&day);
+    let has_four_digit_year = date.find('-') == Some(4);
+    let is_date = has_four_digit_year && (1..=days_in_month(year, month)?).contains(&day);
     let is_time = hour < 24 && minute < 60 && second < 60 && digits(fraction, 9).is_some();
     if !is_date || !is_time {
         return None;
     }
 
-    // A time after `T` needs a zone, and one after a space can't have one.
-    let zone = match (text.contains(['T', 't']), zone) {
-        (false, "") | (true, "Z") => "+0000 UTC".to_owned(),
-        // An offset such as `+02:00` has no zone name, so Go prints it twice: `+0200 +0200`.
-        (true, zone) if zone.len() == 6 && zone.find(':') == Some(3) => format!("{0} {0}", zone.replace(':', "")),
-        _ => return None,
-    };
-
+    let zone = go_zone(zone, text.contains(['T', 't']))?;
+    // Go omits the fraction's trailing zeros, and the dot if no digit is left.
     let fraction = format!(".{fraction}");
     let shown = fraction.trim_end_matches('0').trim_end_matches('.');
     Some(format!("{TIMESTAMP}{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{shown} {zone}"))
+}
+
+/// Formats a time zone as Go prints it. A time after `T` needs a zone, and one after a space can't have one.
+fn go_zone(zone: &str, has_t_separator: bool) -> Option<String> {
+    let is_utc = if has_t_separator { zone == "Z" } else { zone.is_empty() };
+    if is_utc {
+        return Some("+0000 UTC".to_owned());
+    }
+
+    // An offset such as `+02:00` has no zone name, so Go prints it twice: `+0200 +0200`.
+    let is_offset = zone.len() == "+02:00".len() && zone.find(':') == Some("+02".len());
+    (has_t_separator && is_offset).then(|| format!("{0} {0}", zone.replace(':', "")))
 }
 
 /// Parses the three fields of a date or a time. The last two have at most two digits.

@@ -208,6 +208,7 @@ mod tests {
             [
                 // Of the 1000 bytes, only the 600 - 100 that are unique to the used image count as in use.
                 "Images 2 1 1kB 500B (50%)",
+                // The exited container holds 30 of the 40 bytes.
                 "Containers 2 1 40B 30B (75%)",
                 "Local Volumes 1 0 5B 5B (100%)",
                 "Build Cache 0 0 0B 0B"

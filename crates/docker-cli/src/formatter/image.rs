@@ -53,21 +53,27 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, show_digests: bool) 
     // Each entry is a repository, a tag and a digest.
     let mut names: Vec<(String, String, String)> = Vec::new();
     for reference in &tagged {
-        let repo_digests: Vec<&ImageReference> =
-            digested.iter().filter(|d| show_digests && d.familiar_name() == reference.familiar_name()).collect();
+        let repository = reference.familiar_name();
         let tag = reference.tag.clone().unwrap_or_else(none);
-        if repo_digests.is_empty() {
-            names.push((reference.familiar_name(), tag.clone(), none()));
+        let mut digests = Vec::new();
+        if show_digests {
+            let in_repository = digested.iter().filter(|pinned| pinned.familiar_name() == repository);
+            digests.extend(in_repository.map(|pinned| pinned.digest.clone().unwrap_or_else(none)));
         }
-        for pinned in repo_digests {
-            names.push((reference.familiar_name(), tag.clone(), pinned.digest.clone().unwrap_or_else(none)));
+        if digests.is_empty() {
+            digests.push(none());
+        }
+        for digest in digests {
+            names.push((repository.clone(), tag.clone(), digest));
         }
     }
 
     for reference in &digested {
-        if !tagged.iter().any(|t| t.familiar_name() == reference.familiar_name()) {
+        let repository = reference.familiar_name();
+        let has_tag = tagged.iter().any(|other| other.familiar_name() == repository);
+        if !has_tag {
             let digest = if show_digests { reference.digest.clone().unwrap_or_else(none) } else { String::new() };
-            names.push((reference.familiar_name(), none(), digest));
+            names.push((repository, none(), digest));
         }
     }
 

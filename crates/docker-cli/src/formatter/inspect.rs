@@ -213,7 +213,11 @@ mod tests {
         let format = "{{.Spec.Env}} {{.Spec.Labels.a}} {{.Spec.Labels.b}} {{.UpdateStatus}}";
         assert_eq!(render(format, &objects, None), ("[] 1 <no value> <nil>\n".into(), vec![]));
 
-        let error = |format, type_name| render(format, &objects, type_name).1.remove(0);
+        let error = |format, type_name| {
+            let (_, mut failures) = render(format, &objects, type_name);
+            failures.remove(0)
+        };
+        // Each error gives the line, which is always 1 here, and then the column.
         let start = "template parsing error: template: :1";
         assert_eq!(
             error("{{.Foo}}", None),

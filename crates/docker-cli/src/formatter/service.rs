@@ -52,6 +52,7 @@ fn replicas(service: &Value) -> String {
     let running = count("RunningTasks");
     let desired = count("DesiredTasks");
     let completed = count("CompletedTasks");
+    let max_per_node = int(service, "Spec.TaskTemplate.Placement.MaxReplicas");
 
     match mode(service) {
         "replicated job" => {
@@ -59,12 +60,8 @@ fn replicas(service: &Value) -> String {
             format!("{running}/{desired} ({completed}/{total} completed)")
         }
         "global job" => format!("{running}/{desired} ({completed}/{} completed)", desired + completed),
-        mode => match int(service, "Spec.TaskTemplate.Placement.MaxReplicas") {
-            max if max > 0 && mode == "replicated" => {
-                format!("{running}/{desired} (max {max} per node)")
-            }
-            _ => format!("{running}/{desired}"),
-        },
+        "replicated" if max_per_node > 0 => format!("{running}/{desired} (max {max_per_node} per node)"),
+        _ => format!("{running}/{desired}"),
     }
 }
 

@@ -198,27 +198,27 @@ fn write_resources(out: &mut Page, task: &Value) {
     };
     out.line(format_args!("Resources:"));
 
-    for (key, title) in [("Reservations", " Reservations:"), ("Limits", " Limits:")] {
-        let Some(part) = at(resources, key) else {
+    for section in ["Reservations", "Limits"] {
+        let Some(amounts) = at(resources, section) else {
             continue;
         };
-        let cpus = int(part, "NanoCPUs");
-        let memory = int(part, "MemoryBytes");
-        let pids = int(part, "Pids");
-        if cpus > 0 || memory > 0 || (key == "Limits" && pids > 0) {
-            out.line(format_args!("{title}"));
-            if cpus > 0 {
-                out.line(format_args!("  CPU:\t\t{}", cpus as f64 / 1e9));
-            }
-            if memory > 0 {
-                out.line(format_args!("  Memory:\t{}", bytes_size(memory as f64)));
-            }
-        }
-    }
+        let nano_cpus = int(amounts, "NanoCPUs");
+        let memory = int(amounts, "MemoryBytes");
+        // PIDs can be limited, but not reserved.
+        let pids = if section == "Limits" { int(amounts, "Pids") } else { 0 };
 
-    // This line belongs to the limits, which the loop printed last.
-    if int(resources, "Limits.Pids") > 0 {
-        out.line(format_args!("  PIDs:\t\t{}", int(resources, "Limits.Pids")));
+        if nano_cpus > 0 || memory > 0 || pids > 0 {
+            out.line(format_args!(" {section}:"));
+        }
+        if nano_cpus > 0 {
+            out.line(format_args!("  CPU:\t\t{}", nano_cpus as f64 / 1e9));
+        }
+        if memory > 0 {
+            out.line(format_args!("  Memory:\t{}", bytes_size(memory as f64)));
+        }
+        if pids > 0 {
+            out.line(format_args!("  PIDs:\t\t{pids}"));
+        }
     }
 }
 

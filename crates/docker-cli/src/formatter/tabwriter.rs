@@ -37,30 +37,35 @@ pub fn align(text: &str, layout: Layout) -> String {
 
 /// Returns the width of each cell that ends with a tab, by line and column.
 fn cell_widths(lines: &[Vec<&str>], layout: Layout) -> Vec<Vec<usize>> {
-    let mut widths: Vec<Vec<usize>> = lines.iter().map(|line| vec![0; line.len().saturating_sub(1)]).collect();
-    let columns = widths.iter().map(Vec::len).max().unwrap_or(0);
+    // The last cell of a line has no tab after it, so it belongs to no column.
+    let column_count = |line: &[&str]| line.len().saturating_sub(1);
+    let columns = lines.iter().map(|line| column_count(line)).max().unwrap_or(0);
+    let mut widths: Vec<Vec<usize>> = lines.iter().map(|line| Vec::with_capacity(column_count(line))).collect();
 
     for column in 0..columns {
-        // Each run of lines that have this column gets its own width.
-        let mut start = 0;
-        while start < lines.len() {
-            if widths[start].len() <= column {
-                start += 1;
-                continue;
-            }
+        let has_column = |line: &[&str]| column < column_count(line);
 
-            let end = (start..lines.len()).find(|at| widths[*at].len() <= column).unwrap_or(lines.len());
-            let longest = lines[start..end].iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-            // An empty column still gets the minimum width. Go's `tabwriter` does the same unless its
-            // `DiscardEmptyColumns` option is set.
-            let width = (longest + layout.padding).max(layout.min_width);
-            for line in &mut widths[start..end] {
-                line[column] = width;
+        // Each run of consecutive lines that have this column gets its own width.
+        let mut start = 0;
+        for run in lines.chunk_by(|above, below| has_column(above) == has_column(below)) {
+            let end = start + run.len();
+            if has_column(&run[0]) {
+                let width = column_width(run, column, layout);
+                for line_widths in &mut widths[start..end] {
+                    line_widths.push(width);
+                }
             }
             start = end;
         }
     }
     widths
+}
+
+/// Returns the width of a column that all of `lines` have. An empty column still gets the minimum width. Go's
+/// `tabwriter` does the same unless its `DiscardEmptyColumns` option is set.
+fn column_width(lines: &[Vec<&str>], column: usize, layout: Layout) -> usize {
+    let longest = lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    (longest + layout.padding).max(layout.min_width)
 }
 
 #[cfg(test)]

@@ -222,6 +222,7 @@ struct Unpacker<'a> {
 }
 
 impl Unpacker<'_> {
+    /// Extracts one entry. It may replace a file, but a file and a directory never replace each other.
     fn extract(&mut self, mut entry: tar::Entry<'_, impl Read>) -> Result<(), ArchiveError> {
         let path = entry.path()?.into_owned();
         let Some(at) = self.target(&path)? else { return Ok(()) };
@@ -231,17 +232,19 @@ impl Unpacker<'_> {
         }
 
         let existing = fs::symlink_metadata(&at).ok();
+        let is_existing_directory = existing.as_ref().is_some_and(fs::Metadata::is_dir);
         let kind = entry.header().entry_type();
         match kind {
             tar::EntryType::Directory => {
                 // `at.is_dir()` follows symlinks, so a symlink to a directory is accepted too.
-                if existing.is_some_and(|existing| !existing.is_dir()) && !at.is_dir() {
+                let leads_to_directory = || is_existing_directory || at.is_dir();
+                if existing.is_some() && !leads_to_directory() {
                     return Err(ArchiveError::NotADirectory { at, folder: self.folder.to_owned() });
                 }
                 fs::create_dir_all(&at).map_err(failed)?;
                 self.modes.push((at, entry.header().mode().unwrap_or(0o755)));
             }
-            _ if existing.as_ref().is_some_and(fs::Metadata::is_dir) => {
+            _ if is_existing_directory => {
                 return Err(ArchiveError::IsADirectory { at, folder: self.folder.to_owned() });
             }
             tar::EntryType::Link => {
@@ -278,11 +281,13 @@ impl Unpacker<'_> {
             }
         }
 
+        // Renaming replaces the leading components with a new prefix.
+        let Renamed { without: stripped_count, below: new_prefix } = self.renamed;
         let mut at = self.folder.to_owned();
-        if !self.renamed.below.is_empty() {
-            at.push(&self.renamed.below);
+        if !new_prefix.is_empty() {
+            at.push(new_prefix);
         }
-        for part in parts.iter().skip(self.renamed.without) {
+        for part in parts.iter().skip(*stripped_count) {
             if self.links.contains(&at) {
                 return Err(ArchiveError::ThroughSymlink { path: path.to_owned() });
             }
@@ -329,6 +334,7 @@ mod tests {
         fs::write(outside.join("secret"), "old").unwrap();
 
         let link_target = outside.to_str().unwrap();
+        // Each case is an archive. An entry has a path, a type, and its content or link target.
         let cases: [&[(&str, tar::EntryType, &str)]; 4] = [
             &[("../out/new", Regular, "x")],
             &[("l", Symlink, link_target), ("l/new", Regular, "x")],
@@ -340,7 +346,7 @@ mod tests {
         }
         assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
 
-        // Extracting a file replaces an existing symlink instead of writing to the symlink's target.
+        // The cases above left the symlink `l` behind. A file replaces it instead of being written to its target.
         unpack_all(archive(&[("l", Regular, "x")]).as_slice(), &inside, &Renamed::default()).unwrap();
         assert_eq!(fs::read_to_string(inside.join("l")).unwrap(), "x");
     }

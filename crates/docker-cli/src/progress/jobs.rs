@@ -33,6 +33,7 @@ impl Job {
         }
     }
 
+    /// Returns the progress lines for the job's current run, and whether all its tasks have completed.
     pub fn update(&mut self, _: &Value, tasks: &[Value]) -> (Vec<Message>, bool) {
         let current: Vec<&Value> =
             tasks.iter().filter(|task| int(task, "JobIteration.Index") == self.iteration).collect();
@@ -49,9 +50,11 @@ impl Job {
         for ((slot, node), task) in &self.choose(&current) {
             if self.total <= MAX_BARS {
                 let id = if self.global { (*node).to_owned() } else { format!("{}/{}", slot + 1, self.total) };
-                out.extend(task_message(id, task, STEPS, false));
+                let skip_terminal = false;
+                out.extend(task_message(id, task, STEPS, skip_terminal));
             }
-            if observed(task) < rank("complete") {
+            let is_unfinished = observed(task) < rank("complete");
+            if is_unfinished {
                 running += 1;
             }
             if text(task, "Status.State") == "complete" {

@@ -147,15 +147,15 @@ pub(crate) fn parse_listen_address(text: &str) -> Result<String, AddressError> {
     }
 
     let url = || format!("tcp://{address}");
-    let end = address.find(['/', '?', '#']).unwrap_or(address.len());
-    let (authority, tail) = address.split_at(end);
+    // The address is read as a URL. Its path is kept, and its query and fragment are dropped.
+    let authority_len = address.find(['/', '?', '#']).unwrap_or(address.len());
+    let (authority, tail) = address.split_at(authority_len);
     let path = tail.split(['?', '#']).next().unwrap_or("");
     if let Some(bad) = authority.chars().find(|c| " \\^`{|}".contains(*c)) {
         return Err(AddressError::HostCharacter { url: url(), character: bad.to_string() });
     }
 
-    // The port keeps its leading colon.
-    let (host, port) = match authority.strip_prefix('[') {
+    let (host, colon_and_port) = match authority.strip_prefix('[') {
         Some(bracketed) => match bracketed.split_once(']') {
             None => return Err(AddressError::UnclosedBracket { url: url() }),
             // Docker adds a second pair of brackets to an IPv6 address without a port, which makes it invalid.
@@ -164,10 +164,10 @@ pub(crate) fn parse_listen_address(text: &str) -> Result<String, AddressError> {
         },
         None => split_before_port(authority),
     };
-    let digits = match port.strip_prefix(':') {
+    let digits = match colon_and_port.strip_prefix(':') {
         Some(digits) if digits.bytes().all(|b| b.is_ascii_digit()) => digits,
-        None if port.is_empty() => "",
-        _ => return Err(AddressError::Port { url: url(), port: port.to_owned() }),
+        None if colon_and_port.is_empty() => "",
+        _ => return Err(AddressError::Port { url: url(), port: colon_and_port.to_owned() }),
     };
 
     let host = if host.is_empty() { "0.0.0.0" } else { host };

@@ -93,20 +93,15 @@ fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Result<(),
         return conflict("link-local-ip", "link-local IP addresses");
     }
 
-    for (field, given) in [(&mut request.aliases, aliases), (&mut request.link_local, link_local)] {
-        if !given.is_empty() {
-            *field = given.to_vec();
-        }
-    }
+    // At most one side has a value, so appending keeps whichever one is set.
+    request.aliases.extend_from_slice(aliases);
+    request.ipv4.push_str(&flags.ip);
+    request.ipv6.push_str(&flags.ip6);
+    request.mac.push_str(&flags.mac_address);
+    request.link_local.extend_from_slice(link_local);
+
     if is_user_defined(&request.target) {
         request.links = links.to_vec();
-    }
-    for (field, given) in
-        [(&mut request.ipv4, &flags.ip), (&mut request.ipv6, &flags.ip6), (&mut request.mac, &flags.mac_address)]
-    {
-        if !given.is_empty() {
-            field.clone_from(given);
-        }
     }
     Ok(())
 }

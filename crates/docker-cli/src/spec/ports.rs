@@ -105,8 +105,8 @@ pub(crate) enum PortError {
 
 /// Parses `[[IP:]HOST:]CONTAINER[/PROTOCOL]`. Each port may be a range.
 pub(crate) fn parse_bindings(text: &str) -> Result<Vec<PortBinding>, PortError> {
-    let (ip, host, container) = split(text);
-    let (protocol, container) = protocol_and_port(container);
+    let (ip, host, port_and_protocol) = split(text);
+    let (protocol, container) = protocol_and_port(port_and_protocol);
     let ip = host_ip(ip)?;
 
     if container.is_empty() {
@@ -120,10 +120,7 @@ pub(crate) fn parse_bindings(text: &str) -> Result<Vec<PortBinding>, PortError> 
     let is_single_port = start == end;
 
     // A range of container ports needs a range of host ports of the same length.
-    if let Some((host_start, host_end)) = host_range
-        && host_end - host_start != end - start
-        && !is_single_port
-    {
+    if !is_single_port && host_range.is_some_and(|(first, last)| last - first != end - start) {
         return Err(PortError::UnequalRanges { container: container.to_owned(), host: host.to_owned() });
     }
 

@@ -60,8 +60,11 @@ pub(crate) fn build_container_request(
 
     // Without `--attach`, both output streams are attached.
     let interactive = flags.interactive;
-    let [stdin, stdout, stderr] = if flags.attach == [false; 3] { [false, true, true] } else { flags.attach };
-    let stdin = stdin || interactive;
+    let [wants_stdin, wants_stdout, wants_stderr] = flags.attach;
+    let uses_default = !flags.attach.contains(&true);
+    let stdin = wants_stdin || interactive;
+    let stdout = wants_stdout || uses_default;
+    let stderr = wants_stderr || uses_default;
     let attach = [stdin, stdout, stderr];
 
     let mut body = json!({
@@ -93,7 +96,8 @@ pub(crate) fn build_container_request(
     set_ports(flags, &mut body, &mut host)?;
     let (mode, endpoints) = build_endpoints(flags)?;
     set(&mut host, "NetworkMode", json!(mode));
-    if flags.rm && !matches!(super::json::text(&host, "RestartPolicy.Name"), "" | "no") {
+    let restarts = !matches!(super::json::text(&host, "RestartPolicy.Name"), "" | "no");
+    if flags.rm && restarts {
         return Err(ContainerError::RestartWithRm);
     }
 
@@ -277,25 +281,9 @@ mod tests {
 
     #[test]
     fn the_usual_flags_become_fields_of_the_request() {
-        let body = request(&[
-            "-it",
-            "-e",
-            "A=1",
-            "-p",
-            "8080:80",
-            "-v",
-            "/a:/b:ro",
-            "-v",
-            "/anon",
-            "-m",
-            "64m",
-            "--cpus=.5",
-            "img",
-            "sh",
-            "-c",
-            "x",
-        ])
-        .unwrap();
+        let line = "-it -e A=1 -p 8080:80 -v /a:/b:ro -v /anon -m 64m --cpus=.5 img sh -c x";
+        let body = request(&line.split(' ').collect::<Vec<_>>()).unwrap();
+
         assert_eq!(body["Cmd"], json!(["sh", "-c", "x"]));
         assert_eq!((&body["Tty"], &body["OpenStdin"], &body["StdinOnce"]), (&json!(true), &json!(true), &json!(true)));
         assert_eq!(body["HostConfig"]["PortBindings"], json!({"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}));

@@ -241,6 +241,7 @@ fn change_hosts(flags: &ServiceChanges, container: &mut Value) {
         let Some(address) = words.next() else { continue };
         let mut names: Vec<&str> = words.collect();
         for removed in &flags.host_rm {
+            // `NAME` removes the name from every line, and `NAME:IP` only from the lines with that address.
             let (name, ip) = removed.split_once(':').unwrap_or((removed, ""));
             if ip.is_empty() || ip == address {
                 names.retain(|other| *other != name);
@@ -433,22 +434,22 @@ fn change_endpoint(flags: &ServiceChanges, spec: &mut Value) {
         return;
     }
 
-    // Keep each existing port once, unless it is removed.
     let endpoint = child(spec, "EndpointSpec");
-    let before = array(endpoint, "Ports").to_vec();
-    let mut kept: BTreeMap<String, Value> = BTreeMap::new();
-    for port in &before {
-        kept.entry(port_text(port)).or_insert_with(|| port.clone());
-    }
-    kept.retain(|_, port| !remove.iter().any(|other| removal_key(other) == removal_key(port)));
-    let mut all: Vec<Value> = kept.into_values().collect();
+    let before = array(endpoint, "Ports");
+    let is_removed = |port: &Value| remove.iter().any(|other| removal_key(other) == removal_key(port));
+    let was_published = |port: &Value| before.iter().any(|other| port_text(other) == port_text(port));
+
+    // Keep each existing port once, unless it is removed.
+    let mut ports = before.to_vec();
+    ports.sort_by_cached_key(port_text);
+    ports.dedup_by_key(|port| port_text(port));
+    ports.retain(|port| !is_removed(port));
 
     // Ignore `--publish-add` for a port that was already published before this update, even if the same command also
     // removes that port.
-    let is_new = |port: &&Value| !before.iter().any(|other| port_text(other) == port_text(port));
-    all.extend(add.iter().filter(is_new).cloned());
-    all.sort_by_key(port_text);
-    set(endpoint, "Ports", json!(all));
+    ports.extend(add.iter().filter(|port| !was_published(port)).cloned());
+    ports.sort_by_key(port_text);
+    set(endpoint, "Ports", json!(ports));
 }
 
 /// Returns the key used to compare and sort ports, such as `8080:80/tcp/ingress`.

@@ -75,7 +75,9 @@ impl Engine {
         if let Some(body) = body {
             request["body"] = body;
         }
-        let variant = match requests.0.lock() {
+
+        // The canned responses of the active variant have a prefix, as in `@worker GET /info`.
+        let variant_prefix = match requests.0.lock() {
             Ok(mut sent) => {
                 sent.requests.push(request);
                 format!("@{} ", sent.variant)
@@ -83,7 +85,7 @@ impl Engine {
             Err(_) => String::new(),
         };
 
-        match self.canned_response(&variant, method, &path) {
+        match self.canned_response(&variant_prefix, method, &path) {
             Some(answer) => (answer["status"].as_u64().unwrap_or(200) as u16, answer["body"].clone()),
             None => (404, json!({ "message": format!("{path} not found") })),
         }

@@ -224,26 +224,24 @@ fn subnets() -> impl Strategy<Value = String> {
         1 => address().prop_map(|a| format!("--aux-address a={a}")),
         1 => words(&["--ipv6", "--ipv6=false", "--ipv4=false", "--internal", "--attachable", "-d overlay", "--ingress", "--label a=b"]),
     ];
-    let create = (proptest::collection::vec(subnet(), 0..3), proptest::collection::vec(flag, 0..4)).prop_map(
-        |(subnets, flags)| {
-            let subnets: String = subnets.iter().map(|subnet| format!("--subnet {} ", quoted(subnet))).collect();
-            format!("network create {subnets}{} net", flags.join(" "))
-        },
-    );
+    let subnet_list = proptest::collection::vec(subnet(), 0..3);
+    let flag_list = proptest::collection::vec(flag, 0..4);
+    let network_create = (subnet_list, flag_list).prop_map(|(subnets, flags)| {
+        let subnet_flags: String = subnets.iter().map(|subnet| format!("--subnet {} ", quoted(subnet))).collect();
+        format!("network create {subnet_flags}{} net", flags.join(" "))
+    });
 
-    let pool = (
-        subnet(),
-        words(&[
-            "",
-            "--default-addr-pool-mask-length 26",
-            "--default-addr-pool-mask-length x",
-            "--data-path-port 7777",
-            "--data-path-addr eth0",
-        ]),
-    )
-        .prop_map(|(s, more)| format!("swarm init --default-addr-pool {} {more}", quoted(&s)));
+    let init_flag = words(&[
+        "",
+        "--default-addr-pool-mask-length 26",
+        "--default-addr-pool-mask-length x",
+        "--data-path-port 7777",
+        "--data-path-addr eth0",
+    ]);
+    let swarm_init = (subnet(), init_flag)
+        .prop_map(|(pool, flag)| format!("swarm init --default-addr-pool {} {flag}", quoted(&pool)));
 
-    prop_oneof![4 => create, 1 => pool]
+    prop_oneof![4 => network_create, 1 => swarm_init]
 }
 
 fn subnet() -> impl Strategy<Value = String> {

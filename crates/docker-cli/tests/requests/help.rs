@@ -102,15 +102,18 @@ fn facts(page: &str) -> Vec<String> {
         match section {
             "Aliases:" => facts.push(text.to_owned()),
             "Commands:" => facts.extend(text.split_whitespace().next().map(str::to_owned)),
-            // A flag is indented by 2 to 6 spaces. A line that is indented further continues a description.
-            "Options:"
-                if text.starts_with('-') && line.starts_with("  ") && line.find('-').is_some_and(|at| at <= 6) =>
-            {
-                let head = text.split("  ").next().unwrap_or(text);
-                facts.push(head.to_owned());
+            "Options:" if starts_flag(line) => {
+                // Two spaces separate the signature from the description.
+                let signature = text.split("  ").next().unwrap_or(text);
+                facts.push(signature.to_owned());
             }
             _ => {}
         }
     }
     facts
+}
+
+/// A flag is indented by 2 to 6 spaces. A line that is indented further continues a description.
+fn starts_flag(line: &str) -> bool {
+    line.trim().starts_with('-') && line.starts_with("  ") && line.find('-').is_some_and(|at| at <= 6)
 }

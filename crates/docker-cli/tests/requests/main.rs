@@ -38,6 +38,7 @@ fn main() -> ExitCode {
     }
 }
 
+/// Compares our CLI with Docker's recorded results. Returns a summary, or a report of the differences as the error.
 fn compare() -> Result<String, String> {
     let engine = fake::Engine::new(include_str!("engine.json"))?;
     let lines: Vec<&str> = include_str!("lines.txt").lines().filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
@@ -57,6 +58,7 @@ fn compare() -> Result<String, String> {
         }
     }
 
+    // If Docker is installed, also check the recording itself, and compare generated lines.
     let summary = match docker {
         None => format!("{} recorded lines agree", lines.len()),
         Some(docker) => {
@@ -66,8 +68,8 @@ fn compare() -> Result<String, String> {
                         .push_str(&format!("== {line}\nofficial.jsonl is out of date: record it with RECORD=1\n"));
                 }
             }
-            let generated = compare_generated(&docker, &engine, &mut differences)?;
-            format!("{} written lines, {generated} agree", lines.len())
+            let generated_summary = compare_generated(&docker, &engine, &mut differences)?;
+            format!("{} written lines, {generated_summary} agree", lines.len())
         }
     };
     if differences.is_empty() { Ok(summary) } else { Err(differences) }

@@ -76,17 +76,13 @@ impl Random {
 
 /// Returns the contents of the files of each case.
 fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
+    // Each field of `full.yml` gives a template file, in which `@` stands for the value, and a valid value.
     let mut all_fields = Vec::new();
     fields(&serde_saphyr::from_str(include_str!("full.yml")).unwrap(), "@", &mut all_fields);
     let values: Vec<&str> = VALUES.split('|').map(str::trim).collect();
 
-    // The fixed cases: whole files, both byte orders of UTF-16, and Latin-1.
-    let mut cases: Vec<Vec<Vec<u8>>> = FILES.iter().map(|file| vec![file.as_bytes().to_vec()]).collect();
-    let marked = "\u{feff}services: {a: {image: a, user: 한}}".encode_utf16();
-    cases.extend([u16::to_le_bytes, u16::to_be_bytes].map(|encode| vec![marked.clone().flat_map(encode).collect()]));
-    cases.push(vec![b"services: {a: {image: a, user: \xe9}}".to_vec()]);
-
-    // The others vary one field: in another version, overridden by a second file, or with another value.
+    // A random case varies one field: in another version, overridden by a second file, or with another value.
+    let mut cases = fixed_cases();
     let mut random = Random(1);
     while cases.len() < count {
         let (template, valid_value) = &all_fields[random.below(all_fields.len())];
@@ -94,7 +90,11 @@ fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
         let valid = template.replace('@', valid_value);
         let other = template.replace('@', other_value);
         let files = match random.below(8) {
-            0 => vec![valid.replacen('{', &format!("{{version: '3.{}', ", random.below(15)), 1)],
+            0 => {
+                let minor = random.below(15);
+                let opening_with_version = format!("{{version: '3.{minor}', ");
+                vec![valid.replacen('{', &opening_with_version, 1)]
+            }
             1 => vec![valid.clone(), valid],
             2 | 3 => vec![valid, other],
             4 => vec![other, valid],
@@ -103,6 +103,16 @@ fn cases(count: usize) -> Vec<Vec<Vec<u8>>> {
         cases.push(files.into_iter().map(String::into_bytes).collect());
     }
     cases
+}
+
+/// Returns the cases that aren't random, each with one file: [`FILES`], both byte orders of UTF-16, and Latin-1.
+fn fixed_cases() -> Vec<Vec<Vec<u8>>> {
+    let mut files: Vec<Vec<u8>> = FILES.iter().map(|file| file.as_bytes().to_vec()).collect();
+    let with_byte_order_mark = "\u{feff}services: {a: {image: a, user: 한}}";
+    files.push(with_byte_order_mark.encode_utf16().flat_map(u16::to_le_bytes).collect());
+    files.push(with_byte_order_mark.encode_utf16().flat_map(u16::to_be_bytes).collect());
+    files.push(b"services: {a: {image: a, user: \xe9}}".to_vec());
+    files.into_iter().map(|file| vec![file]).collect()
 }
 
 /// Parses a printed configuration, without the extension fields and the empty values that only Docker prints.
@@ -174,8 +184,8 @@ fn both_clients_refuse_the_same_files_and_read_the_others_alike() {
             (Ok(theirs), Ok(ours)) if theirs == ours => accepted += 1,
             (theirs, ours) => {
                 let files: Vec<_> = files.iter().map(|file| String::from_utf8_lossy(file)).collect();
-                let [theirs, ours] =
-                    [theirs, ours].map(|result| result.map_or_else(|error| error, |value| value.to_string()));
+                let theirs = theirs.map_or_else(|error| error, |value| value.to_string());
+                let ours = ours.map_or_else(|error| error, |value| value.to_string());
                 differences.push(format!("{files:?}\n  Docker: {theirs}\n  ours:   {ours}"));
             }
         }

@@ -232,7 +232,7 @@ fn check_output(context: &Context, path: &str) -> Result {
     }
 }
 
-/// Returns `None` if the archive went to standard output.
+/// Copies a path out of a container. Returns `None` if the archive went to standard output.
 async fn copy_from_container(
     context: &Context,
     flags: &Flags,
@@ -266,16 +266,23 @@ async fn copy_from_container(
         return Ok(None);
     };
 
+    // Extract the archive, under another name if the destination or the symlink gives one.
     let target = Location { kind: host.look(&local_path, true).ok(), path: local_path };
-    let (folder, new_name) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
+    let is_folder = file_kind(&stat) == FileKind::Folder;
+    let (folder, new_name) = destination(is_folder, &target)?;
     let renamed = match new_name.or(link_name) {
-        // To rename the copy, strip the original name from the start of each path in the archive. If the source path
-        // ends in `/.`, the archive holds only the directory's contents, so there is no name to strip.
-        Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },
+        Some(name) => rename_to(name, &stat),
         None => Renamed::default(),
     };
     host.unpack(archive, &folder, renamed).await.map_err(CliError::new)?;
     Ok(Some(Copied { bytes: count.load(Ordering::Relaxed), destination: target.path }))
+}
+
+/// Returns how to rewrite archive paths so that the copy of the file that `stat` describes is called `name`.
+fn rename_to(name: String, stat: &Value) -> Renamed {
+    // If the source path ends in `/.`, the archive holds only the directory's contents, so there is no name to strip.
+    let stripped_components = if text(stat, "name") == "." { 0 } else { 1 };
+    Renamed { without: stripped_components, below: name }
 }
 
 #[cfg(test)]

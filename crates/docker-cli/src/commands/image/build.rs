@@ -104,8 +104,11 @@ fn build_query(context: &Context, flags: Flags, dockerfile: String, quiet: bool)
     let mut query = Query::default();
     options.write(&mut query);
 
-    let hosts = flags.add_host.iter().map(|host| ("extrahosts", host.replacen('=', ":", 1)));
-    for (name, value) in hosts.chain([("networkmode", flags.network), ("platform", flags.platform)]) {
+    // `--add-host` also accepts `NAME=ADDRESS`, but the engine expects `NAME:ADDRESS`.
+    for host in flags.add_host.iter().filter(|host| !host.is_empty()) {
+        query.add("extrahosts", host.replacen('=', ":", 1));
+    }
+    for (name, value) in [("networkmode", flags.network), ("platform", flags.platform)] {
         if !value.is_empty() {
             query.add(name, value);
         }
@@ -114,6 +117,7 @@ fn build_query(context: &Context, flags: Flags, dockerfile: String, quiet: bool)
 }
 
 /// Reads the build context from standard input, which holds either an archive or just a Dockerfile.
+/// Returns the Dockerfile's path within the context, and the archive.
 async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream)> {
     // The first tar block is enough to recognize an archive.
     let mut input = context.host().open_input(None).map_err(CliError::new)?.fuse();
@@ -123,10 +127,7 @@ async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream
     {
         head.extend_from_slice(&piece.map_err(CliError::new)?);
     }
-    let is_compressed = head.starts_with(GZIP_MAGIC) || head.starts_with(ZSTD_MAGIC);
-    let tar_magic = head.get(257..262);
-    let is_archive = is_compressed || tar_magic == Some(b"ustar");
-    if is_archive {
+    if is_archive(&head) {
         let head = futures_util::stream::iter([Ok(head.into())]);
         return Ok((file.to_owned(), Box::pin(head.chain(input))));
     }
@@ -135,14 +136,21 @@ async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream
     if !file.is_empty() {
         return Err(CliError::new("ambiguous Dockerfile source: both stdin and flag correspond to Dockerfiles"));
     }
+    let mut dockerfile = head;
     while let Some(piece) = input.next().await {
-        head.extend_from_slice(&piece.map_err(CliError::new)?);
-        if head.len() > MAX_FILE_SIZE {
+        dockerfile.extend_from_slice(&piece.map_err(CliError::new)?);
+        if dockerfile.len() > MAX_FILE_SIZE {
             return Err(CliError::new(format!("the Dockerfile is longer than {MAX_FILE_SIZE} bytes")));
         }
     }
-    let archive = ustar("Dockerfile", &head);
+    let archive = ustar("Dockerfile", &dockerfile);
     Ok((String::new(), Box::pin(futures_util::stream::iter([Ok(archive.into())]))))
+}
+
+/// Returns `true` if `head` is the start of a tar archive or of compressed data.
+fn is_archive(head: &[u8]) -> bool {
+    let tar_magic = head.get(257..262);
+    head.starts_with(GZIP_MAGIC) || head.starts_with(ZSTD_MAGIC) || tar_magic == Some(b"ustar")
 }
 
 /// Builds a tar archive that contains a single file. `name` must fit in the name field of a tar header.

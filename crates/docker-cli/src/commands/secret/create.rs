@@ -59,22 +59,24 @@ async fn create_secret(context: &Context, flags: Secret, args: Vec<String>) -> R
 }
 
 async fn create(context: &Context, noun: Noun, flags: Secret, args: Vec<String>) -> Result {
-    let [name, file @ ..] = args.as_slice() else {
+    let [name, rest @ ..] = args.as_slice() else {
         return Err(CliError::new("a name is required"));
     };
 
+    let file = rest.first().map_or("", String::as_str);
+    if !flags.driver.is_empty() && !file.is_empty() {
+        return Err(CliError::new("When using secret driver secret data must be empty"));
+    }
+
     let mut request = json!({ "Name": name, "Labels": flags.label });
-    let file = file.first().map_or("", String::as_str);
     if flags.driver.is_empty() {
         let content = read_content(context, noun, file).await.map_err(|error| match noun {
             Noun::Secret => CliError::from_error(error),
             Noun::Config => CliError::new(format!("Error reading content from {file:?}: {error}")),
         })?;
         set(&mut request, "Data", json!(base64(&content)));
-    } else if file.is_empty() {
-        set(&mut request, "Driver", json!({ "Name": flags.driver }));
     } else {
-        return Err(CliError::new("When using secret driver secret data must be empty"));
+        set(&mut request, "Driver", json!({ "Name": flags.driver }));
     }
     if !flags.template_driver.is_empty() {
         set(&mut request, "Templating", json!({ "Name": flags.template_driver }));

@@ -130,12 +130,12 @@ impl Prefixer<'_> {
 
         // A message has the form `[TIME ]KEY=VALUE,... TEXT`.
         let mut rest = message;
-        let time = if self.flags.timestamps { take_word(&mut rest) } else { Some(String::new()) };
-        let (Some(time), Some(details)) = (time, take_word(&mut rest)) else {
-            let shown = String::from_utf8_lossy(message);
-            return Err(CliError::new(format!("invalid context in log message: {shown}")));
-        };
-        let mut details = parse_details(&details);
+        let malformed =
+            || CliError::new(format!("invalid context in log message: {}", String::from_utf8_lossy(message)));
+        let time = if self.flags.timestamps { take_word(&mut rest).ok_or_else(malformed)? } else { String::new() };
+        let encoded_details = take_word(&mut rest).ok_or_else(malformed)?;
+
+        let mut details = parse_details(&encoded_details);
         let node = take_id(&mut details, "node")?;
         let service = take_id(&mut details, "service")?;
         let task = take_id(&mut details, "task")?;

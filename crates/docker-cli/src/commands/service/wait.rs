@@ -107,9 +107,11 @@ impl Waiter<'_> {
 
         match text(service, "UpdateStatus.State") {
             "updating" => self.is_rollback = false,
+            // A completed update ends the wait, unless the countdown that verifies the tasks has already started.
             "completed" if !is_converged => return Ok(Break(())),
             "paused" => return Err(CliError::new(format!("service update paused: {message}"))),
             "rollback_started" => {
+                // Announce the rollback only at the first poll that sees it.
                 if !self.is_rollback && !message.is_empty() {
                     self.screen.show(&Message::new("rollback", message));
                 }

@@ -23,9 +23,11 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         return Ok(());
     }
 
+    // Values are truncated in any table, whether its columns are the default ones or not.
     let trunc = format.is_empty() || format.starts_with("table");
     let rows = disk::rows(&usage, context.host().now(), trunc);
-    if !matches!(format, "" | "table") {
+    let is_custom_format = !matches!(format, "" | "table");
+    if is_custom_format {
         context.print(&disk::fill_in(format, &rows)?);
         return Ok(());
     }

@@ -32,11 +32,12 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
 
     let mut lines = JsonLines::new(response);
     loop {
-        let next = match select(lines.read(), context.host().interrupted()).await {
-            Either::Left((next, _)) => next?,
-            Either::Right(_) => return Ok(()),
+        let received = match select(lines.read(), context.host().interrupted()).await {
+            Either::Left((received, _)) => received?,
+            Either::Right(_interrupted) => return Ok(()),
         };
-        let Some(event) = next else { return Ok(()) };
+        let Some(event) = received else { return Ok(()) };
+
         match &template {
             None => context.line(event::line(&event)),
             Some(template) => context.line(template.execute(&event::with_go_names(event, format), inspect::UNTYPED)?),

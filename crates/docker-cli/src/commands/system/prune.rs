@@ -54,18 +54,11 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         return Ok(());
     }
 
-    let mut freed = 0;
-    for (path, what, key) in [
-        ("/containers/prune", "Containers", "ContainersDeleted"),
-        ("/networks/prune", "Networks", "NetworksDeleted"),
-        ("/volumes/prune", "Volumes", "VolumesDeleted"),
-    ] {
-        if what == "Volumes" && !flags.volumes {
-            continue;
-        }
-        let answer = context.client.post(path, &ListFiltered { filters: wanted.clone() }.to_query(), None).await?;
-        context.print_deleted(what, &strings(&answer, key));
-        freed += int(&answer, "SpaceReclaimed");
+    let query = ListFiltered { filters: wanted.clone() }.to_query();
+    let mut freed = prune_objects(context, "/containers/prune", &query, "Containers").await?;
+    freed += prune_objects(context, "/networks/prune", &query, "Networks").await?;
+    if flags.volumes {
+        freed += prune_objects(context, "/volumes/prune", &query, "Volumes").await?;
     }
 
     let all = flags.all;
@@ -76,4 +69,11 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
 
     context.line(format_args!("Total reclaimed space: {}", human_size(freed as f64, 4)));
     Ok(())
+}
+
+/// Prunes one kind of object and prints the deleted ones. Returns the number of bytes freed.
+async fn prune_objects(context: &Context, path: &str, query: &str, kind: &str) -> Result<i64> {
+    let answer = context.client.post(path, query, None).await?;
+    context.print_deleted(kind, &strings(&answer, &format!("{kind}Deleted")));
+    Ok(int(&answer, "SpaceReclaimed"))
 }
