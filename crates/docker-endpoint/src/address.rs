@@ -90,6 +90,7 @@ fn split(address: &str) -> Option<(&str, Option<u16>)> {
     }
 }
 
+/// Parses the `[USER@]HOST[:PORT][/SOCKET]` that follows `ssh://`.
 fn login(text: &str) -> Result<Login, LoginError> {
     for (sign, what) in [('?', "query parameters are"), ('#', "fragments are")] {
         if let Some((_, more)) = text.split_once(sign) {

@@ -222,27 +222,30 @@ mod tests {
         let metadata = r#"{"Endpoints":{"docker":{"Host":"unix:///mine.sock"}}}"#;
         std::fs::write(docker.join(CONTEXT_DIR).join("meta.json"), metadata).unwrap();
 
-        // The arguments are `--host`, `--context` and the environment variables.
-        let with = |hosts: &[&str], context: &str, set: &[(&str, &str)]| selected(home.path(), hosts, context, set);
-        let host = ("DOCKER_HOST", "tcp://a:1");
-        let mine = ("DOCKER_CONTEXT", "mine");
-        let is = |text: &str| Ok(text.to_owned());
+        let with_env = |env: &[(&str, &str)]| selected(home.path(), &[], "", env);
+        let with_context_flag = |context: &str, env: &[(&str, &str)]| selected(home.path(), &[], context, env);
+        let with_host_flag = |host: &str, env: &[(&str, &str)]| selected(home.path(), &[host], "", env);
+        let host_var = ("DOCKER_HOST", "tcp://a:1");
+        let context_var = ("DOCKER_CONTEXT", "mine");
 
-        assert_eq!(with(&[], "", &[]), is(DEFAULT_HOST));
-        assert_eq!(with(&[], "", &[mine]), is("unix:///mine.sock"));
-
+        // The variable or `config.json` can select the context `mine`.
+        assert_eq!(with_env(&[]).unwrap(), DEFAULT_HOST);
+        assert_eq!(with_env(&[context_var]).unwrap(), "unix:///mine.sock");
         std::fs::write(docker.join("config.json"), r#"{"currentContext":"mine"}"#).unwrap();
-        assert_eq!(with(&[], "", &[]), is("unix:///mine.sock"));
-        assert_eq!(with(&[], "default", &[]), is(DEFAULT_HOST));
-        assert_eq!(with(&[], "", &[host, mine]), is("tcp://a:1"));
-        assert_eq!(with(&[], "default", &[host]), is("tcp://a:1"));
-        assert_eq!(with(&[], "mine", &[host]), is("unix:///mine.sock"));
-        assert_eq!(with(&["unix:///x"], "", &[host, mine]), is("unix:///x"));
+        assert_eq!(with_env(&[]).unwrap(), "unix:///mine.sock");
 
-        let reason = with(&[], "other", &[]).unwrap_err();
+        // `DOCKER_HOST` wins over both, and the flags win over everything. The default context uses `DOCKER_HOST`.
+        assert_eq!(with_env(&[host_var, context_var]).unwrap(), "tcp://a:1");
+        assert_eq!(with_context_flag("default", &[]).unwrap(), DEFAULT_HOST);
+        assert_eq!(with_context_flag("default", &[host_var]).unwrap(), "tcp://a:1");
+        assert_eq!(with_context_flag("mine", &[host_var]).unwrap(), "unix:///mine.sock");
+        assert_eq!(with_host_flag("unix:///x", &[host_var, context_var]).unwrap(), "unix:///x");
+
+        // Errors name the missing file.
+        let reason = with_context_flag("other", &[]).unwrap_err();
         assert!(reason.contains("context \"other\": context not found: open "), "{reason}");
         assert!(reason.ends_with("/meta.json: no such file or directory"), "{reason}");
-        let reason = with(&[], "", &[host, ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/none")]).unwrap_err();
+        let reason = with_env(&[host_var, ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/none")]).unwrap_err();
         assert_eq!(reason, "unable to resolve docker endpoint: open /none/ca.pem: no such file or directory");
     }
 }
