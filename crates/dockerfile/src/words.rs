@@ -38,19 +38,13 @@ impl Expansion<'_> {
         while let Some(char) = chars.next() {
             match char {
                 char if Some(char) == end => return Ok(out),
-                '\'' if !in_double_quotes => loop {
-                    match chars.next() {
-                        Some('\'') => break,
-                        Some(char) => out.push(char),
-                        None => return Err(ExpansionError::UnclosedSingleQuote),
-                    }
-                },
+                '\'' if !in_double_quotes => read_single_quoted(chars, &mut out)?,
                 '"' => out.push_str(&self.text(chars, Some('"'))?),
                 '$' => out.push_str(&self.variable(chars)?),
                 char if char == self.escape => match chars.next() {
-                    // Inside double quotes, only these characters can be escaped.
+                    // Inside double quotes, the escape character stays unless it precedes `"`, `$` or itself.
                     Some(next) if in_double_quotes && !['"', '$', self.escape].contains(&next) => {
-                        out.extend([char, next]);
+                        out.extend([self.escape, next]);
                     }
                     Some(next) => out.push(next),
                     None => out.push(char),
@@ -69,7 +63,8 @@ impl Expansion<'_> {
         }
     }
 
-    /// Expands the variable that follows a `$`.
+    /// Expands the variable that follows a `$`: `NAME`, `{NAME}`, `{NAME-DEFAULT}`, `{NAME+REPLACEMENT}` or
+    /// `{NAME?ERROR}`. A colon may precede the modifier.
     fn variable(&mut self, chars: &mut Peekable<Chars<'_>>) -> Result<String, ExpansionError> {
         let is_braced = chars.next_if_eq(&'{').is_some();
         let name = read_name(chars);
@@ -92,7 +87,7 @@ impl Expansion<'_> {
         let word = self.nested_word(chars)?;
 
         // With a colon, an empty variable counts as unset.
-        let value = value.filter(|value| !(has_colon && value.is_empty()));
+        let value = if has_colon && value.as_deref() == Some("") { None } else { value };
         match modifier {
             '-' => Ok(value.unwrap_or(word)),
             '+' => Ok(if value.is_some() { word } else { String::new() }),
@@ -120,6 +115,17 @@ fn read_name(chars: &mut Peekable<Chars<'_>>) -> String {
     std::iter::from_fn(|| chars.next_if(|char| char.is_ascii_alphanumeric() || *char == '_')).collect()
 }
 
+/// Copies text to `out` unchanged, and consumes the single quote that ends it.
+fn read_single_quoted(chars: &mut Peekable<Chars<'_>>, out: &mut String) -> Result<(), ExpansionError> {
+    for char in chars {
+        if char == '\'' {
+            return Ok(());
+        }
+        out.push(char);
+    }
+    Err(ExpansionError::UnclosedSingleQuote)
+}
+
 /// Splits at whitespace that is neither quoted nor escaped. Quotes are kept for [`expand_word`].
 pub(crate) fn split(text: &str, escape: char) -> Vec<String> {
     let mut words = Vec::new();
@@ -128,23 +134,21 @@ pub(crate) fn split(text: &str, escape: char) -> Vec<String> {
 
     let mut chars = text.chars();
     while let Some(char) = chars.next() {
+        if char.is_whitespace() && quote.is_none() {
+            if !word.is_empty() {
+                words.push(std::mem::take(&mut word));
+            }
+            continue;
+        }
+
+        word.push(char);
         match char {
-            char if quote == Some(char) => quote = None,
+            _ if quote == Some(char) => quote = None,
             '"' | '\'' if quote.is_none() => quote = Some(char),
-            char if char == escape && quote != Some('\'') => {
-                word.push(char);
-                word.extend(chars.next());
-                continue;
-            }
-            char if char.is_whitespace() && quote.is_none() => {
-                if !word.is_empty() {
-                    words.push(std::mem::take(&mut word));
-                }
-                continue;
-            }
+            // An escaped character has no special meaning. Single quotes turn escaping off.
+            _ if char == escape && quote != Some('\'') => word.extend(chars.next()),
             _ => {}
         }
-        word.push(char);
     }
 
     if !word.is_empty() {
