@@ -191,25 +191,26 @@ async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
 
 /// Records the standard process metrics that Prometheus client libraries export.
 fn process(scrape: &Scrape) -> Result<()> {
-    // Parse the fields after the command name (see `proc_pid_stat(5)`). Fields 14 and 15 are CPU times, and field 24 is
-    // the resident set size in memory pages.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    const FIRST_AFTER_NAME: usize = 3;
-    let field =
-        |number: usize| fields.get(number - FIRST_AFTER_NAME).and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);
+    let user_ticks = stat_field(&stat, 14);
+    let system_ticks = stat_field(&stat, 15);
+    let resident_pages = stat_field(&stat, 24);
 
     // SAFETY: `sysconf` has no preconditions.
     let sysconf = |name| unsafe { nix::libc::sysconf(name) } as f64;
-    let ticks = sysconf(nix::libc::_SC_CLK_TCK);
-    let page = sysconf(nix::libc::_SC_PAGESIZE);
-    scrape.counter(
-        "process_cpu_seconds_total",
-        "Total user and system CPU time spent in seconds.",
-        (field(14) + field(15)) / ticks,
-    )?;
-    scrape.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", field(24) * page)?;
+    let cpu_seconds = (user_ticks + system_ticks) / sysconf(nix::libc::_SC_CLK_TCK);
+    let resident_bytes = resident_pages * sysconf(nix::libc::_SC_PAGESIZE);
+    scrape.counter("process_cpu_seconds_total", "Total user and system CPU time spent in seconds.", cpu_seconds)?;
+    scrape.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", resident_bytes)?;
 
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |all| all.count());
     scrape.gauge("process_open_fds", "Number of open file descriptors.", open as f64)
+}
+
+/// Returns a field of `/proc/PID/stat` by its number in `proc_pid_stat(5)`, or 0 if it is missing.
+fn stat_field(stat: &str, number: usize) -> f64 {
+    // The command name may contain spaces, so count from its closing parenthesis.
+    const FIRST_AFTER_NAME: usize = 3;
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+    after_name.split_whitespace().nth(number - FIRST_AFTER_NAME).and_then(|text| text.parse().ok()).unwrap_or(0.0)
 }

@@ -194,7 +194,7 @@ fn apply_security_option(option: &str, config: &mut ContainerConfig) -> Result<(
 pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
     let mut settings = HostSettings::default();
     let Some(host) = Fields::new(body, "ContainerCreateConfig")?.object("HostConfig")? else { return Ok(settings) };
-    let invalid = |why: &str| Err(InvalidField::Value(why.into()));
+
     check_allowed(&host, "PidMode", &["", "host"])?;
     settings.shares_pids = host.string("PidMode")? == "host";
     settings.shares_cgroups = host.string("CgroupnsMode")? == "host";
@@ -202,23 +202,29 @@ pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
         settings.tmpfs_options.insert(target, options.parse().map_err(invalid_field)?);
     }
 
-    // `MemorySwap` includes the memory. Zero means unset, and a negative value means unlimited.
-    settings.swap_bytes = match (host.int::<i64>("Memory")?, host.int::<i64>("MemorySwap")?) {
-        (_, 0) => None,
-        (_, ..0) => Some(-1),
-        (0, _) => return invalid("You should always set the Memory limit when using Memoryswap limit, see usage"),
-        (memory, total) if total < memory => {
-            return invalid("Minimum memoryswap limit should be larger than memory limit, see usage");
-        }
-        (memory, total) => Some(total.saturating_sub(memory)),
-    };
-
+    settings.swap_bytes = read_swap_bytes(&host)?;
+    // A swappiness of -1 means unset.
     settings.swappiness = host.opt_int("MemorySwappiness")?.filter(|percent| *percent != -1);
-    match settings.swappiness {
-        Some(percent @ (..0 | 101..)) => {
-            invalid(&format!("invalid value: {percent}, valid memory swappiness range is 0-100"))
-        }
-        _ => Ok(settings),
+    if let Some(percent) = settings.swappiness
+        && !(0..=100).contains(&percent)
+    {
+        return Err(InvalidField::Value(format!("invalid value: {percent}, valid memory swappiness range is 0-100")));
+    }
+    Ok(settings)
+}
+
+/// Returns how many bytes of swap the container may use, -1 for no limit, or `None` if the request doesn't say.
+fn read_swap_bytes(host: &Fields<'_>) -> Result<Option<i64>> {
+    let invalid = |why: &str| Err(InvalidField::Value(why.into()));
+    let memory: i64 = host.int("Memory")?;
+    let memory_and_swap: i64 = host.int("MemorySwap")?;
+
+    match memory_and_swap {
+        0 => Ok(None),
+        ..0 => Ok(Some(-1)),
+        _ if memory == 0 => invalid("You should always set the Memory limit when using Memoryswap limit, see usage"),
+        total if total < memory => invalid("Minimum memoryswap limit should be larger than memory limit, see usage"),
+        total => Ok(Some(total.saturating_sub(memory))),
     }
 }
 
@@ -660,16 +666,19 @@ mod tests {
     #[test]
     fn invalid_network_settings_fail_with_dockers_messages() {
         let refused = |body: Value| read_create(&body).unwrap_err().to_string();
-        let endpoint = |settings: Value| json!({"Image": "x", "HostConfig": {"NetworkMode": "n"}, "NetworkingConfig": {"EndpointsConfig": {"n": settings}}});
+        let endpoint = |settings: Value| {
+            let networking = json!({"EndpointsConfig": {"n": settings}});
+            json!({"Image": "x", "HostConfig": {"NetworkMode": "n"}, "NetworkingConfig": networking})
+        };
         assert_eq!(
             refused(endpoint(json!({"IPAMConfig": {"IPv4Address": "x"}}))),
             "invalid config for network n: invalid endpoint settings:\ninvalid IPv4 address: x"
         );
         assert!(refused(endpoint(json!({"MacAddress": "x"}))).contains("invalid MAC address x"));
 
-        let shared = |more: Value| {
-            let mut host = json!({"NetworkMode": "container:other"});
-            host.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        // A container that shares another container's network can't have network settings of its own.
+        let shared = |mut host: Value| {
+            host["NetworkMode"] = json!("container:other");
             json!({"Image": "x", "HostConfig": host})
         };
         assert_eq!(

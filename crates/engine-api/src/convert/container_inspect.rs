@@ -197,10 +197,10 @@ impl Shown<'_> {
         let ipv6 = info.and_then(|info| info.ipv6());
 
         let predefined = PREDEFINED.contains(&attachment.network.as_str());
-        let network_id = match (endpoint, attachment.network_id.as_str()) {
-            (Some(endpoint), _) => endpoint.network_id.clone(),
-            (None, "") if predefined => local_network_id(&attachment.network),
-            (None, known) => known.to_owned(),
+        let network_id = match endpoint {
+            Some(endpoint) => endpoint.network_id.clone(),
+            None if predefined && attachment.network_id.is_empty() => local_network_id(&attachment.network),
+            None => attachment.network_id.clone(),
         };
         let hostname = self.inspect.config.hostname.as_deref();
         let names = if predefined {
@@ -232,22 +232,29 @@ impl Shown<'_> {
         let networks = self.networks();
         // Docker's legacy top-level network fields describe only the default `bridge` network, because they predate
         // support for multiple networks.
-        let bridge_field = |key: &str, empty: Value| networks["bridge"].get(key).cloned().unwrap_or(empty);
-        let text = |key: &str| bridge_field(key, json!(""));
+        let bridge_text = |key: &str| networks["bridge"].get(key).cloned().unwrap_or(json!(""));
+        let bridge_number = |key: &str| networks["bridge"].get(key).cloned().unwrap_or(json!(0));
 
         let has_namespace = self.is_running() && self.record.network != "host";
         let pid = if has_namespace { self.inspect.state.known_as } else { None };
-        let sandbox = pid.map(|_| sandbox_id(self.inspect.id.as_str())).unwrap_or_default();
+        let sandbox = if pid.is_some() { sandbox_id(self.inspect.id.as_str()) } else { String::new() };
 
         json!({
-            "Bridge": "", "SandboxID": sandbox,
+            "Bridge": "",
+            "SandboxID": sandbox,
             "SandboxKey": pid.map(|pid| format!("/proc/{pid}/ns/net")).unwrap_or_default(),
-            "Ports": self.ports(), "HairpinMode": false,
-            "LinkLocalIPv6Address": "", "LinkLocalIPv6PrefixLen": 0, "SecondaryIPAddresses": null,
-            "SecondaryIPv6Addresses": null, "EndpointID": text("EndpointID"), "Gateway": text("Gateway"),
-            "GlobalIPv6Address": text("GlobalIPv6Address"), "GlobalIPv6PrefixLen": bridge_field("GlobalIPv6PrefixLen", json!(0)),
-            "IPAddress": text("IPAddress"), "IPPrefixLen": bridge_field("IPPrefixLen", json!(0)),
-            "IPv6Gateway": text("IPv6Gateway"), "MacAddress": text("MacAddress"),
+            "Ports": self.ports(),
+            "HairpinMode": false,
+            "LinkLocalIPv6Address": "", "LinkLocalIPv6PrefixLen": 0,
+            "SecondaryIPAddresses": null, "SecondaryIPv6Addresses": null,
+            "EndpointID": bridge_text("EndpointID"),
+            "Gateway": bridge_text("Gateway"),
+            "GlobalIPv6Address": bridge_text("GlobalIPv6Address"),
+            "GlobalIPv6PrefixLen": bridge_number("GlobalIPv6PrefixLen"),
+            "IPAddress": bridge_text("IPAddress"),
+            "IPPrefixLen": bridge_number("IPPrefixLen"),
+            "IPv6Gateway": bridge_text("IPv6Gateway"),
+            "MacAddress": bridge_text("MacAddress"),
             "Networks": networks,
         })
     }

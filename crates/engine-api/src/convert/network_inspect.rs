@@ -127,8 +127,10 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
     let mut by_name: BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> = BTreeMap::new();
     for entry in &status.endpoints {
         let (_, record) = entry;
-        if record.serving || (record.kind == EndpointKind::LoadBalancer && status.network.spec.ingress) {
-            by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(entry);
+        let is_ingress_balancer = record.kind == EndpointKind::LoadBalancer && status.network.spec.ingress;
+        if record.serving || is_ingress_balancer {
+            let service_name = record.service.as_ref().map_or("", |service| &service.name);
+            by_name.entry(service_name).or_default().push(entry);
         }
     }
 
@@ -237,34 +239,35 @@ mod tests {
     #[test]
     fn the_load_balancer_of_this_node_is_among_the_containers() {
         use EndpointKind::LoadBalancer;
-        let balancers = |ingress| {
-            let records = [
-                (1, record(LoadBalancer, "lb-1", "10.5.0.4", None)),
-                (2, record(LoadBalancer, "lb-2", "10.5.0.5", None)),
-            ];
-            shown(&status(ingress, records.into()), false)
-        };
+        // Nodes 1 and 2 each have a load balancer on the network `shop`. The view is that of node 1.
+        let balancers = vec![
+            (1, record(LoadBalancer, "lb-1", "10.5.0.4", None)),
+            (2, record(LoadBalancer, "lb-2", "10.5.0.5", None)),
+        ];
+        let ingress = false;
+        let verbose = false;
+        let mut status = status(ingress, balancers);
 
-        let view = balancers(false);
+        let view = shown(&status, verbose);
         let expected = json!({"lb-shop": {
             "Name": "shop-endpoint",
-            "EndpointID": endpoint_id(&NetworkId::from_bits(7).to_string(), "lb-1"),
+            "EndpointID": endpoint_id(&status.network.id.to_string(), "lb-1"),
             "MacAddress": "02:42:0a:05:00:04",
             "IPv4Address": "10.5.0.4/24",
             "IPv6Address": "",
         }});
         assert_eq!(view["Containers"], expected);
-        assert_eq!((&view["Labels"], view.get("Services")), (&json!({}), None));
+        assert_eq!(view["Labels"], json!({}));
+        assert_eq!(view.get("Services"), None);
 
         let addresses: Vec<_> = view["Peers"].as_array().unwrap().iter().map(|peer| peer["IP"].clone()).collect();
         assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
         assert_ne!(view["Peers"][0]["Name"], view["Peers"][1]["Name"]);
         assert_eq!(view["Peers"][0]["Name"].as_str().unwrap().len(), 12);
 
-        assert!(
-            balancers(true)["Containers"]["ingress-sbox"].is_object(),
-            "the ingress load balancer has a special name"
-        );
+        Arc::make_mut(&mut status.network).spec.ingress = true;
+        let ingress_view = shown(&status, verbose);
+        assert!(ingress_view["Containers"]["ingress-sbox"].is_object(), "the ingress load balancer has a special name");
     }
 
     #[test]
@@ -286,6 +289,7 @@ mod tests {
         published.service.as_mut().unwrap().ports.push(port);
         let mut starting = record(Task, "c", "10.5.0.8", Some(("web", vip)));
         starting.serving = false;
+        // Each endpoint is paired with the number of its node.
         let endpoints = vec![
             (1, record(Task, "a", "10.5.0.6", Some(("web", vip)))),
             (1, record(LoadBalancer, "lb-1", "10.5.0.4", None)),
@@ -295,21 +299,31 @@ mod tests {
             (2, record(Task, "e", "10.5.0.10", Some(("each", &[])))),
         ];
 
-        let services = &shown(&status(false, endpoints), true)["Services"];
-        let summary = |name: &str| {
-            let service = &services[name];
-            let tasks = service["Tasks"].as_array().unwrap().iter();
-            let tasks: Vec<_> = tasks.map(|task| (task["Name"].clone(), task["EndpointIP"].clone())).collect();
-            (service["VIP"].clone(), service["Ports"].clone(), service["LocalLBIndex"].clone(), tasks)
+        let ingress = false;
+        let verbose = true;
+        let services = &shown(&status(ingress, endpoints), verbose)["Services"];
+        let names_and_ips = |service: &Value| -> Value {
+            service["Tasks"].as_array().unwrap().iter().map(|task| json!([task["Name"], task["EndpointIP"]])).collect()
         };
-        let tasks = |all: &[(&str, &str)]| all.iter().map(|(name, ip)| (json!(name), json!(ip))).collect::<Vec<_>>();
 
-        // Task `c` isn't serving yet, so it isn't listed. Load balancers are numbered from 256, in order of name.
-        let web = tasks(&[("named-a", "10.5.0.6"), ("named-b", "10.5.0.7")]);
-        assert_eq!(summary("web"), (json!("10.5.0.2"), json!(["Target: 80, Publish: 8080"]), json!(257), web));
-        assert_eq!(summary("each"), (json!("<nil>"), json!([]), json!(256), tasks(&[("named-e", "10.5.0.10")])));
-        let unnamed = tasks(&[("named-d", "10.5.0.9")]);
-        assert_eq!(summary(""), (json!("<nil>"), json!([]), json!(0), unnamed));
-        assert_eq!(services["web"]["Tasks"][1]["Info"], json!({"Host IP": "198.51.100.2"}));
+        // Task `c` isn't serving yet, so it isn't listed.
+        let web = &services["web"];
+        assert_eq!(web["VIP"], "10.5.0.2");
+        assert_eq!(web["Ports"], json!(["Target: 80, Publish: 8080"]));
+        assert_eq!(names_and_ips(web), json!([["named-a", "10.5.0.6"], ["named-b", "10.5.0.7"]]));
+        assert_eq!(web["Tasks"][1]["Info"], json!({"Host IP": "198.51.100.2"}), "task b is on node 2");
+
+        // The standalone container is listed under the empty name.
+        assert_eq!(names_and_ips(&services[""]), json!([["named-d", "10.5.0.9"]]));
+        assert_eq!(names_and_ips(&services["each"]), json!([["named-e", "10.5.0.10"]]));
+        for name in ["", "each"] {
+            assert_eq!(services[name]["VIP"], "<nil>");
+            assert_eq!(services[name]["Ports"], json!([]));
+        }
+
+        // Services are numbered from 256, in order of name.
+        assert_eq!(services[""]["LocalLBIndex"], 0);
+        assert_eq!(services["each"]["LocalLBIndex"], 256);
+        assert_eq!(web["LocalLBIndex"], 257);
     }
 }

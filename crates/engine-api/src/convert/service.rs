@@ -125,19 +125,23 @@ fn read_mode(fields: &Fields<'_>) -> Result<ServiceMode> {
     let global = mode.object("Global")?.is_some();
     let global_job = mode.object("GlobalJob")?.is_some();
 
-    match (replicated, global, job, global_job) {
-        (None, false, None, false) => Ok(ServiceMode::Replicated { replicas: 1 }),
-        (Some(replicated), false, None, false) => {
-            Ok(ServiceMode::Replicated { replicas: replicated.opt_int("Replicas")?.unwrap_or(1) })
-        }
-        (None, true, None, false) => Ok(ServiceMode::Global),
-        (None, false, Some(job), false) => {
-            let max_concurrent = job.opt_int("MaxConcurrent")?.unwrap_or(1);
-            let total_completions = job.opt_int("TotalCompletions")?.unwrap_or(max_concurrent);
-            Ok(ServiceMode::ReplicatedJob { max_concurrent, total_completions })
-        }
-        (None, false, None, true) => Ok(ServiceMode::GlobalJob),
-        _ => Err(InvalidField::Value("must specify only one service mode".into())),
+    let modes_given = [replicated.is_some(), job.is_some(), global, global_job];
+    if modes_given.into_iter().filter(|is_given| *is_given).count() > 1 {
+        return Err(InvalidField::Value("must specify only one service mode".into()));
+    }
+
+    if let Some(replicated) = replicated {
+        Ok(ServiceMode::Replicated { replicas: replicated.opt_int("Replicas")?.unwrap_or(1) })
+    } else if let Some(job) = job {
+        let max_concurrent = job.opt_int("MaxConcurrent")?.unwrap_or(1);
+        let total_completions = job.opt_int("TotalCompletions")?.unwrap_or(max_concurrent);
+        Ok(ServiceMode::ReplicatedJob { max_concurrent, total_completions })
+    } else if global {
+        Ok(ServiceMode::Global)
+    } else if global_job {
+        Ok(ServiceMode::GlobalJob)
+    } else {
+        Ok(ServiceMode::Replicated { replicas: 1 })
     }
 }
 

@@ -60,17 +60,19 @@ impl Source {
 
 /// Responds with status 101 and then copies data in both directions between the client and the process. If the client
 /// didn't request an upgrade, responds with status 200 and streams only the output.
+///
+/// `past` is stored output, which is sent before the live output.
 pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
     if !call.parts.headers.contains_key(UPGRADE) {
-        let output = futures_util::stream::once(async move { source.get().await })
-            .filter_map(std::future::ready)
-            .flat_map(move |attached| output(attached, tty));
         let past_chunk = if past.is_empty() { None } else { Some(Bytes::from(past)) };
-        let past = futures_util::stream::iter(past_chunk);
-        return reply::stream(call.stream_content_type(tty), past.chain(output));
+        // There is no live output if the process's streams never open.
+        let opened = futures_util::stream::once(source.get()).filter_map(std::future::ready);
+        let live = opened.flat_map(move |attached| output(attached, tty));
+        let body = futures_util::stream::iter(past_chunk).chain(live);
+        return reply::stream(call.stream_content_type(tty), body);
     }
 
-    let unread = call.parts.extensions.get().cloned();
+    let unread = call.parts.extensions.get::<Unread>().cloned();
     // The `hyper` HTTP library looks for the pending connection upgrade in the request's extensions.
     let mut request = Request::new(call.body.take());
     *request.extensions_mut() = std::mem::take(&mut call.parts.extensions);

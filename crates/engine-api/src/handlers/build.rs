@@ -142,9 +142,14 @@ pub(crate) async fn build(call: &Call) -> Result {
     let parameters = call.parameters()?;
     check_platform(parameters.get("platform").unwrap_or_default())?;
 
-    let network = parameters.get("networkmode").filter(|mode| !["", "default"].contains(mode)).unwrap_or("bridge");
-    let hosts = parameters.get_all("extrahosts").filter(|host| !host.is_empty()).map(|host| Ok(read_extra_host(host)?));
-    let hosts = hosts.collect::<Result<Vec<_>>>()?;
+    let network = match parameters.get("networkmode") {
+        None | Some("" | "default") => "bridge",
+        Some(mode) => mode,
+    };
+    let mut hosts = Vec::new();
+    for host in parameters.get_all("extrahosts").filter(|host| !host.is_empty()) {
+        hosts.push(read_extra_host(host)?);
+    }
     let quiet = query.quiet;
     let request = build_request(call, query)?;
 

@@ -163,7 +163,9 @@ pub(crate) async fn prune(call: &Call) -> Result {
         }
 
         let (writable_layer, _) = sizes(engine, &inspect.id).await?;
-        if engine.remove(&inspect.id, false, false).await.is_ok() {
+        let force = false;
+        let remove_volumes = false;
+        if engine.remove(&inspect.id, force, remove_volumes).await.is_ok() {
             deleted.push(inspect.id.to_string());
             freed += writable_layer;
         }

@@ -52,22 +52,19 @@ pub(crate) async fn events(call: &Call) -> Result {
         None => Vec::new(),
     };
 
-    let end = until.map(|until| {
-        let left = until.saturating_sub(now_nanos());
-        Instant::now() + std::time::Duration::from_nanos(u64::try_from(left).unwrap_or(0))
+    // New events follow the past ones, up to the time `until`.
+    let deadline = until.map(|until| {
+        let nanos_left = u64::try_from(until.saturating_sub(now_nanos())).unwrap_or(0);
+        Instant::now() + std::time::Duration::from_nanos(nanos_left)
     });
     let live = futures_util::stream::unfold(receiver, move |mut receiver| async move {
-        let event = next_event(&mut receiver, end).await?;
+        let event = next_event(&mut receiver, deadline).await?;
         Some((event, receiver))
     });
 
-    let lines = futures_util::stream::iter(past)
-        .chain(live)
-        .filter(move |event| {
-            let shown = matches(&filters, event) && until.is_none_or(|until| event.at <= until);
-            std::future::ready(shown)
-        })
-        .map(|event| line(&event).into());
+    let is_wanted = move |event: &DockerEvent| matches(&filters, event) && until.is_none_or(|until| event.at <= until);
+    let all = futures_util::stream::iter(past).chain(live);
+    let lines = all.filter(move |event| std::future::ready(is_wanted(event))).map(|event| line(&event).into());
     Ok(reply::stream("application/json", lines))
 }
 

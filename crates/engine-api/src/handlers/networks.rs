@@ -183,7 +183,8 @@ async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
 pub(crate) async fn create(mut call: Call) -> Result {
     let body = call.json().await?;
     let mut spec = read_network_create(&body)?;
-    if spec.scope == "swarm" && !spec.ingress && spec.driver.as_ref().is_none_or(|driver| driver.name.is_empty()) {
+    let lacks_driver = spec.driver.as_ref().is_none_or(|driver| driver.name.is_empty());
+    if lacks_driver && spec.scope == "swarm" && !spec.ingress {
         spec.driver.get_or_insert_default().name = "bridge".into();
     }
 

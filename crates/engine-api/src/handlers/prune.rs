@@ -59,17 +59,21 @@ pub(crate) fn images(call: &Call) -> Result {
     for info in &before {
         let image = &info.image;
         let created = UnixTime::new(super::images::created(info), 0);
-        let is_selected = (info.tags.is_empty() || !only_dangling)
-            && wanted.matches(created, |key| image.config.labels.get(key).map(String::as_str));
+        let is_dangling = info.tags.is_empty();
+        if only_dangling && !is_dangling {
+            continue;
+        }
+        let is_selected = wanted.matches(created, |key| image.config.labels.get(key).map(String::as_str));
         let is_needed = is_built_in(image) || used.contains(&image.id) || call.api.engine.is_used_by_build(&image.id);
         if !is_selected || is_needed {
             continue;
         }
 
-        let names = if info.tags.is_empty() { std::slice::from_ref(&info.image.id) } else { &info.tags };
+        let names = if is_dangling { std::slice::from_ref(&image.id) } else { &info.tags };
         // If a container has started using the image in the meantime, the removal fails and the image is kept.
+        let force = false;
         for name in names {
-            if let Ok(removals) = runtime.remove_image(name, false) {
+            if let Ok(removals) = runtime.remove_image(name, force) {
                 removed.extend(removals);
             }
         }

@@ -123,14 +123,17 @@ where
     let (send, mut lines) = mpsc::channel(PROGRESS_QUEUE);
     let mut running = Running(tokio::spawn(work(Progress::to(send))));
     let Some(first) = lines.recv().await else {
+        // The work ended without reporting any progress.
         running.outcome().await?;
         return Ok(reply::stream("application/json", stream::empty()));
     };
 
     // The response owns `running`, so the transfer is aborted if the client disconnects.
     let error_line = stream::iter([running]).filter_map(|mut running| async move {
-        let message = running.outcome().await.err()?.message;
-        Some(json!({"errorDetail": {"message": message}, "error": message}))
+        match running.outcome().await {
+            Ok(_) => None,
+            Err(error) => Some(json!({"errorDetail": {"message": error.message}, "error": error.message})),
+        }
     });
     let all = stream::iter([first]).chain(reply::received(lines)).chain(error_line);
     Ok(reply::stream("application/json", all.map(|line| Bytes::from(format!("{line}\r\n")))))

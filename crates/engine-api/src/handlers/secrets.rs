@@ -43,8 +43,8 @@ async fn list(call: &Call, kind: Kind) -> Result {
     let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     let mut request = ObjectFilters { ids: all("id"), names: all("name"), labels: all("label") };
 
-    // Apply the `names` filter here rather than on the managers, because it requires an exact match and the managers
-    // don't support exact matching.
+    // Unlike `name`, the `names` filter requires an exact match, which the managers don't support. They can only narrow
+    // the list down, so it is filtered again below.
     let exact = all("names");
     if request.names.is_empty() {
         request.names.clone_from(&exact);

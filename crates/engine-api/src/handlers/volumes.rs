@@ -106,16 +106,16 @@ pub(crate) async fn prune(call: &Call) -> Result {
     let wanted = PruneFilter::read(call, &["label", "label!", "all"])?;
     let all = wanted.filters.boolean("all", false)?;
     let engine = &call.api.engine;
+    let is_in_use = |name: &str| !engine.volume_users(name).is_empty();
 
     let mut deleted = Vec::new();
     let mut freed = 0;
     for volume in engine.volumes().list() {
         let anonymous = volume.labels.contains_key("com.docker.volume.anonymous");
         let created = UnixTime::from_nanos(volume.created_at.into());
-        let chosen = (all || anonymous)
-            && volume.options.is_empty()
-            && wanted.matches(created, |key| volume.labels.get(key).map(String::as_str));
-        if !chosen || !engine.volume_users(&volume.name).is_empty() {
+        let is_prunable = (all || anonymous) && volume.options.is_empty();
+        let is_selected = is_prunable && wanted.matches(created, |key| volume.labels.get(key).map(String::as_str));
+        if !is_selected || is_in_use(&volume.name) {
             continue;
         }
 
@@ -124,7 +124,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
         let bytes = blocking(move || Ok::<_, ApiError>(task_engine.volumes().size(&name))).await?;
 
         // Check again that no container uses the volume, because a container may have started using it in the meantime.
-        if engine.volume_users(&volume.name).is_empty() && engine.volumes().remove(&volume.name).is_ok() {
+        if !is_in_use(&volume.name) && engine.volumes().remove(&volume.name).is_ok() {
             deleted.push(volume.name);
             freed += bytes;
         }

@@ -52,6 +52,7 @@ async fn a_network_is_created_inspected_and_removed() {
         serde_json::from_value::<bollard_stubs::models::NetworkInspect>(shown).unwrap();
     }
 
+    // Another network gets the next free subnet.
     let next = node.create_network(json!({"Name": "next"})).await;
     let next = node.get(&format!("/networks/{next}")).await.json();
     assert_eq!(next["IPAM"]["Config"][0]["Subnet"], "172.19.0.0/16");
@@ -59,6 +60,7 @@ async fn a_network_is_created_inspected_and_removed() {
     assert_eq!(node.delete("/networks/own").await.status, 204);
     assert_eq!(node.delete("/networks/own").await.message(), "network own not found");
 
+    // Ask for all events of `own`. The stream ends at the next full second.
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
     let path = format!("/events?since=1&until={until}&filters={{%22network%22:[%22own%22]}}");
     let events = node.get(&path).await.body;
@@ -152,6 +154,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
     };
     assert_eq!(networks().await.as_object().unwrap().keys().collect::<Vec<_>>(), ["bridge"]);
 
+    // Connecting records the settings, but the container gets no address while it is stopped.
     let wanted =
         json!({"Container": "c1", "EndpointConfig": {"Aliases": ["db"], "IPAMConfig": {"IPv4Address": "10.5.7.7"}}});
     assert_eq!(node.post("/networks/own/connect", wanted).await.status, 200);
@@ -162,7 +165,8 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
     let by_network = format!("/containers/json?all=1&filters={{%22network%22:[%22{network_id}%22]}}");
     assert_eq!(node.get(&by_network).await.json()[0]["Id"], id);
 
-    for (path, body, status, message) in [
+    // Invalid requests to connect are refused.
+    for (network_name, body, status, message) in [
         (
             "own",
             json!({"Container": "c1", "EndpointConfig": {"IPAMConfig": {"IPv4Address": "10.6.0.1"}}}),
@@ -193,10 +197,11 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
         ),
         ("own", json!({"Container": "nope"}), 404, "No such container: nope".to_owned()),
     ] {
-        let answer = node.post(&format!("/networks/{path}/connect"), body).await;
-        assert_eq!((answer.status.as_u16(), answer.message()), (status, message), "{path}");
+        let answer = node.post(&format!("/networks/{network_name}/connect"), body).await;
+        assert_eq!((answer.status.as_u16(), answer.message()), (status, message), "{network_name}");
     }
 
+    // Each network can be disconnected once, even the last one.
     assert_eq!(node.post("/networks/bridge/disconnect", json!({"Container": "c1"})).await.status, 200);
     assert_eq!(networks().await.as_object().unwrap().keys().collect::<Vec<_>>(), ["own"]);
     let again = node.post("/networks/bridge/disconnect", json!({"Container": "c1"})).await;
@@ -214,6 +219,8 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
 async fn a_new_containers_network_settings_are_validated() {
     let Some(node) = node().await else { return };
     node.create_network(json!({"Name": "own"})).await;
+
+    // A fixed address needs a network whose subnet the user chose.
     let mut body = tools();
     body["HostConfig"] = json!({"NetworkMode": "own"});
     body["NetworkingConfig"] = json!({"EndpointsConfig": {"own": {"IPAMConfig": {"IPv4Address": "172.18.0.9"}}}});
@@ -226,6 +233,7 @@ async fn a_new_containers_network_settings_are_validated() {
         )
     );
 
+    // Sharing the network of a missing container fails only at the start.
     let mut body = tools();
     body["HostConfig"] = json!({"NetworkMode": "container:nobody"});
     node.create("alone", body).await;
@@ -236,6 +244,7 @@ async fn a_new_containers_network_settings_are_validated() {
     );
     assert_eq!(node.delete("/containers/alone").await.status, 204);
 
+    // Port bindings are stored as they were sent.
     let mut body = tools();
     body["ExposedPorts"] = json!({"9000/udp": {}});
     body["HostConfig"] = json!({"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}});

@@ -22,13 +22,11 @@ async fn a_service_is_created_updated_by_version_and_removed() {
         node.post(&format!("/services/{id}/update?version={version}"), service("web", "swarmlab/web:2.0")).await
     };
     assert_eq!(update(version).await.json(), json!({"Warnings": null}));
+
+    // The update changed the version, so the same request now fails.
     let stale = update(version).await;
-    assert_eq!(
-        (stale.status.as_u16(), stale.message().contains("update out of sequence")),
-        (500, true),
-        "{}",
-        stale.body
-    );
+    assert_eq!(stale.status, 500, "{}", stale.body);
+    assert!(stale.message().contains("update out of sequence"), "{}", stale.body);
     let shown = node.get(&format!("/services/{id}")).await.json();
     assert_eq!(shown["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], "swarmlab/web:2.0");
     assert_eq!(shown["PreviousSpec"]["TaskTemplate"]["ContainerSpec"]["Image"], "swarmlab/web:1.0");
