@@ -132,11 +132,13 @@ impl State<'_> {
         Ok(())
     }
 
+    /// Runs `body` for each item of the pipeline's value, or `otherwise` if there are no items.
     fn range(&mut self, pipe: &Pipe, body: &[Node], otherwise: &[Node], dot: &Maybe) -> Result<Flow, Error> {
         let scope = self.variables.len();
-        // The variables get each item below, instead of the pipeline's value.
-        let undeclared = Pipe { variables: Vec::new(), ..pipe.clone() };
-        let items = range_items(self.pipe(&undeclared, dot)?, &pipe.commands[0].position)?;
+        // Evaluate the pipeline without its `$key, $value :=`, because the loop binds those variables to each item.
+        let without_variables = Pipe { variables: Vec::new(), ..pipe.clone() };
+        let collection = self.pipe(&without_variables, dot)?;
+        let items = range_items(collection, &pipe.commands[0].position)?;
         if items.is_empty() {
             let flow = self.walk(otherwise, dot)?;
             self.variables.truncate(scope);
@@ -276,35 +278,38 @@ impl State<'_> {
     /// Calls a method such as `.Label "key"` if the data has that method. In a table header, `.Label` returns a column
     /// title instead, made from the part of the key after the last dot.
     fn method(&mut self, command: &Command, dot: &Maybe, piped: &Option<Maybe>) -> Result<Option<Value>, Error> {
-        // A method is a single field of the dot, for which the data holds a map.
+        // The data stores the method `.Name` as a map from argument to result, under `Name` with the prefix `METHOD`.
         let first = &command.args[0];
         let (ArgKind::Dot, [name]) = (&first.kind, first.fields.as_slice()) else {
             return Ok(None);
         };
-        let map = dot.as_ref().and_then(|data| data.get(format!("{}{name}", super::METHOD)));
-        let is_header = self.header && name == "Label";
-        if map.is_none() && !is_header {
+        let results = dot.as_ref().and_then(|data| data.get(format!("{}{name}", super::METHOD)));
+        let is_column_title = self.header && name == "Label";
+        if results.is_none() && !is_column_title {
             return Ok(None);
         }
 
         // Its only argument, which may be piped in, is the key to look up.
-        let given = command.args.len() - 1 + usize::from(piped.is_some());
+        let written_args = &command.args[1..];
+        let given = written_args.len() + usize::from(piped.is_some());
         if given != 1 {
             return fail(&first.position, wrong_count(name, 1, given));
         }
-        let key = match command.args.get(1) {
+        let argument = match written_args.first() {
             Some(arg) => self.arg(arg, dot)?,
             None => piped.clone().flatten(),
         };
-        let key = key.as_ref().and_then(Value::as_str).unwrap_or("");
+        let key = argument.as_ref().and_then(Value::as_str).unwrap_or("");
 
-        if is_header {
+        if is_column_title {
             let last_part = key.rsplit('.').next().unwrap_or("");
             return Ok(Some(last_part.replace(['-', '_'], " ").into()));
         }
-        Ok(Some(map.and_then(|map| map.get(key)).cloned().unwrap_or(Value::from(""))))
+        let result = results.and_then(|results| results.get(key));
+        Ok(Some(result.cloned().unwrap_or(Value::from(""))))
     }
 
+    /// Evaluates an argument: a term, and then the chain of fields after it.
     fn arg(&mut self, arg: &Arg, dot: &Maybe) -> Result<Maybe, Error> {
         let base = match &arg.kind {
             ArgKind::Dot => dot.clone(),
@@ -313,21 +318,24 @@ impl State<'_> {
             ArgKind::Int(n) => Some(Value::from(*n)),
             ArgKind::Float(n) => Some(Value::from(*n)),
             ArgKind::Str(text) => Some(Value::from(text.as_str())),
-            ArgKind::Variable(name) => match name.as_str() {
-                "$" => Some(self.root.clone()),
-                _ => self.variables.iter().rev().find(|(n, _)| n == name).and_then(|(_, value)| value.clone()),
-            },
+            ArgKind::Variable(name) if name == "$" => Some(self.root.clone()),
+            ArgKind::Variable(name) => {
+                let innermost = self.variables.iter().rfind(|(declared, _)| declared == name);
+                innermost.and_then(|(_, value)| value.clone())
+            }
             ArgKind::Pipe(pipe) => self.pipe(pipe, dot)?,
+
+            // A custom function can't be an argument. A built-in one is called without arguments.
             ArgKind::Function(name) if self.language.arity(name).is_some() => {
                 return fail(&arg.position, ExecError::FunctionAsArgument { name: name.to_owned() });
             }
             ArgKind::Function(name) => match functions::call(name, &[], self.header) {
-                Ok(value) => Some(value),
+                Ok(value) => return Ok(Some(value)),
                 Err(reason) => return fail(&arg.position, reason.into()),
             },
         };
 
-        if matches!(arg.kind, ArgKind::Function(_)) { Ok(base) } else { self.fields(base, arg) }
+        self.fields(base, arg)
     }
 
     /// Follows the chain of fields in `arg`, such as `.A.B`, starting at `base`.
@@ -343,7 +351,7 @@ impl State<'_> {
                     None => self.absent(arg, depth, name)?,
                 },
                 Value::Null => {
-                    let parent = depth.checked_sub(1).map_or("", |at| arg.fields[at].as_str());
+                    let parent = arg.fields[..depth].last().map_or("", String::as_str);
                     return fail(
                         &arg.position,
                         ExecError::NilPointer { type_name: pointer_type(parent), name: name.to_owned() },
@@ -360,13 +368,14 @@ impl State<'_> {
 
     /// Handles the missing field `name`, which is number `depth` in the chain of `arg`.
     fn absent(&self, arg: &Arg, depth: usize, name: &str) -> Result<Maybe, Error> {
-        let parent = depth.checked_sub(1).map(|at| arg.fields[at].as_str());
+        let parent = arg.fields[..depth].last().map(String::as_str);
+        let is_method = || depth == 0 && self.root.get(format!("{}{name}", super::METHOD)).is_some();
+
         match self.absent {
             Absent::NoValue => Ok(None),
             Absent::Fails(describe) => fail(&arg.position, ExecError::Absent { message: describe(parent, name) }),
-            Absent::Error(_) if depth == 0 && self.root.get(format!("{}{name}", super::METHOD)).is_some() => {
-                fail(&arg.position, wrong_count(name, 1, 0))
-            }
+            // A method such as `.Label` needs one argument, but was given none.
+            Absent::Error(_) if is_method() => fail(&arg.position, wrong_count(name, 1, 0)),
             Absent::Error(type_name) => {
                 fail(&arg.position, ExecError::NoSuchField { name: name.to_owned(), type_name })
             }
@@ -375,14 +384,15 @@ impl State<'_> {
                 if parent.is_some_and(is_user_map) {
                     return Ok(None);
                 }
+                if let Some(value) = zero(name) {
+                    return Ok(Some(value));
+                }
+
                 // The Go type is known only for the first field of a chain.
-                let known_type = if depth == 0 { type_name } else { None };
-                match (zero(name), known_type) {
-                    (Some(value), _) => Ok(Some(value)),
-                    (None, Some(type_name)) => {
-                        fail(&arg.position, ExecError::NoSuchField { name: name.to_owned(), type_name })
-                    }
-                    (None, None) => fail(&arg.position, ExecError::NoSuchKey { name: name.to_owned() }),
+                let name = name.to_owned();
+                match type_name {
+                    Some(type_name) if depth == 0 => fail(&arg.position, ExecError::NoSuchField { name, type_name }),
+                    _ => fail(&arg.position, ExecError::NoSuchKey { name }),
                 }
             }
         }

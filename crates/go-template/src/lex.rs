@@ -51,15 +51,16 @@ struct Closing {
     trims: bool,
 }
 
+/// Splits a template into plain text and the tokens of its `{{ }}` actions. Comments produce no tokens.
 pub fn lex(text: &str) -> Result<Vec<Token>, Error> {
     let mut tokens = Vec::new();
     let mut at = 0;
-    let mut trim = false;
+    let mut previous_action_trims = false;
     while at < text.len() {
-        // Plain text reaches up to the next action.
-        let open = text[at..].find("{{").map(|i| at + i);
+        // Plain text reaches up to the next action. After ` -}}`, it loses its leading whitespace.
+        let open = text[at..].find("{{").map(|offset| at + offset);
         let mut chunk = &text[at..open.unwrap_or(text.len())];
-        if trim {
+        if previous_action_trims {
             chunk = chunk.trim_start_matches(WHITESPACE);
         }
         let Some(open) = open else {
@@ -86,7 +87,7 @@ pub fn lex(text: &str) -> Result<Vec<Token>, Error> {
             closing
         };
         at = closing.end;
-        trim = closing.trims;
+        previous_action_trims = closing.trims;
     }
     Ok(tokens)
 }
@@ -202,34 +203,46 @@ fn word(text: &str) -> &str {
     &text[..text.find(|c: char| c != '_' && !c.is_alphanumeric()).unwrap_or(text.len())]
 }
 
+/// Returns the number at the start of `rest`, and its length in bytes.
 fn number(rest: &str) -> Result<(Kind, usize), SyntaxError> {
+    let len = number_len(rest);
+    let literal = rest[..len].replace('_', "");
+    let digits = literal.trim_start_matches(['+', '-']);
+
+    if let Some(magnitude) = parse_integer(digits) {
+        let value = if literal.starts_with('-') { -magnitude } else { magnitude };
+        return Ok((Kind::Int(value), len));
+    }
+
+    // Rust also parses words such as `inf`, which aren't numbers in a template.
+    let is_numeric = digits.starts_with(|c: char| c.is_ascii_digit() || c == '.');
+    match literal.parse::<f64>() {
+        Ok(float) if is_numeric && float.is_finite() => Ok((Kind::Float(float), len)),
+        _ => Err(SyntaxError::MalformedNumber { text: rest[..len].to_owned() }),
+    }
+}
+
+/// Returns the length of the number at the start of `rest`, including its sign and a signed exponent.
+fn number_len(rest: &str) -> usize {
     let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
     let mut after = unsigned.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_');
-    if rest[..rest.len() - after.len()].ends_with(['e', 'E'])
+    let scanned = &rest[..rest.len() - after.len()];
+    if scanned.ends_with(['e', 'E'])
         && let Some(exponent) = after.strip_prefix(['+', '-'])
     {
         after = exponent.trim_start_matches(|c: char| c.is_ascii_digit());
     }
+    rest.len() - after.len()
+}
 
-    let len = rest.len() - after.len();
-    let literal = rest[..len].replace('_', "");
-    let digits = literal.trim_start_matches(['+', '-']);
-
-    let int = match digits.get(..2) {
+/// Parses an integer without a sign, in the base that its prefix selects.
+fn parse_integer(digits: &str) -> Option<i64> {
+    match digits.get(..2) {
         Some("0x" | "0X") => i64::from_str_radix(&digits[2..], 16).ok(),
         Some("0b" | "0B") => i64::from_str_radix(&digits[2..], 2).ok(),
         Some("0o" | "0O") => i64::from_str_radix(&digits[2..], 8).ok(),
         _ if digits.starts_with('0') && !digits.contains(['8', '9']) => i64::from_str_radix(digits, 8).ok(),
         _ => digits.parse().ok(),
-    };
-
-    let negative = literal.starts_with('-');
-    match (int, literal.parse::<f64>()) {
-        (Some(int), _) => Ok((Kind::Int(if negative { -int } else { int }), len)),
-        (None, Ok(float)) if float.is_finite() && digits.starts_with(|c: char| c.is_ascii_digit() || c == '.') => {
-            Ok((Kind::Float(float), len))
-        }
-        _ => Err(SyntaxError::MalformedNumber { text: rest[..len].to_owned() }),
     }
 }
 

@@ -278,6 +278,7 @@ impl Parser<'_> {
                     }
                     return Ok((variables, true));
                 }
+                // Only `range` takes a second variable.
                 Some(Kind::Comma) if context == "range" && variables.len() < 2 => {}
                 _ => break,
             }
@@ -323,9 +324,8 @@ impl Parser<'_> {
             self.at += 1;
             fields.push(name);
         }
-        if !fields.is_empty()
-            && matches!(kind, ArgKind::Int(_) | ArgKind::Float(_) | ArgKind::Str(_) | ArgKind::Bool(_))
-        {
+        let is_literal = matches!(kind, ArgKind::Int(_) | ArgKind::Float(_) | ArgKind::Str(_) | ArgKind::Bool(_));
+        if is_literal && !fields.is_empty() {
             return Err(self.error(SyntaxError::FieldOfLiteral { term: self.text[start..last_field].to_owned() }));
         }
 

@@ -193,8 +193,8 @@ impl Spec {
         let bad = || format!("%!{verb}({}={})", go_type(value), print(value));
         if let Some(content) = as_bytes(value) {
             return match verb {
-                'x' => self.pad(self.hex(&content), false),
-                'X' => self.pad(self.hex(&content).to_uppercase(), false),
+                'x' => self.pad_with_spaces(self.hex(&content)),
+                'X' => self.pad_with_spaces(self.hex(&content).to_uppercase()),
                 's' | 'q' => self.apply(verb, &String::from_utf8_lossy(&content).into()),
                 _ => print(value),
             };
@@ -215,22 +215,29 @@ impl Spec {
             ('X', Value::String(s)) => self.hex(s.as_bytes()).to_uppercase(),
 
             ('f' | 'F' | 'e' | 'E' | 'g', Value::Number(n)) if n.is_f64() => {
-                let number = n.as_f64().unwrap_or(0.0);
-                self.sign(match (verb, self.precision) {
-                    ('g', None) => float(number),
-                    ('e', p) => go_exponent(&format!("{number:.*e}", p.unwrap_or(6))),
-                    ('E', p) => go_exponent(&format!("{number:.*e}", p.unwrap_or(6))).to_uppercase(),
-                    (_, p) => format!("{number:.*}", p.unwrap_or(6)),
-                })
+                self.sign(self.floating_point(verb, n.as_f64().unwrap_or(0.0)))
             }
             (_, Value::Number(n)) => match (verb, n.as_i64()) {
-                ('d' | 'x' | 'X' | 'o' | 'b', Some(n)) => return self.pad(self.integer(verb, n), false),
+                // `integer` adds the leading zeros itself.
+                ('d' | 'x' | 'X' | 'o' | 'b', Some(n)) => return self.pad_with_spaces(self.integer(verb, n)),
                 ('c', Some(n)) => u32::try_from(n).ok().and_then(char::from_u32).map_or_else(bad, String::from),
                 _ => return bad(),
             },
             _ => return bad(),
         };
-        self.pad(text, value.is_number())
+
+        let wants_zeros = self.zero && !self.left && value.is_number();
+        if wants_zeros { self.pad_with_zeros(&text) } else { self.pad_with_spaces(text) }
+    }
+
+    fn floating_point(&self, verb: char, number: f64) -> String {
+        let precision = self.precision.unwrap_or(6);
+        match verb {
+            'g' if self.precision.is_none() => float(number),
+            'e' => go_exponent(&format!("{number:.precision$e}")),
+            'E' => go_exponent(&format!("{number:.precision$e}")).to_uppercase(),
+            _ => format!("{number:.precision$}"),
+        }
     }
 
     /// Formats bytes in hexadecimal. The precision limits the number of bytes.
@@ -265,15 +272,17 @@ impl Spec {
         if self.plus && !text.starts_with('-') { format!("+{text}") } else { text }
     }
 
-    fn pad(&self, text: String, number: bool) -> String {
-        let missing = self.width.saturating_sub(text.chars().count());
-        match (self.left, self.zero && number) {
-            (true, _) => text + &" ".repeat(missing),
-            (false, true) => match text.strip_prefix(['-', '+']) {
-                Some(digits) => format!("{}{}{digits}", &text[..1], "0".repeat(missing)),
-                None => "0".repeat(missing) + &text,
-            },
-            (false, false) => " ".repeat(missing) + &text,
+    fn pad_with_spaces(&self, text: String) -> String {
+        let spaces = " ".repeat(self.width.saturating_sub(text.chars().count()));
+        if self.left { text + &spaces } else { spaces + &text }
+    }
+
+    /// Inserts zeros between a number's sign and its digits.
+    fn pad_with_zeros(&self, number: &str) -> String {
+        let zeros = "0".repeat(self.width.saturating_sub(number.chars().count()));
+        match number.strip_prefix(['-', '+']) {
+            Some(digits) => format!("{}{zeros}{digits}", &number[..1]),
+            None => zeros + number,
         }
     }
 }
