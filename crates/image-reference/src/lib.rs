@@ -96,11 +96,11 @@ impl FromStr for ImageReference {
         };
 
         // A colon before the last slash belongs to the registry's port.
-        let last_part_start = rest.rfind('/').map_or(0, |slash| slash + 1);
-        let (name, tag) = match rest[last_part_start..].split_once(':') {
-            Some((last_part, tag)) => {
-                let name_end = last_part_start + last_part.len();
-                (&rest[..name_end], Some(parse_tag(tag)?))
+        let last_part = rest.rsplit('/').next().unwrap_or(rest);
+        let (name, tag) = match last_part.split_once(':') {
+            Some((_, tag)) => {
+                let name_len = rest.len() - ":".len() - tag.len();
+                (&rest[..name_len], Some(parse_tag(tag)?))
             }
             None => (rest, None),
         };
@@ -108,7 +108,7 @@ impl FromStr for ImageReference {
         let (domain, path) = split_domain(name);
         check_path(&path)?;
         check_domain(&domain)?;
-        if domain.len() + 1 + path.len() > MAX_NAME {
+        if domain.len() + "/".len() + path.len() > MAX_NAME {
             return Err(ReferenceError::TooLong);
         }
         Ok(Self { domain, path, tag, digest })
