@@ -13,6 +13,8 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 /// and warnings go to standard error, as in `docker stack deploy`.
 pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
     let texts: Vec<String> = files.iter().map(|path| text(path)).collect::<Result<_, _>>()?;
+
+    // Relative paths are resolved against the directory of the first file.
     let first = files.first().map_or(Path::new("."), PathBuf::as_path);
     let first = std::path::absolute(first).map_err(|error| ExportError::Unreadable(first.into(), error))?;
     let folder = first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned();
@@ -23,9 +25,12 @@ pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
     let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
 
     let names: Vec<_> = files.iter().map(|path| path.to_string_lossy()).collect();
-    let named: Vec<(&str, &str)> = names.iter().zip(&texts).map(|(name, text)| (&**name, &**text)).collect();
-    let file = read_named(&named, &load_context, &open)
-        .map_err(|(LoadError::Said(text) | LoadError::Forbidden(text))| ExportError::Compose(text))?;
+    let named: Vec<(&str, &str)> =
+        names.iter().zip(&texts).map(|(name, text)| (name.as_ref(), text.as_str())).collect();
+    let file = match read_named(&named, &load_context, &open) {
+        Ok(file) => file,
+        Err(LoadError::Said(message) | LoadError::Forbidden(message)) => return Err(ExportError::Compose(message)),
+    };
     for note in &file.notes {
         eprintln!("{}", note.trim_end());
     }

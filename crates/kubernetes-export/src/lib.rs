@@ -157,6 +157,7 @@ impl Export {
         }));
     }
 
+    /// Converts a service to a Job, or to a Deployment or DaemonSet with its Kubernetes Services.
     fn service(&mut self, name: &str, service: &Value) -> Result<(), ExportError> {
         if service["image"].as_str().is_none_or(str::is_empty) {
             return Err(ExportError::Compose(format!(
@@ -180,7 +181,9 @@ impl Export {
         }
 
         let policy = &deploy["restart_policy"];
-        if policy["condition"].as_str().is_some_and(|when| when != "any") || !policy["max_attempts"].is_null() {
+        let is_conditional = policy["condition"].as_str().is_some_and(|condition| condition != "any");
+        let limits_attempts = !policy["max_attempts"].is_null();
+        if is_conditional || limits_attempts {
             self.note(
                 name,
                 "deploy.restart_policy was not converted; Kubernetes always restarts a pod, except in a Job",

@@ -71,10 +71,14 @@ impl Export {
         env.into()
     }
 
+    /// Converts a health check to a readiness probe and a liveness probe. Only the latter waits for `start_period`.
     fn probes(&mut self, name: &str, check: &Value, container: &mut Value) -> Result<(), ExportError> {
+        if check["disable"] == true {
+            return Ok(());
+        }
+
         let test: Vec<String> = strings(check, "test").iter().map(|word| escape(word)).collect();
         let command = match test.split_first() {
-            _ if check["disable"] == true => return Ok(()),
             Some((first, _)) if first == "NONE" => return Ok(()),
             Some((first, rest)) if first == "CMD" && !rest.is_empty() => rest.to_vec(),
             Some((first, rest)) if first == "CMD-SHELL" => [&["/bin/sh".to_owned(), "-c".to_owned()], rest].concat(),
@@ -190,7 +194,7 @@ impl Export {
             let Some(Constraint { key, is_equal, value }) = Constraint::parse(&constraint) else { continue };
             if key == "node.role" {
                 // Both `node.role==manager` and `node.role!=worker` select the managers.
-                let wants_managers = (value == "manager") == is_equal;
+                let wants_managers = if is_equal { value == "manager" } else { value != "manager" };
                 if wants_managers {
                     pod["tolerations"] =
                         json!([{ "key": "node-role.kubernetes.io/control-plane", "operator": "Exists" }]);

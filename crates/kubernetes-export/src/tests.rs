@@ -23,8 +23,17 @@ fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
 #[test]
 fn a_service_becomes_a_deployment_and_a_service() {
     let (notes, all) = export(
-        "services:\n  web:\n    image: shop:2\n    ports: ['8080:80']\n    environment: {A: '1'}\n    deploy:\n      replicas: 3\n\
-         \x20     update_config: {parallelism: 2, order: start-first}\n  back_end:\n    image: b\n",
+        "services:
+  web:
+    image: shop:2
+    ports: ['8080:80']
+    environment: {A: '1'}
+    deploy:
+      replicas: 3
+      update_config: {parallelism: 2, order: start-first}
+  back_end:
+    image: b
+",
     );
 
     let no_probes = "no probes; Kubernetes ignores an image's HEALTHCHECK, so add healthcheck.test";
@@ -133,15 +142,19 @@ fn every_setting_is_converted_or_named() {
          secret-db-key-2-2 /run/secrets/db-key"
     );
 
-    for (name, app) in
-        [("www", "web"), ("back-end", "back-end"), ("back-end-2", "back-end-2"), ("web-published-2", "web")]
-    {
-        assert_eq!(all[&format!("Service/{name}")]["spec"]["selector"]["app"], app);
-    }
+    // `www` is an alias of `web`. Other services already have the names `back-end` and `web-published`, so `back_end`
+    // and the published ports of `web` get a suffix.
+    let app_behind = |service: &str| all[&format!("Service/{service}")]["spec"]["selector"]["app"].clone();
+    assert_eq!(app_behind("www"), "web");
+    assert_eq!(app_behind("back-end"), "back-end");
+    assert_eq!(app_behind("back-end-2"), "back-end-2");
+    assert_eq!(app_behind("web-published-2"), "web");
+
     assert_eq!(all["Deployment/back-end"]["spec"]["template"]["spec"]["hostname"], "back");
     assert_eq!(all["Job/migrate"]["spec"]["backoffLimit"], 0);
     assert_eq!(all["Job/retry"]["spec"]["backoffLimit"], 3);
 
+    // A note names each setting that was dropped or renamed.
     for part in [
         "the hostname {{.Node.Hostname}}-web",
         "the hostname back.example.com",

@@ -29,28 +29,32 @@ const ADVICE: [(&str, &str); 7] = [
 /// Returns a note for every setting that isn't handled.
 pub fn notes(file: &File) -> Vec<String> {
     let mut notes = Vec::new();
-    for (kind, section, handled) in [
+    for (kind, section, handled_paths) in [
         ("service", &file.services, SERVICE),
         ("network", &file.networks, "attachable driver external internal name"),
         ("volume", &file.volumes, "external name"),
         ("config", &file.configs, "external file name"),
         ("secret", &file.secrets, "external file name"),
     ] {
-        let handled: Vec<Vec<&str>> = handled.split_whitespace().map(|path| path.split('.').collect()).collect();
-        let handled: Vec<&[&str]> = handled.iter().map(Vec::as_slice).collect();
+        let components: Vec<Vec<&str>> =
+            handled_paths.split_whitespace().map(|path| path.split('.').collect()).collect();
+        let patterns: Vec<&[&str]> = components.iter().map(Vec::as_slice).collect();
 
         for (name, definition) in section {
-            for path in left_out(definition, &handled) {
-                let advice = ADVICE.iter().find(|(setting, _)| *setting == path);
-                let advice = advice.map(|(_, advice)| format!("; {advice}")).unwrap_or_default();
-                notes.push(format!("{kind} {name}: {path} was not converted{advice}"));
+            for path in left_out(definition, &patterns) {
+                let mut note = format!("{kind} {name}: {path} was not converted");
+                if let Some((_, advice)) = ADVICE.iter().find(|(setting, _)| *setting == path) {
+                    note.push_str(&format!("; {advice}"));
+                }
+                notes.push(note);
             }
         }
     }
     notes
 }
 
-/// Returns the paths below `value` that no pattern covers.
+/// Returns the dotted paths of the settings below `value` that no pattern covers. A pattern is a list of path
+/// components, in which `*` is any name or index.
 fn left_out(value: &Value, patterns: &[&[&str]]) -> Vec<String> {
     let children: Vec<(String, &Value)> = match value {
         Value::Object(map) => map.iter().map(|(name, child)| (name.clone(), child)).collect(),
@@ -59,17 +63,36 @@ fn left_out(value: &Value, patterns: &[&[&str]]) -> Vec<String> {
     };
 
     let mut paths = Vec::new();
-    for (name, child) in children.into_iter().filter(|(_, child)| !child.is_null() && **child != false) {
-        // Follow the patterns that start with this name. One that ends here covers the whole child.
-        let split = patterns.iter().filter_map(|pattern| pattern.split_first());
-        let tails: Vec<&[&str]> =
-            split.filter(|(first, _)| ["*", &name].contains(first)).map(|(_, tail)| tail).collect();
-        let is_covered = tails.iter().any(|tail| tail.is_empty());
+    for (name, child) in children {
+        let is_unset = matches!(child, Value::Null | Value::Bool(false));
+        if is_unset {
+            continue;
+        }
+
+        let tails = patterns_below(patterns, &name);
         if tails.is_empty() {
             paths.push(name);
-        } else if !is_covered {
+            continue;
+        }
+
+        // A pattern that ends at this child covers everything inside it.
+        let is_covered = tails.iter().any(|tail| tail.is_empty());
+        if !is_covered {
             paths.extend(left_out(child, &tails).iter().map(|path| format!("{name}.{path}")));
         }
     }
     paths
+}
+
+/// Returns the remainder of each pattern whose first component matches `name`.
+fn patterns_below<'a>(patterns: &[&'a [&'a str]], name: &str) -> Vec<&'a [&'a str]> {
+    let mut tails = Vec::new();
+    for &pattern in patterns {
+        if let Some((&first, tail)) = pattern.split_first()
+            && (first == "*" || first == name)
+        {
+            tails.push(tail);
+        }
+    }
+    tails
 }

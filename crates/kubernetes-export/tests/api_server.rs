@@ -53,21 +53,26 @@ fn run_kubectl(home: &Path, port: u16, arguments: &str, input: &str) -> Output {
     child.wait_with_output().unwrap()
 }
 
-#[test]
-#[ignore = "needs etcd, kube-apiserver, kubectl and openssl"]
-fn the_api_server_accepts_the_manifests() {
-    let home = tempfile::tempdir().unwrap();
-    let home = home.path();
+/// A running API server. The fields are dropped in order, so it stops before its etcd.
+struct ControlPlane {
+    port: u16,
+    _server: Server,
+    _etcd: Server,
+}
+
+/// Starts etcd and the API server with their files in `home`, and waits until the API server is ready.
+fn start_control_plane(home: &Path) -> ControlPlane {
     // Find three free ports. The listeners close again as soon as their ports are known.
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [client, peer, port] = listeners.map(|listener| listener.local_addr().unwrap().port());
+    let [etcd_port, peer_port, port] = listeners.map(|listener| listener.local_addr().unwrap().port());
     assert!(command("openssl genrsa -out key.pem 2048", home).output().unwrap().status.success());
     std::fs::write(home.join("tokens"), "test,admin,1,system:masters\n").unwrap();
 
     let start = |line: String| Server(command(&line, home).stderr(Stdio::null()).spawn().unwrap());
-    let etcd = format!("http://127.0.0.1:{client}");
+    let etcd = format!("http://127.0.0.1:{etcd_port}");
     let _etcd = start(format!(
-        "etcd --listen-client-urls {etcd} --advertise-client-urls {etcd} --listen-peer-urls http://127.0.0.1:{peer}"
+        "etcd --listen-client-urls {etcd} --advertise-client-urls {etcd} \
+         --listen-peer-urls http://127.0.0.1:{peer_port}"
     ));
 
     // The advertised address is for documentation (RFC 5737), and nothing connects to it. Loopback isn't allowed there.
@@ -78,14 +83,25 @@ fn the_api_server_accepts_the_manifests() {
          --service-account-signing-key-file key.pem"
     ));
 
-    let kubectl = |arguments: &str, input: &str| run_kubectl(home, port, arguments, input);
-
+    let succeeds = |arguments: &str| run_kubectl(home, port, arguments, "").status.success();
+    let is_ready = || succeeds("get --raw /readyz") && succeeds("get namespace default");
     let deadline = Instant::now() + Duration::from_secs(180);
-    while !["get --raw /readyz", "get namespace default"].iter().all(|check| kubectl(check, "").status.success()) {
+    while !is_ready() {
         assert!(Instant::now() < deadline, "kube-apiserver didn't start");
         std::thread::sleep(Duration::from_millis(500));
     }
+    ControlPlane { port, _server, _etcd }
+}
 
+#[test]
+#[ignore = "needs etcd, kube-apiserver, kubectl and openssl"]
+fn the_api_server_accepts_the_manifests() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    let cluster = start_control_plane(home);
+    let kubectl = |arguments: &str, input: &str| run_kubectl(home, cluster.port, arguments, input);
+
+    // Each set of manifests gets its own namespace, so that names can't collide.
     let mut namespaces = 0..;
     let mut create = |manifests: &str| {
         let namespace = format!("stack-{}", namespaces.next().unwrap());
