@@ -25,6 +25,7 @@ fn main() -> BenchResult<()> {
     }
 }
 
+/// Measures how responsive the swarm stays when a typo asks for 100,000 replicas, and how fast it removes them.
 fn typo(cluster: &Cluster) -> BenchResult<()> {
     // Without a grace period, the removal measures the lab instead of a program that ignores SIGTERM.
     create(cluster, "--name typo --replicas 100000 --stop-grace-period 0s", "exec sleep 600")?;

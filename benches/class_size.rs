@@ -17,6 +17,9 @@ use common::{BenchResult, SWARMLAB};
 const ASSIGNMENT: &str = "format_version = 1\nid = \"hw\"\ntitle = \"Homework\"\ndue = \"2026-10-05\"\ntime_zone = \"UTC\"\n\
                           [variant]\nport = { from = 8100, to = 8999 }\n[[exercise]]\nfrom = \"chapter-3/restart-never\"\n";
 
+const DISTINCT_ANSWERS: usize = 20;
+
+/// Writes a class's download and grading worksheet, as Moodle exports them.
 fn write_class(folder: &Path, students: usize) -> BenchResult<()> {
     let mut worksheet = String::from(
         "Identifier,Full name,Email address,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\
@@ -36,7 +39,7 @@ fn write_class(folder: &Path, students: usize) -> BenchResult<()> {
 
         let answer = format!(
             "docker service create -d --name once --restart-condition none swarmlab/tools:1.0 echo n{}",
-            number % 20
+            number % DISTINCT_ANSWERS
         );
         write!(download, "# Homework\n\n```console {{step=restart-never}}\nmanager1$ {answer}\n```\n")?;
     }

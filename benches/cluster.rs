@@ -102,13 +102,13 @@ fn watch_console(console: &mut std::process::Child) -> BenchResult<f64> {
 
 fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
     let mut boot = Figure::new("five nodes booted and joined", "s", Vec::new());
-    let mut ten = Figure::new("10 tasks running", "s", Vec::new());
-    let mut fifty = Figure::new("50 more tasks running", "s", Vec::new());
+    let mut ten_tasks = Figure::new("10 tasks running", "s", Vec::new());
+    let mut fifty_tasks = Figure::new("50 more tasks running", "s", Vec::new());
     let mut rolling = Figure::new("50 tasks replaced, 10 at a time", "s", Vec::new());
     let mut application = Figure::new("a stack of 20 services running", "s", Vec::new());
     let mut idle_console = Figure::new("CPU usage of an idle console", "%", Vec::new()).goal(Goal::AtMost(1.0));
-    let mut node = Figure::new("memory of an idle node", "MiB", Vec::new());
-    let mut shim = Figure::new("memory of a container's shim", "MiB", Vec::new());
+    let mut node_mib = Figure::new("memory of an idle node", "MiB", Vec::new());
+    let mut shim_mib = Figure::new("memory of a container's shim", "MiB", Vec::new());
 
     Cluster::pack_images(engine)?;
     for _ in 0..RUNS {
@@ -117,12 +117,12 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
 
         // Wait for the daemons to release the memory that they needed at startup.
         std::thread::sleep(IDLE_AFTER);
-        node.values.extend(node_memory(&cluster.name));
+        node_mib.values.extend(node_memory(&cluster.name));
 
         cluster.load_images()?;
-        ten.values.push(tasks(&cluster, "ten", 10)?.as_secs_f64());
-        fifty.values.push(tasks(&cluster, "fifty", 50)?.as_secs_f64());
-        shim.values.extend(shim_memory(&cluster.name));
+        ten_tasks.values.push(tasks(&cluster, "ten", 10)?.as_secs_f64());
+        fifty_tasks.values.push(tasks(&cluster, "fifty", 50)?.as_secs_f64());
+        shim_mib.values.extend(shim_memory(&cluster.name));
         rolling.values.push(update(&cluster, "fifty", 50)?.as_secs_f64());
         application.values.push(stack(&cluster, 20)?.as_secs_f64());
         if engine == "embedded" {
@@ -130,19 +130,27 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
         }
     }
 
-    let mut figures = vec![boot, ten, fifty, rolling, application, idle_console, node, shim];
+    let mut figures = vec![boot, ten_tasks, fifty_tasks, rolling, application, idle_console, node_mib, shim_mib];
     if engine == "embedded" {
-        let mut fifty_nodes = Vec::new();
-        for _ in 0..RUNS {
-            let (_cluster, took) = Cluster::with_nodes(engine, false, 3, 47)?;
-            fifty_nodes.push(took.as_secs_f64());
-        }
-        figures.push(Figure::new("fifty nodes booted and joined", "s", fifty_nodes).goal(Goal::AtMost(3.0)));
-
-        let lists = (0..21).map(|_| Ok(list()?.as_secs_f64() * 1000.0)).collect::<BenchResult<_>>()?;
-        figures.push(Figure::new("swarmlab list", "ms", lists).goal(Goal::AtMost(20.0)));
+        figures.push(measure_fifty_nodes(engine)?);
+        figures.push(measure_list()?);
     }
     Ok(figures)
+}
+
+fn measure_fifty_nodes(engine: &'static str) -> BenchResult<Figure> {
+    let mut seconds = Vec::new();
+    for _ in 0..RUNS {
+        let (_cluster, took) = Cluster::with_nodes(engine, false, 3, 47)?;
+        seconds.push(took.as_secs_f64());
+    }
+    Ok(Figure::new("fifty nodes booted and joined", "s", seconds).goal(Goal::AtMost(3.0)))
+}
+
+fn measure_list() -> BenchResult<Figure> {
+    let runs = 21;
+    let milliseconds = (0..runs).map(|_| Ok(list()?.as_secs_f64() * 1000.0)).collect::<BenchResult<_>>()?;
+    Ok(Figure::new("swarmlab list", "ms", milliseconds).goal(Goal::AtMost(20.0)))
 }
 
 /// Returns the time to list the built-in book's chapters.

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use common::layers::{fill, time_tar_extract};
 use common::report::{Figure, Goal, RUNS, is_bench_run, report};
@@ -105,10 +105,10 @@ fn main() -> BenchResult<()> {
         return Ok(());
     }
     let context = tempfile::tempdir()?;
-    let mut one_copy = 0.0;
+    let mut one_copy_kib = 0.0;
     for (seed, layer) in (1..).zip(LAYERS) {
         fill(&context.path().join(layer), seed)?;
-        one_copy += disk_usage(&context.path().join(layer))?;
+        one_copy_kib += disk_usage(&context.path().join(layer))?;
     }
     // This call creates the compressed layers that the registry serves.
     time_tar_extract(context.path(), &LAYERS)?;
@@ -123,27 +123,33 @@ fn main() -> BenchResult<()> {
         fs::create_dir(home.0.join("swarmlab"))?;
         fs::write(home.0.join("swarmlab/images.toml"), format!("docker_hub = \"http://{registry}\""))?;
         home.swarmlab("cluster up bench --workers 4")?;
-        let before = disk_usage(&home.0)?;
+        let kib_before = disk_usage(&home.0)?;
 
         let baseline = time_tar_extract(context.path(), &LAYERS)?;
         let began = Instant::now();
         home.swarmlab("image pull bench")?;
         pull.values.push(began.elapsed().div_duration_f64(baseline));
 
-        // The image has only data, so its tasks run the node's `sleep`.
-        let programs = ["/usr", "/lib", "/lib64"].into_iter().filter(|path| Path::new(path).exists());
-        let mounts: String = programs.map(|path| format!("--mount type=bind,src={path},dst={path},ro ")).collect();
-        let docker = "cluster exec bench manager1 docker";
-        let began = Instant::now();
-        home.swarmlab(&format!("{docker} service create -d --mode global {mounts} bench /usr/bin/sleep 1000"))?;
-        while home.swarmlab(&format!("{docker} service ls --format {{{{.Replicas}}}}"))? != b"5/5\n" {
-            if began.elapsed().as_secs() > 120 {
-                return Err("the replicas didn't start".into());
-            }
-            std::thread::sleep(std::time::Duration::from_millis(20));
-        }
-        start.values.push(began.elapsed().as_secs_f64());
-        disk.values.push((disk_usage(&home.0)? - before) / one_copy);
+        start.values.push(time_five_replicas(&home)?.as_secs_f64());
+        disk.values.push((disk_usage(&home.0)? - kib_before) / one_copy_kib);
     }
     report(&format!("median of {RUNS} runs"), "image_cache.json", &[pull, start, disk], &[])
+}
+
+/// Starts a task of the image on every node, and returns the time until all five run.
+fn time_five_replicas(home: &Home) -> BenchResult<Duration> {
+    // The image has only data, so its tasks run the node's `sleep`.
+    let programs = ["/usr", "/lib", "/lib64"].into_iter().filter(|path| Path::new(path).exists());
+    let mounts: String = programs.map(|path| format!("--mount type=bind,src={path},dst={path},ro ")).collect();
+    let docker = "cluster exec bench manager1 docker";
+
+    let began = Instant::now();
+    home.swarmlab(&format!("{docker} service create -d --mode global {mounts} bench /usr/bin/sleep 1000"))?;
+    while home.swarmlab(&format!("{docker} service ls --format {{{{.Replicas}}}}"))? != b"5/5\n" {
+        if began.elapsed().as_secs() > 120 {
+            return Err("the replicas didn't start".into());
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    Ok(began.elapsed())
 }

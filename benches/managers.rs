@@ -76,19 +76,20 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
         let (cluster, _) = Cluster::with_nodes(engine, false, 3, 0)?;
         let manager = socket(&cluster.name, "manager1")?;
 
-        let (times, _) = writes(&manager, 1)?;
-        p50.values.extend(times.get(WRITES / 2));
-        p99.values.extend(times.get(WRITES * 99 / 100));
+        let (sorted_latencies, _) = writes(&manager, 1)?;
+        p50.values.extend(sorted_latencies.get(WRITES / 2));
+        p99.values.extend(sorted_latencies.get(WRITES * 99 / 100));
 
-        let (times, rate) = writes(&manager, CLIENTS)?;
+        let (sorted_latencies, rate) = writes(&manager, CLIENTS)?;
         throughput.values.push(rate);
-        concurrent_p50.values.extend(times.get(WRITES / 2));
-        concurrent_p99.values.extend(times.get(WRITES * 99 / 100));
+        concurrent_p50.values.extend(sorted_latencies.get(WRITES / 2));
+        concurrent_p99.values.extend(sorted_latencies.get(WRITES * 99 / 100));
 
         failover.values.push(failover_time(&cluster)?.as_secs_f64());
         drop(cluster);
         if engine == "embedded" {
-            fast_failover.values.push(failover_time(&Cluster::with_fast_elections(engine)?.0)?.as_secs_f64());
+            let (fast_cluster, _) = Cluster::with_fast_elections(engine)?;
+            fast_failover.values.push(failover_time(&fast_cluster)?.as_secs_f64());
         }
     }
     Ok(vec![p50, p99, throughput, concurrent_p50, concurrent_p99, failover, fast_failover])

@@ -54,14 +54,14 @@ fn installed(home: &Path, chapter: &str) -> BenchResult<f64> {
 }
 
 fn measure(home: &Path, site: &Site, chapter: &str) -> BenchResult<Vec<Figure>> {
-    let native = installed(home, chapter)?;
+    let installed_steps = installed(home, chapter)?;
     let mut browser = Browser::open(&format!("{}chapter-{chapter}.html", site.address));
-    let (start, steps) = click_through(&mut browser);
+    let (first_start, online_steps) = click_through(&mut browser);
 
     let saves = browser.value("performance.getEntriesByName('save').map((save) => save.duration)");
     let saves: Vec<f64> = serde_json::from_value(saves)?;
     let longest_save = saves.iter().copied().reduce(f64::max).ok_or("the lab was never saved")?;
-    let stored = browser.value("navigator.storage.estimate().then(({ usage }) => [usage / 1e6])");
+    let stored_mb = browser.value("navigator.storage.estimate().then(({ usage }) => [usage / 1e6])");
     let mut resume = || {
         browser.reload();
         browser.until_text(".wb-status", "Running:");
@@ -69,14 +69,14 @@ fn measure(home: &Path, site: &Site, chapter: &str) -> BenchResult<Vec<Figure>> 
     let resumes = (0..RUNS).map(|_| seconds(&mut resume)).collect();
 
     Ok(vec![
-        Figure::new("first start", "s", vec![start]),
-        Figure::new("steps, online", "s", vec![steps]),
-        Figure::new("steps, installed", "s", vec![native]),
-        Figure::new("online / installed", "x", vec![steps / native]).goal(Goal::AtMost(2.0)),
+        Figure::new("first start", "s", vec![first_start]),
+        Figure::new("steps, online", "s", vec![online_steps]),
+        Figure::new("steps, installed", "s", vec![installed_steps]),
+        Figure::new("online / installed", "x", vec![online_steps / installed_steps]).goal(Goal::AtMost(2.0)),
         Figure::new("reload until the lab runs", "s", resumes).goal(Goal::AtMost(3.0)),
         Figure::new("pause for a save", "ms", saves),
         Figure::new("longest pause for a save", "ms", vec![longest_save]).goal(Goal::AtMost(100.0)),
-        Figure::new("browser storage", "MB", serde_json::from_value(stored)?),
+        Figure::new("browser storage", "MB", serde_json::from_value(stored_mb)?),
     ])
 }
 

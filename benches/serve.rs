@@ -139,6 +139,8 @@ fn change_latencies(learner: &Learner, browser: &mut Browser) -> BenchResult<Vec
     for number in 0..CHANGES {
         let name = format!("new{number}");
         std::thread::sleep(CHANGE_INTERVAL);
+
+        // `window.shown` resolves to the time of the paint. `void` keeps this call from waiting for it.
         browser.value(&format!(
             "void (window.shown = new Promise((done) => {{
                const grid = document.querySelector('.pic-grid');
@@ -150,7 +152,8 @@ fn change_latencies(learner: &Learner, browser: &mut Browser) -> BenchResult<Vec
 
         let began = UNIX_EPOCH.elapsed()?.as_secs_f64() * 1000.0;
         learner.create(&name, 1)?;
-        latencies.push(browser.value("window.shown").as_f64().ok_or("the page reported no time")? - began);
+        let painted = browser.value("window.shown").as_f64().ok_or("the page reported no time")?;
+        latencies.push(painted - began);
     }
     Ok(latencies)
 }

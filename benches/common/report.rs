@@ -96,38 +96,47 @@ pub fn run_parallel(file: &str, measure: impl Fn(&'static str) -> BenchResult<Ve
 /// Prints the figures and writes them to `target/bench/FILE`. Docker Engine's figures are matched to ours by label.
 pub fn report(title: &str, file: &str, ours: &[Figure], docker_engine: &[Figure]) -> BenchResult<()> {
     let width = ours.iter().map(|figure| figure.label.len()).max().unwrap_or(0).max(title.len()) + 2;
-    let mut lines = Vec::new();
+    let mut records = Vec::new();
     println!("{title:<width$}{:>16}{:>16}{:>8}  goal", "swarmlab", "docker", "ratio");
 
     for figure in ours {
-        let other = docker_engine.iter().find(|other| other.label == figure.label && !other.values.is_empty());
-        let text = |value: f64| format!("{value:.2} {}", figure.unit).trim_end().to_owned();
+        let docker = docker_engine.iter().find(|docker| docker.label == figure.label && !docker.values.is_empty());
+        let with_unit = |value: f64| format!("{value:.2} {}", figure.unit).trim_end().to_owned();
         let median = figure.median();
 
-        let others = other.map_or("-".to_owned(), |other| text(other.median()));
-        let ratio = other.map_or("-".to_owned(), |other| format!("{:.2}", median / other.median()));
-        let line =
-            format!("{:<width$}{:>16}{others:>16}{ratio:>8}  {}", figure.label, text(median), figure.goal.text(median));
+        let docker_median = docker.map_or("-".to_owned(), |docker| with_unit(docker.median()));
+        let ratio = docker.map_or("-".to_owned(), |docker| format!("{:.2}", median / docker.median()));
+        let line = format!(
+            "{:<width$}{:>16}{docker_median:>16}{ratio:>8}  {}",
+            figure.label,
+            with_unit(median),
+            figure.goal.text(median)
+        );
         println!("{}", line.trim_end());
 
-        let goal = match figure.goal {
-            Goal::None => None,
-            Goal::AtLeast(goal) | Goal::AtMost(goal) => Some(goal),
-        };
-        lines.push(serde_json::json!({
-            "what": figure.label, "unit": figure.unit, "swarmlab": median, "docker": other.map(Figure::median),
-            "lowest": figure.bounds().0, "highest": figure.bounds().1,
-            "docker_lowest": other.map(|other| other.bounds().0),
-            "docker_highest": other.map(|other| other.bounds().1),
-            "goal": goal, "met": figure.goal.met(median),
-        }));
+        records.push(to_json(figure, docker));
     }
 
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/bench");
     std::fs::create_dir_all(&dir)?;
-    std::fs::write(dir.join(file), serde_json::to_vec_pretty(&lines)?)?;
-    for line in lines {
-        println!("{line}");
+    std::fs::write(dir.join(file), serde_json::to_vec_pretty(&records)?)?;
+    for record in records {
+        println!("{record}");
     }
     Ok(())
+}
+
+fn to_json(figure: &Figure, docker: Option<&Figure>) -> serde_json::Value {
+    let median = figure.median();
+    let goal = match figure.goal {
+        Goal::None => None,
+        Goal::AtLeast(goal) | Goal::AtMost(goal) => Some(goal),
+    };
+    serde_json::json!({
+        "what": figure.label, "unit": figure.unit, "swarmlab": median, "docker": docker.map(Figure::median),
+        "lowest": figure.bounds().0, "highest": figure.bounds().1,
+        "docker_lowest": docker.map(|docker| docker.bounds().0),
+        "docker_highest": docker.map(|docker| docker.bounds().1),
+        "goal": goal, "met": figure.goal.met(median),
+    })
 }

@@ -43,6 +43,29 @@ fn cidr(address: IpAddr) -> Cidr {
     Cidr { address, prefix: 24 }
 }
 
+/// Plans the end of the tunnel at host number `local`, with static entries for its peer at `remote`.
+fn tunnel_end(local: u8, remote: u8) -> NetPlan {
+    let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
+    eth0.addresses.push(cidr(underlay(local)));
+
+    let kind = LinkKind::Vxlan(VxlanPlan { vni: 99, port: 4789, local: underlay(local) });
+    let mut vxlan = LinkPlan::new("vxlan0", kind);
+    vxlan.mac = Some(Mac::of_ip(overlay_v4(local)));
+    vxlan.mtu = Some(1450);
+    vxlan.addresses.push(cidr(overlay(local)));
+
+    let mac = Mac::of_ip(overlay_v4(remote));
+    NetPlan {
+        links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0, vxlan],
+        neighbors: BTreeMap::from([("vxlan0".into(), BTreeSet::from([Neighbor { ip: overlay(remote), mac }]))]),
+        forwarding: BTreeMap::from([(
+            "vxlan0".into(),
+            BTreeSet::from([ForwardingEntry { mac, to: ForwardTo::Remote(underlay(remote)) }]),
+        )]),
+        ..NetPlan::default()
+    }
+}
+
 impl Bare {
     /// Creates the namespaces and the tunnel. Must be called within a tokio runtime.
     pub async fn new() -> BenchResult<Self> {
@@ -52,6 +75,7 @@ impl Bare {
         // Each end of the tunnel has its own host number, its peer's host number, and a namespace.
         let ends = [(1, 2, &client), (2, 1, &server)];
 
+        // A bridge in the middle namespace connects the `eth0` of both ends.
         let mut links = vec![LinkPlan::new("lab0", LinkKind::Bridge)];
         for (number, _, netns) in ends {
             let peer_namespace = Namespace::Path(file(netns));
@@ -64,26 +88,7 @@ impl Bare {
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await?;
 
         for (local, remote, netns) in ends {
-            let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
-            eth0.addresses.push(cidr(underlay(local)));
-
-            let kind = LinkKind::Vxlan(VxlanPlan { vni: 99, port: 4789, local: underlay(local) });
-            let mut vxlan = LinkPlan::new("vxlan0", kind);
-            vxlan.mac = Some(Mac::of_ip(overlay_v4(local)));
-            vxlan.mtu = Some(1450);
-            vxlan.addresses.push(cidr(overlay(local)));
-
-            let mac = Mac::of_ip(overlay_v4(remote));
-            let plan = NetPlan {
-                links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0, vxlan],
-                neighbors: BTreeMap::from([("vxlan0".into(), BTreeSet::from([Neighbor { ip: overlay(remote), mac }]))]),
-                forwarding: BTreeMap::from([(
-                    "vxlan0".into(),
-                    BTreeSet::from([ForwardingEntry { mac, to: ForwardTo::Remote(underlay(remote)) }]),
-                )]),
-                ..NetPlan::default()
-            };
-            NetNamespace::at(&file(netns))?.apply(&plan).await?;
+            NetNamespace::at(&file(netns))?.apply(&tunnel_end(local, remote)).await?;
         }
         Ok(Self { client, server, address: overlay(2), _middle: middle })
     }

@@ -62,8 +62,9 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     let namespaces: Vec<NetNamespace> =
         nodes.iter().map(|node| Ok(NetNamespace::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
 
-    // The members publish their endpoints when this becomes true, and leave when it becomes false again.
-    let (go, started) = watch::channel(false);
+    // Each node gets an extra gossip member. The members publish their endpoints when `publish` becomes true, and
+    // leave when it becomes false again.
+    let (publish, started) = watch::channel(false);
     let (ready, mut ready_rx) = mpsc::unbounded_channel();
     let mut members = Vec::new();
     for (number, node) in (0..).zip(&nodes) {
@@ -73,8 +74,10 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
         members.push(std::thread::spawn(move || member.run(&ready, started)));
     }
     for _ in &members {
-        let member = tokio::time::timeout(TIMEOUT, ready_rx.recv()).await;
-        member.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")??;
+        let received = tokio::time::timeout(TIMEOUT, ready_rx.recv()).await;
+        let join_result =
+            received.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")?;
+        join_result?;
     }
 
     let daemon_mib_before = daemon_memory(&cluster.name);
@@ -84,11 +87,11 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
         nodes.iter().map(|node| Watch::start(&NetNs::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
 
     let began = Instant::now();
-    go.send(true)?;
-    let mut last = Duration::ZERO;
+    publish.send(true)?;
+    let mut slowest_node = Duration::ZERO;
     for (namespace, watch) in namespaces.iter().zip(&watches) {
         wait_until_complete(namespace, began).await?;
-        last = last.max(watch.last().duration_since(began));
+        slowest_node = slowest_node.max(watch.last().duration_since(began));
     }
 
     let cpu_used =
@@ -96,20 +99,21 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     let daemon_mib_after = daemon_memory(&cluster.name);
     let kernel_kib_after = kernel_memory();
 
-    go.send(false)?;
+    publish.send(false)?;
     for member in members {
         member.join().map_err(|_| "a thread panicked")?;
     }
 
-    let count = f64::from(SERVICES * TASKS);
+    let endpoints = f64::from(SERVICES * TASKS);
     let daemon_mib = daemon_mib_before.iter().zip(&daemon_mib_after);
-    let per_endpoint = daemon_mib.map(|(before, after)| (after - before) * 1024.0 / count).collect();
-    let kernel = (kernel_kib_after - kernel_kib_before) / (count * nodes.len() as f64);
+    let daemon_kib_per_endpoint = daemon_mib.map(|(before, after)| (after - before) * 1024.0 / endpoints).collect();
+    let kernel_kib_per_endpoint = (kernel_kib_after - kernel_kib_before) / (endpoints * nodes.len() as f64);
     Ok(vec![
-        Figure::new("1,000 endpoints: applied on five nodes", "s", vec![last.as_secs_f64()]).goal(Goal::AtMost(2.0)),
+        Figure::new("1,000 endpoints: applied on five nodes", "s", vec![slowest_node.as_secs_f64()])
+            .goal(Goal::AtMost(2.0)),
         Figure::new("1,000 endpoints: CPU time per node", "s", cpu_used),
-        Figure::new("daemon memory per endpoint and node", "KiB", per_endpoint),
-        Figure::new("kernel memory per endpoint and node", "KiB", vec![kernel]),
+        Figure::new("daemon memory per endpoint and node", "KiB", daemon_kib_per_endpoint),
+        Figure::new("kernel memory per endpoint and node", "KiB", vec![kernel_kib_per_endpoint]),
     ])
 }
 
@@ -171,6 +175,7 @@ impl Gossiper {
         Ok(Self { number, netns: node.netns()?, facts: rmp_serde::from_slice(&bytes)?, network })
     }
 
+    /// Makes up this member's task number `index`. The tasks take turns among the services.
     fn record(&self, index: u16) -> EndpointRecord {
         let overall = self.number * RECORDS_PER_MEMBER + index;
         let service = index % SERVICES;
@@ -209,6 +214,8 @@ impl Gossiper {
         }
     }
 
+    /// Joins the gossip cluster and reports `ready`. Publishes the records once `started` is true, and leaves once it's
+    /// false again.
     async fn gossip(
         &self,
         ready: &mpsc::UnboundedSender<BenchResult<()>>,
@@ -254,6 +261,7 @@ struct Watch {
 }
 
 impl Watch {
+    /// Starts a thread that records the time of each netlink notification from `netns`.
     fn start(netns: &NetNs) -> BenchResult<Self> {
         let routes = netns.run(|| Self::subscribe(SockProtocol::NetlinkRoute, NEIGHBOURS))??;
         let filter = netns.run(|| Self::subscribe(SockProtocol::NetlinkNetFilter, RULES))??;
@@ -270,6 +278,7 @@ impl Watch {
                 let mut waiting = sockets.each_ref().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN));
                 if poll(&mut waiting, PollTimeout::from(100u8)).is_ok_and(|ready| ready > 0) {
                     *last.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+                    // Only the time matters, so discard the notifications.
                     for socket in &sockets {
                         while recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT).is_ok() {}
                     }

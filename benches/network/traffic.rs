@@ -167,14 +167,17 @@ impl<'a> Route<'a> {
                 pin_to_cpu(1);
                 let mut stream = accept(&listener)?;
                 let mut buffer = vec![0; BLOCK];
-                let mut total = 0;
+                let mut total_bytes = 0;
 
                 let began = Instant::now();
-                let before = cpu_seconds();
-                while let size @ 1.. = stream.read(&mut buffer)? {
-                    total += size;
+                let cpu_before = cpu_seconds();
+                loop {
+                    match stream.read(&mut buffer)? {
+                        0 => break,
+                        size => total_bytes += size,
+                    }
                 }
-                Ok(Rate::of(total as f64 * 8.0, began, before))
+                Ok(Rate::of(total_bytes as f64 * 8.0, began, cpu_before))
             });
 
             let mut stream = self.connect()?;
@@ -208,19 +211,20 @@ impl<'a> Route<'a> {
             .collect();
 
         let began = Instant::now();
-        let before = cpu_seconds();
-        let clients: BenchResult<Vec<()>> = std::thread::scope(|scope| {
-            let client = || -> BenchResult<()> { self.client.run_here(|| send_requests(self.to, CONNECTIONS)) };
-            let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(client)).collect();
-            clients.into_iter().map(|client| client.join().map_err(|_| "a thread panicked")?).collect()
+        let cpu_before = cpu_seconds();
+        let outcome: BenchResult<Vec<()>> = std::thread::scope(|scope| {
+            let run_client = || -> BenchResult<()> { self.client.run_here(|| send_requests(self.to, CONNECTIONS)) };
+            let threads: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(run_client)).collect();
+            threads.into_iter().map(|thread| thread.join().map_err(|_| "a thread panicked")?).collect()
         });
-        let rate = Rate::of((CLIENTS * CONNECTIONS) as f64, began, before);
+        let rate = Rate::of((CLIENTS * CONNECTIONS) as f64, began, cpu_before);
 
+        // Stop the servers even if a client failed.
         stop.store(true, Ordering::Relaxed);
         for server in servers {
             server.join().map_err(|_| "a thread panicked")??;
         }
-        clients.map(|_| rate)
+        outcome.map(|_| rate)
     }
 }
 
