@@ -27,6 +27,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The maximum number of connections. It is enough for a lab and limits the number of threads.
 const MAX_CONNECTIONS: usize = 128;
+const THREAD_STACK_BYTES: usize = 128 << 10;
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
     let given = if args.is_empty() { std::env::var("BACKENDS").unwrap_or_default() } else { args.join(",") };
@@ -59,7 +60,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     println!("proxy listening on port {port}; backends: {}", backends.join(" "));
 
     let proxy = Arc::new(Proxy { backends, next: AtomicUsize::new(0) });
-    let connections = Connections::new(MAX_CONNECTIONS, 128 << 10);
+    let connections = Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES);
     // Connections over the limit are closed without a response.
     connections.serve(&listener, |_| (), move |stream| proxy.serve(stream));
     ExitCode::SUCCESS

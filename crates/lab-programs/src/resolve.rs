@@ -94,6 +94,7 @@ impl Resolver {
         Self::of(&read("/etc/resolv.conf").unwrap_or_default(), read("/etc/hosts").unwrap_or_default())
     }
 
+    /// Creates a resolver from the contents of `/etc/resolv.conf` and `/etc/hosts`.
     pub fn of(resolv_conf: &str, hosts: String) -> Self {
         let mut resolver = Self { ndots: 1, hosts, ..Self::default() };
         for line in resolv_conf.lines() {
@@ -104,6 +105,7 @@ impl Resolver {
                 }
                 Some("search" | "domain") => resolver.search = fields.map(str::to_owned).collect(),
                 Some("options") => {
+                    // The last valid `ndots:N` wins.
                     let mut ndots = fields.filter_map(|option| option.strip_prefix("ndots:")?.parse().ok());
                     resolver.ndots = ndots.next_back().unwrap_or(resolver.ndots);
                 }
@@ -134,29 +136,29 @@ impl Resolver {
     /// A SERVFAIL or REFUSED response is returned only if no other server gives a better response. Unreachable servers
     /// are not retried.
     pub fn ask(&self, name: &str, kind: Kind) -> Option<(IpAddr, Reply)> {
-        let mut failed = None;
+        let mut error_response = None;
         let mut servers = self.servers.clone();
         for _ in 0..ROUNDS {
-            let mut silent = Vec::new();
+            let mut timed_out = Vec::new();
             for server in servers {
                 match ask(SocketAddr::new(server, 53), name, kind) {
-                    Ok(reply) if matches!(reply.code, SERVFAIL | REFUSED) => failed = Some((server, reply)),
+                    Ok(reply) if matches!(reply.code, SERVFAIL | REFUSED) => error_response = Some((server, reply)),
                     Ok(reply) => return Some((server, reply)),
                     // A receive timeout is reported as `WouldBlock`.
                     Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
-                        silent.push(server);
+                        timed_out.push(server);
                     }
                     Err(_) => {}
                 }
             }
 
             // Try the servers that timed out again, unless another one has responded.
-            if failed.is_some() {
+            if error_response.is_some() {
                 break;
             }
-            servers = silent;
+            servers = timed_out;
         }
-        failed
+        error_response
     }
 
     /// Resolves a host name or IP literal. Returns an empty list if the host doesn't exist or no server responds.

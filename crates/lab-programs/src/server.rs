@@ -308,18 +308,25 @@ mod tests {
     #[test]
     fn a_connection_is_counted_until_its_handler_returns_or_panics() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let pair = || (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0);
-        let connections = Connections::new(1, 128 << 10);
+        let connect = || TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let accept = || listener.accept().unwrap().0;
+        let max_connections = 1;
+        let connections = Connections::new(max_connections, 128 << 10);
+        let admits_another = || {
+            let _client = connect();
+            connections.begin(accept(), |_| ()).is_ok()
+        };
 
         // The only slot goes to a handler that waits for `go` to be dropped, and then panics.
         let (go, wait) = std::sync::mpsc::channel::<()>();
-        let (mut client, stream) = pair();
+        let mut client = connect();
+        let stream = accept();
         let answer = move |_: &TcpStream| {
             let _ = wait.recv();
             panic!("deliberate panic in the handler");
         };
         assert!(connections.begin(stream, answer).is_ok());
-        assert!(connections.begin(pair().1, |_| ()).is_err(), "the connection is over the limit");
+        assert!(!admits_another(), "the connection is over the limit");
         assert_eq!(connections.open(), 1);
 
         drop(go);
@@ -327,7 +334,7 @@ mod tests {
         while connections.open() > 0 {
             std::thread::yield_now();
         }
-        assert!(connections.begin(pair().1, |_| ()).is_ok());
+        assert!(admits_another());
     }
 
     #[test]

@@ -33,6 +33,7 @@ use crate::variable;
 /// The maximum number of connections. It is enough for a lab's load test. Each connection has its own thread, so
 /// without a limit, clients could exhaust the memory.
 const MAX_CONNECTIONS: usize = 64;
+const THREAD_STACK_BYTES: usize = 128 << 10;
 /// The timeout for requests to the upstream server.
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The directory for static files. Images that use the web server's image as their base can add files there.
@@ -175,7 +176,7 @@ fn run(options: Options) -> Result<(), StartError> {
         version,
         unhealthy,
         started: Instant::now(),
-        connections: Connections::new(MAX_CONNECTIONS, 128 << 10),
+        connections: Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES),
         served: AtomicUsize::new(0),
         stopping,
         upstream: variable("SWARMLAB_WEB_ASKS"),
@@ -227,6 +228,7 @@ fn spawn_udp_server(server: &Arc<Server>, port: u16) {
 /// Accepts connections until a stop signal arrives, then accepts only those that are already queued.
 fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
     loop {
+        // Once the listener is non-blocking, `accept` fails when the queue is empty, which ends the loop.
         let stopping = server.stopping.load(Ordering::SeqCst);
         if stopping && listener.set_nonblocking(true).is_err() {
             return;
@@ -471,7 +473,7 @@ mod tests {
             version: "2.0".into(),
             unhealthy: false,
             started: Instant::now(),
-            connections: Connections::new(MAX_CONNECTIONS, 128 << 10),
+            connections: Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES),
             served: AtomicUsize::new(0),
             stopping: Arc::default(),
             upstream: None,

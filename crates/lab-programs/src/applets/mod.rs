@@ -60,6 +60,7 @@ impl Arguments {
         Self { rest: args.into_iter(), letters: String::new(), only_operands: false }
     }
 
+    /// Returns the next argument. A group such as `-sm` is kept in `letters`, and returned one option at a time.
     fn next(&mut self) -> Option<Argument> {
         if !self.letters.is_empty() {
             return Some(Argument::Option(format!("-{}", self.letters.remove(0))));

@@ -224,7 +224,10 @@ impl Pinger {
 
     /// Sends echo requests and prints the replies, until the count or the deadline is reached.
     fn run(&self, options: &Options, tally: &Mutex<Tally>) -> io::Result<()> {
-        let end = options.deadline.map(|deadline| Instant::now() + deadline);
+        let deadline = options.deadline.map(|limit| Instant::now() + limit);
+        // On a datagram socket, the kernel chooses the ID and filters the replies itself.
+        let expected_id = self.raw.then_some(self.id);
+
         let mut requests = Requests::default();
         loop {
             let now = Instant::now();
@@ -236,20 +239,17 @@ impl Pinger {
             // Receive replies until the next request is due or, after the last request, until the timeout.
             let is_last_request = options.count.is_some_and(|count| requests.sent_at.len() as u64 >= count);
             let pause = if is_last_request { options.timeout } else { options.interval };
-            let until = end.map_or(now + pause, |end| end.min(now + pause));
+            let until = deadline.map_or(now + pause, |deadline| deadline.min(now + pause));
             while let Some((bytes, ttl)) = self.receive(until) {
-                let Some(sequence) = reply(&bytes, self.to, self.raw.then_some(self.id)) else { continue };
-                let Some(time) = requests.answer(sequence) else { continue };
+                let Some(sequence) = reply(&bytes, self.to, expected_id) else { continue };
+                let Some(round_trip) = requests.answer(sequence) else { continue };
 
                 // Count the reply before printing it. If a signal interrupts `ping` in between, the summary must not
                 // count fewer replies than were printed.
                 let mut tally = lock(tally);
-                tally.times.push(time);
+                tally.times.push(round_trip);
                 if !options.quiet {
-                    let ttl = ttl.map(|ttl| format!(" ttl={ttl}")).unwrap_or_default();
-                    let length = bytes.len();
-                    let time = milliseconds(time);
-                    println!("{length} bytes from {}: seq={sequence}{ttl} time={time} ms", self.to);
+                    self.print_reply(bytes.len(), sequence, ttl, round_trip);
                 }
 
                 if is_last_request && requests.all_answered() {
@@ -257,10 +257,15 @@ impl Pinger {
                 }
             }
 
-            if is_last_request || end.is_some_and(|end| Instant::now() >= end) {
+            if is_last_request || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Ok(());
             }
         }
+    }
+
+    fn print_reply(&self, length: usize, sequence: u16, ttl: Option<u8>, time: Duration) {
+        let ttl = ttl.map(|ttl| format!(" ttl={ttl}")).unwrap_or_default();
+        println!("{length} bytes from {}: seq={sequence}{ttl} time={} ms", self.to, milliseconds(time));
     }
 
     /// Returns the next ICMP message from the address being pinged, with the message's TTL if known. Returns `None` on

@@ -129,15 +129,7 @@ pub fn service(service: &Value) -> Value {
     let spec = &service["Spec"];
     let task = &spec["TaskTemplate"];
 
-    // The mode is the one key of `Mode` that isn't null.
-    let mode = spec["Mode"].as_object().and_then(|mode| mode.iter().find(|(_, options)| !options.is_null()));
-    let (mode, options) = mode.map_or(("", &Value::Null), |(mode, options)| (mode.as_str(), options));
-    let wanted = match mode {
-        "Replicated" => options["Replicas"].as_u64().or(Some(1)),
-        "ReplicatedJob" => options["TotalCompletions"].as_u64().or(Some(1)),
-        // A global service has one task per eligible node, so there is no fixed count.
-        _ => None,
-    };
+    let (mode, wanted) = mode_and_task_count(spec);
 
     let ports = service["Endpoint"]["Ports"].as_array().into_iter().flatten().map(port);
     // Older clients put the networks in the service's spec instead of the task's.
@@ -152,6 +144,20 @@ pub fn service(service: &Value) -> Value {
         "update": text(&service["UpdateStatus"]["State"]), "why": text(&service["UpdateStatus"]["Message"]),
         "back": service["PreviousSpec"].is_object(),
     })
+}
+
+/// Returns the name of a service's mode, and the number of tasks that the mode asks for.
+fn mode_and_task_count(spec: &Value) -> (&str, Option<u64>) {
+    // The mode is the one key of `Mode` that isn't null.
+    let entry = spec["Mode"].as_object().and_then(|modes| modes.iter().find(|(_, options)| !options.is_null()));
+    let (mode, options) = entry.map_or(("", &Value::Null), |(mode, options)| (mode.as_str(), options));
+    let wanted = match mode {
+        "Replicated" => options["Replicas"].as_u64().or(Some(1)),
+        "ReplicatedJob" => options["TotalCompletions"].as_u64().or(Some(1)),
+        // A global service has one task per eligible node, so there is no fixed count.
+        _ => None,
+    };
+    (mode, wanted)
 }
 
 fn port(port: &Value) -> Value {

@@ -250,12 +250,14 @@ pub fn span(text: &str) -> Option<Duration> {
     let mut total = Duration::ZERO;
     while !rest.is_empty() {
         // Each term is a number and a unit.
-        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
-        let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit()).unwrap_or(after.len()));
-        rest = after;
+        let digits_end = rest.find(|c: char| !c.is_ascii_digit())?;
+        let (digits, after_digits) = rest.split_at(digits_end);
+        let unit_end = after_digits.find(|c: char| c.is_ascii_digit()).unwrap_or(after_digits.len());
+        let (unit, after_unit) = after_digits.split_at(unit_end);
+        rest = after_unit;
 
-        let number: u64 = number.parse().ok()?;
-        let millis = match unit {
+        let number: u64 = digits.parse().ok()?;
+        let millis_per_unit = match unit {
             "ms" => 1,
             "s" => 1000,
             "m" => 60_000,
@@ -263,7 +265,7 @@ pub fn span(text: &str) -> Option<Duration> {
             "d" => 86_400_000,
             _ => return None,
         };
-        total = total.checked_add(Duration::from_millis(number.checked_mul(millis)?))?;
+        total = total.checked_add(Duration::from_millis(number.checked_mul(millis_per_unit)?))?;
     }
     (!text.is_empty()).then_some(total)
 }

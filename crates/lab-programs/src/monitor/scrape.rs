@@ -121,25 +121,25 @@ fn cut(line: &str) -> String {
 /// Parses a line such as `name{label="value"} 1.5`.
 pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
     let name_end = line.find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != ':')?;
+    if name_end == 0 {
+        return None;
+    }
     let mut labels = Labels::of(&[(NAME, &line[..name_end])]);
     let mut rest = line[name_end..].trim_start();
 
     if let Some(inside) = rest.strip_prefix('{') {
         rest = inside.trim_start();
         while !rest.starts_with('}') {
-            let (label, after) = rest.split_once('=')?;
-            let (value, after) = quoted(after.trim_start())?;
+            let (label, after_equals) = rest.split_once('=')?;
+            let (value, after_value) = quoted(after_equals.trim_start())?;
             labels.set(label.trim(), value);
-            rest = after.trim_start();
+            rest = after_value.trim_start();
             rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
         }
-        rest = rest[1..].trim_start();
+        rest = rest.strip_prefix('}')?.trim_start();
     }
 
     let value = rest.split_whitespace().next()?;
-    if name_end == 0 {
-        return None;
-    }
     Some((labels, value.parse().ok()?))
 }
 

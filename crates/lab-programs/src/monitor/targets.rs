@@ -173,20 +173,28 @@ fn task_targets(swarm: &Swarm, nodes: &BTreeMap<String, Labels>) -> Result<Vec<L
         let common = task_labels(&task, service, node);
         let ports = scrape_ports(service, swarm.port);
 
-        for attached in task["NetworksAttachments"].as_array().into_iter().flatten() {
-            let network = text(&attached["Network"]["Spec"]["Name"]);
-            for address in attached["Addresses"].as_array().into_iter().flatten() {
-                let ip = address.as_str().and_then(|cidr| cidr.split('/').next()).unwrap_or_default();
-                for port in &ports {
-                    let mut labels = common.clone();
-                    labels.set("__address__", format!("{ip}:{port}"));
-                    labels.set(&format!("{SWARM}network_name"), &network);
-                    found.push(labels);
-                }
+        for (network, ip) in task_addresses(&task) {
+            for port in &ports {
+                let mut labels = common.clone();
+                labels.set("__address__", format!("{ip}:{port}"));
+                labels.set(&format!("{SWARM}network_name"), &network);
+                found.push(labels);
             }
         }
     }
     Ok(found)
+}
+
+/// Returns the network name and the IP address for each of a task's addresses.
+fn task_addresses(task: &Value) -> Vec<(String, &str)> {
+    let mut addresses = Vec::new();
+    for attached in task["NetworksAttachments"].as_array().into_iter().flatten() {
+        for address in attached["Addresses"].as_array().into_iter().flatten() {
+            let ip = address.as_str().and_then(|cidr| cidr.split('/').next()).unwrap_or_default();
+            addresses.push((text(&attached["Network"]["Spec"]["Name"]), ip));
+        }
+    }
+    addresses
 }
 
 /// Returns a service's published TCP ports, or `default` if it has none.

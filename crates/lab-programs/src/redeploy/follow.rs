@@ -140,37 +140,66 @@ mod tests {
             "Spec": { "Name": "shop", "TaskTemplate": { "ContainerSpec": { "Image": image } } } }))
     }
 
+    /// Returns the tasks of a service that runs the digest `now`, and ran `old` and `bad` before.
+    fn tasks() -> Tasks {
+        let task = |digest: &str, desired: &str| json!({ "DesiredState": desired, "Spec": { "ContainerSpec": { "Image": format!("r:5000/shop:1@{digest}") } } });
+        Tasks::read(&json!([task("old", "shutdown"), task("bad", "shutdown"), task("now", "running")]))
+    }
+
     #[test]
     fn tags_are_followed_to_new_images_but_not_to_old_ones() {
-        let task = |digest: &str, desired: &str| json!({ "DesiredState": desired, "Spec": { "ContainerSpec": { "Image": format!("r:5000/shop:1@{digest}") } } });
-        let tasks = Tasks::read(&json!([task("old", "shutdown"), task("bad", "shutdown"), task("now", "running")]));
-
-        let step = |digest: &str, update, back| {
-            service("r:5000/shop:1@now", update).unwrap().step(digest, &tasks, back, false)
+        let tasks = tasks();
+        let allow_older = false;
+        let tag_moved = false;
+        let step = |digest: &str, update| {
+            service("r:5000/shop:1@now", update).unwrap().step(digest, &tasks, allow_older, tag_moved)
         };
-        assert_eq!(step("now", "completed", false), Step::Nothing);
-        assert_eq!(step("new", "completed", false), Step::Update);
-        assert_eq!(step("new", "rollback_completed", false), Step::Update, "a fixed image follows the bad one");
-        assert_eq!(step("new", "updating", false), Step::Wait);
-        assert_eq!(step("old", "completed", false), Step::Older);
-        assert_eq!(step("old", "completed", true), Step::Update);
+
+        assert_eq!(step("now", "completed"), Step::Nothing);
+        assert_eq!(step("new", "completed"), Step::Update);
+        assert_eq!(step("new", "rollback_completed"), Step::Update, "a fixed image follows the bad one");
+        assert_eq!(step("new", "updating"), Step::Wait);
+        assert_eq!(step("old", "completed"), Step::Older);
+    }
+
+    #[test]
+    fn back_allows_an_old_image_unless_it_was_rolled_back() {
+        let allow_older = true;
+        let tag_moved = false;
+        let step = |digest: &str, update| {
+            service("r:5000/shop:1@now", update).unwrap().step(digest, &tasks(), allow_older, tag_moved)
+        };
+
+        assert_eq!(step("old", "completed"), Step::Update);
         assert_eq!(
-            step("bad", "rollback_completed", true),
+            step("bad", "rollback_completed"),
             Step::RolledBack,
             "otherwise it would retry the bad image forever"
         );
+    }
 
-        // The spec already names the new image.
-        let fresh = service("r:5000/shop:1@new", "").unwrap();
-        assert_eq!(fresh.step("new", &tasks, false, false), Step::Wait, "the update has not started yet");
-        assert_eq!(fresh.step("new", &Tasks::default(), false, false), Step::Nothing, "a service without tasks");
-        assert_eq!(service("r:5000/shop:1@new", "paused").unwrap().step("new", &tasks, false, false), Step::Stuck);
+    #[test]
+    fn a_spec_that_already_names_the_new_image_is_not_updated_again() {
+        let allow_older = false;
+        let tag_moved = false;
+        let step = |update, tasks: &Tasks| {
+            service("r:5000/shop:1@new", update).unwrap().step("new", tasks, allow_older, tag_moved)
+        };
 
-        // The program saw the tag move to the old image.
-        let wanted = |update| service("r:5000/shop:1@now", update).unwrap().step("old", &tasks, false, true);
-        assert_eq!(wanted("completed"), Step::Update, "the tag was moved back deliberately");
-        assert_eq!(wanted("rollback_completed"), Step::Update);
-        assert_eq!(wanted("updating"), Step::Wait);
+        assert_eq!(step("", &tasks()), Step::Wait, "the update has not started yet");
+        assert_eq!(step("", &Tasks::default()), Step::Nothing, "a service without tasks");
+        assert_eq!(step("paused", &tasks()), Step::Stuck);
+    }
+
+    #[test]
+    fn a_tag_that_was_seen_moving_to_an_old_image_is_followed() {
+        let allow_older = false;
+        let tag_moved = true;
+        let step = |update| service("r:5000/shop:1@now", update).unwrap().step("old", &tasks(), allow_older, tag_moved);
+
+        assert_eq!(step("completed"), Step::Update, "the tag was moved back deliberately");
+        assert_eq!(step("rollback_completed"), Step::Update);
+        assert_eq!(step("updating"), Step::Wait);
     }
 
     #[test]

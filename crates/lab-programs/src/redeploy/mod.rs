@@ -249,7 +249,8 @@ impl Redeploy {
         for service in found.as_array().into_iter().flatten() {
             let name = service["Spec"]["Name"].as_str().unwrap_or_default();
             // Compare the names exactly, because the engine's name filter also matches prefixes.
-            if !self.services.is_empty() && !self.services.iter().any(|wanted| wanted == name) {
+            let is_wanted = self.services.is_empty() || self.services.iter().any(|wanted| wanted == name);
+            if !is_wanted {
                 continue;
             }
             match follow::read(service) {
@@ -302,8 +303,8 @@ impl Redeploy {
         self.docker.get(&format!("/tasks{}", query(&[("filters", &filters)])), TIMEOUT).map(|tasks| Tasks::read(&tasks))
     }
 
-    /// Updates a service if its tag, which points to the digest `now`, calls for it. Logs the service's state.
-    fn follow(&mut self, service: &Followed, now: &str, credentials: &Credentials) -> Outcome {
+    /// Updates a service if its tag, which points to `tag_digest`, calls for it. Logs the service's state.
+    fn follow(&mut self, service: &Followed, tag_digest: &str, credentials: &Credentials) -> Outcome {
         let tasks = match self.tasks(service) {
             Ok(tasks) => tasks,
             Err(api_error) => {
@@ -314,24 +315,24 @@ impl Redeploy {
 
         // Once the tag has moved, that is remembered across polls until an update succeeds.
         let last = self.last_digests.get(&service.name);
-        let mut moved = last.is_some_and(|last| last.moved || last.digest != now);
-        let step = service.step(now, &tasks, self.back, moved);
+        let mut moved = last.is_some_and(|last| last.moved || last.digest != tag_digest);
+        let step = service.step(tag_digest, &tasks, self.back, moved);
 
-        let mut message = describe(step, service, now);
+        let mut message = describe(step, service, tag_digest);
         let mut outcome = Outcome::of(step);
         if step == Step::Update {
-            match self.update(service, now, credentials) {
+            match self.update(service, tag_digest, credentials) {
                 Ok(()) => moved = false,
                 // Another client updated the service first. The next poll will see that change.
                 Err(api_error) if api_error.is_version_conflict() => return Outcome::InProgress,
                 Err(api_error) => {
-                    message = format!("failed to update to {}: {api_error}", shorten(now));
+                    message = format!("failed to update to {}: {api_error}", shorten(tag_digest));
                     outcome = Outcome::Failed;
                 }
             }
         }
 
-        self.last_digests.insert(service.name.clone(), LastDigest { digest: now.to_owned(), moved });
+        self.last_digests.insert(service.name.clone(), LastDigest { digest: tag_digest.to_owned(), moved });
         self.log(&service.name, message);
         outcome
     }

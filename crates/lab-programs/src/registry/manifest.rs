@@ -69,8 +69,9 @@ impl Manifest {
 
         // Reject a document that is both an image and an index, because different clients could resolve it to different
         // images.
-        let ([docker_type, oci_type], blobs, manifests) = match (raw.config, raw.layers, raw.manifests) {
+        let (media_types, blobs, manifests) = match (raw.config, raw.layers, raw.manifests) {
             (Some(config), Some(layers), None) => {
+                // A layer with URLs is stored elsewhere, so the registry doesn't need its blob.
                 let pushed = layers.into_iter().filter(|layer| layer.urls.is_empty());
                 (IMAGES, std::iter::once(config).chain(pushed).collect(), vec![])
             }
@@ -78,6 +79,7 @@ impl Manifest {
             _ => return Err(ManifestError::UnknownShape),
         };
 
+        let [docker_type, oci_type] = media_types;
         let kind = raw.media_type.unwrap_or_else(|| oci_type.to_owned());
         if kind != docker_type && kind != oci_type {
             return Err(ManifestError::WrongMediaType(kind));
@@ -98,6 +100,8 @@ fn digests(descriptors: Vec<Descriptor>) -> Result<Vec<Digest>, ManifestError> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     #[test]
@@ -105,30 +109,26 @@ mod tests {
         let [docker_image, oci_image] = IMAGES;
         let [docker_index, oci_index] = INDEXES;
         let digest = Digest::of(b"x");
-        let descriptor = format!("{{\"digest\":\"{digest}\"}}");
-        let read = |text: String, kind| Manifest::parse(text.as_bytes(), kind);
+        let descriptor = json!({ "digest": digest.as_str() });
+        let parse = |document: &Value, claimed| Manifest::parse(document.to_string().as_bytes(), claimed);
 
-        let image_fields = format!(
-            "\"schemaVersion\":2,\"config\":{descriptor},\"layers\":[{descriptor},{{\"digest\":\"?\",\"urls\":[\"u\"]}}]"
-        );
-        let found = read(format!("{{{image_fields}}}"), Some(oci_image)).unwrap();
+        let foreign_layer = json!({ "digest": "?", "urls": ["u"] });
+        let image = json!({ "schemaVersion": 2, "config": descriptor, "layers": [descriptor, foreign_layer] });
+        let found = parse(&image, Some(oci_image)).unwrap();
         assert_eq!((found.kind.as_str(), found.blobs.len()), (oci_image, 2), "foreign layers are not required");
 
-        let index = read(
-            format!("{{\"schemaVersion\":2,\"mediaType\":\"{docker_index}\",\"manifests\":[{descriptor}]}}"),
-            None,
-        );
-        assert_eq!(index.unwrap().manifests, [digest]);
+        let index = json!({ "schemaVersion": 2, "mediaType": docker_index, "manifests": [descriptor] });
+        assert_eq!(parse(&index, None).unwrap().manifests, [digest]);
 
-        assert!(
-            read(format!("{{{image_fields},\"manifests\":[{descriptor}]}}"), None).is_err(),
-            "both an image and an index"
-        );
-        assert!(
-            read(format!("{{{image_fields},\"mediaType\":\"{oci_index}\"}}"), None).is_err(),
-            "an image with an index's media type"
-        );
-        assert!(read(format!("{{{image_fields}}}"), Some(docker_image)).is_err(), "sent with a different media type");
-        assert!(read("{\"schemaVersion\":1}".to_owned(), None).is_err());
+        let mut both = image.clone();
+        both["manifests"] = json!([descriptor]);
+        assert!(parse(&both, None).is_err(), "both an image and an index");
+
+        let mut mislabelled = image.clone();
+        mislabelled["mediaType"] = json!(oci_index);
+        assert!(parse(&mislabelled, None).is_err(), "an image with an index's media type");
+
+        assert!(parse(&image, Some(docker_image)).is_err(), "sent with a different media type");
+        assert!(parse(&json!({ "schemaVersion": 1 }), None).is_err());
     }
 }

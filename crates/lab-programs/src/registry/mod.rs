@@ -190,20 +190,22 @@ impl<S: Read> Read for SharedStream<'_, S> {
 
 /// Handles one request. Returns whether its body was read completely.
 fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStream) -> io::Result<bool> {
+    // The stream is shared, because `100 Continue` is written while the reader still needs it for the body.
     let stream = std::cell::RefCell::new(stream);
     let mut reader = BufReader::with_capacity(64 << 10, SharedStream(&stream));
     let head = match server::read_head(&mut reader)? {
         Ok(head) => head,
         Err(status) => {
-            Response::new(status).write(*stream.borrow_mut(), false)?;
+            let head_only = false;
+            Response::new(status).write(*stream.borrow_mut(), head_only)?;
             return Ok(false);
         }
     };
 
     // The payload is `None` if the headers that give its length are invalid.
     let mut payload = Payload::new(&head, &mut reader);
-    let admitted = registry.admits(&head);
-    let response = match (&admitted, &mut payload) {
+    let authorized = registry.admits(&head);
+    let response = match (&authorized, &mut payload) {
         (Err(error), _) => internal_error(&head, error),
         (Ok(false), _) => registry.challenge(),
         (Ok(true), None) => Response::new(400),
@@ -219,9 +221,9 @@ fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStr
         }
     };
 
-    println!("{}", line(peer, &head, response.status));
+    println!("{}", access_log_line(peer, &head, response.status));
     response.write(*stream.borrow_mut(), head.method == "HEAD")?;
-    Ok(admitted.is_ok() && payload.is_some_and(|payload| payload.consumed))
+    Ok(authorized.is_ok() && payload.is_some_and(|payload| payload.consumed))
 }
 
 impl Registry {
@@ -246,7 +248,7 @@ fn internal_error(head: &Head, error: &io::Error) -> Response {
     Code::Unknown.about(json!(null))
 }
 
-fn line(peer: &TcpStream, head: &Head, status: u16) -> String {
+fn access_log_line(peer: &TcpStream, head: &Head, status: u16) -> String {
     let peer = peer.peer_addr().map(|address| address.ip().to_canonical().to_string()).unwrap_or_default();
     format!("{peer} {} {} {status}", head.method.escape_debug(), head.target.escape_debug())
 }

@@ -335,7 +335,7 @@ fn begin(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Nam
                 upload.map_err(|refused| io::Error::other(format!("failed to open a new upload: {refused:?}")))?;
             finish(registry, head, payload, name, upload)
         }
-        None => Ok(state(202, name, &id, 0)),
+        None => Ok(upload_progress(202, name, &id, 0)),
     }
 }
 
@@ -348,7 +348,7 @@ fn continue_upload(
     mut upload: Upload<'_>,
 ) -> Result<Response> {
     match head.method.as_str() {
-        "GET" | "HEAD" => Ok(state(204, name, id, upload.length())),
+        "GET" | "HEAD" => Ok(upload_progress(204, name, id, upload.length())),
         "DELETE" => {
             upload.remove();
             Ok(Response::new(204))
@@ -356,16 +356,16 @@ fn continue_upload(
         "PATCH" | "PUT" => {
             // A chunk must start where the upload currently ends.
             let range = head.header("content-range").map(|range| range.trim_start_matches("bytes "));
-            let first = range.and_then(|range| range.split('-').next());
-            if first.is_some_and(|first| first.parse() != Ok(upload.length())) {
-                return Ok(state(416, name, id, upload.length()));
+            let start = range.and_then(|range| range.split('-').next());
+            if start.is_some_and(|start| start.parse() != Ok(upload.length())) {
+                return Ok(upload_progress(416, name, id, upload.length()));
             }
 
             if head.method == "PUT" {
                 return finish(registry, head, payload, name, upload);
             }
             receive(payload, &mut upload)?;
-            Ok(state(202, name, id, upload.length()))
+            Ok(upload_progress(202, name, id, upload.length()))
         }
         _ => Ok(Code::Unsupported.about(Value::Null)),
     }
@@ -407,7 +407,7 @@ fn stored(name: &Name, digest: &Digest) -> Response {
     Response::new(201).with("Location", format!("/v2/{name}/blobs/{digest}")).about(digest)
 }
 
-fn state(status: u16, name: &Name, id: &UploadId, length: u64) -> Response {
+fn upload_progress(status: u16, name: &Name, id: &UploadId, length: u64) -> Response {
     let response = Response::new(status).with("Location", format!("/v2/{name}/blobs/uploads/{id}"));
     response.with("Range", format!("0-{}", length.saturating_sub(1))).with("Docker-Upload-Uuid", id)
 }

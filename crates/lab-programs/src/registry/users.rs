@@ -51,27 +51,27 @@ impl Users {
     /// Returns whether this `Authorization` header has valid credentials.
     pub fn admits(&self, authorization: Option<&str>) -> io::Result<bool> {
         let Some((name, password)) = authorization.and_then(credentials) else { return Ok(false) };
-        let text = self.read()?;
-        let line = text.lines().map(str::trim).filter_map(|line| line.split_once(':')).find(|(user, _)| *user == name);
-        let hash = line.map(|(_, hash)| hash);
+        let htpasswd = self.read()?;
+        let mut entries = htpasswd.lines().filter_map(|line| line.trim().split_once(':'));
+        let hash = entries.find(|(user, _)| *user == name).map(|(_, hash)| hash);
 
         // bcrypt is slow, so credentials that have been verified are cached.
-        let entry = Digest::of(format!("{name}\n{password}\n{}", hash.unwrap_or_default()).as_bytes());
-        if lock(&self.known).contains(&entry) {
+        let cache_key = Digest::of(format!("{name}\n{password}\n{}", hash.unwrap_or_default()).as_bytes());
+        if lock(&self.known).contains(&cache_key) {
             return Ok(true);
         }
 
         // The dummy hash makes an unknown user take as long as a wrong password.
-        let right = bcrypt::verify(&password, hash.unwrap_or(DUMMY_HASH)).unwrap_or(false) && hash.is_some();
-        if right {
+        let is_valid = bcrypt::verify(&password, hash.unwrap_or(DUMMY_HASH)).unwrap_or(false) && hash.is_some();
+        if is_valid {
             let mut known = lock(&self.known);
             // Clear the cache so that entries for old passwords don't accumulate.
-            if known.len() > text.lines().count() {
+            if known.len() > htpasswd.lines().count() {
                 known.clear();
             }
-            known.insert(entry);
+            known.insert(cache_key);
         }
-        Ok(right)
+        Ok(is_valid)
     }
 }
 

@@ -10,13 +10,13 @@ pub(super) fn parse(text: &str) -> Result<Url, CurlError> {
         Some((scheme, _)) => return Err(UnsupportedProtocol(scheme.to_owned())),
         None => text,
     };
-    if rest.bytes().any(|byte| byte <= b' ' || byte == 0x7f) {
+    if rest.bytes().any(|byte| byte == b' ' || byte.is_ascii_control()) {
         return Err(MalformedUrl("Malformed input to a URL function"));
     }
 
-    let rest = rest.split('#').next().unwrap_or_default();
-    let at = rest.find(['/', '?']).unwrap_or(rest.len());
-    let (authority, target) = rest.split_at(at);
+    let without_fragment = rest.split('#').next().unwrap_or_default();
+    let authority_end = without_fragment.find(['/', '?']).unwrap_or(without_fragment.len());
+    let (authority, target) = without_fragment.split_at(authority_end);
     if authority.contains('@') {
         return Err(MalformedUrl("the lab's curl does not support credentials in URLs"));
     }

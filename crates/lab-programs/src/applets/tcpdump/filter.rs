@@ -103,6 +103,10 @@ impl<'a> Tokens<'a> {
         self.rest.pop().ok_or(FilterError::UnexpectedEnd)
     }
 
+    fn peek(&self) -> Option<&'a str> {
+        self.rest.last().copied()
+    }
+
     fn value<T: std::str::FromStr>(&mut self) -> Result<T, FilterError> {
         let word = self.next()?;
         word.parse().map_err(|_| syntax_error(word))
@@ -110,7 +114,7 @@ impl<'a> Tokens<'a> {
 
     fn filter(&mut self) -> Result<Filter, FilterError> {
         let mut filter = self.part()?;
-        while let Some(joined) = self.rest.last().copied() {
+        while let Some(joined) = self.peek() {
             let join = match joined {
                 "and" | "&&" => Filter::And,
                 "or" | "||" => Filter::Or,
@@ -140,13 +144,13 @@ impl<'a> Tokens<'a> {
                 }
             }
 
-            "src" => self.end(Side::Source)?,
-            "dst" => self.end(Side::Destination)?,
+            "src" => self.host_or_port(Side::Source)?,
+            "dst" => self.host_or_port(Side::Destination)?,
             "host" => Filter::Host(Side::Either, self.value()?),
             "port" => Filter::Port(Side::Either, self.value()?),
 
             "proto" => self.protocol()?,
-            "ip" | "ip6" if self.rest.last() == Some(&"proto") => {
+            "ip" | "ip6" if self.peek() == Some("proto") => {
                 self.rest.pop();
                 self.protocol()?
             }
@@ -156,8 +160,8 @@ impl<'a> Tokens<'a> {
             _ => {
                 let protocol = Filter::Protocol(by_name(word).ok_or_else(|| syntax_error(word))?);
                 // A protocol may be followed by a qualifier, as in `udp port 4789`.
-                match self.rest.last() {
-                    Some(&("port" | "src" | "dst")) => Filter::And(Box::new(protocol), Box::new(self.part()?)),
+                match self.peek() {
+                    Some("port" | "src" | "dst") => Filter::And(Box::new(protocol), Box::new(self.part()?)),
                     _ => protocol,
                 }
             }
@@ -168,13 +172,13 @@ impl<'a> Tokens<'a> {
     }
 
     /// Parses what follows `src` or `dst`: `port 80`, `host 10.0.0.1`, or a bare address.
-    fn end(&mut self, side: Side) -> Result<Filter, FilterError> {
-        match self.rest.last() {
-            Some(&"port") => {
+    fn host_or_port(&mut self, side: Side) -> Result<Filter, FilterError> {
+        match self.peek() {
+            Some("port") => {
                 self.rest.pop();
                 Ok(Filter::Port(side, self.value()?))
             }
-            Some(&"host") => {
+            Some("host") => {
                 self.rest.pop();
                 Ok(Filter::Host(side, self.value()?))
             }

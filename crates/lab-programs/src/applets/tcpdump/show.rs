@@ -53,22 +53,29 @@ fn describe_payload(ip: &Ip<'_>, depth: usize) -> Option<String> {
             tunneled.unwrap_or_else(|| format!("UDP, length {}", data.len()))
         }
         TCP => tcp(ip)?,
-        ICMP => match ip.payload.first()? {
-            // Type 0 is an echo reply, and type 8 is an echo request.
-            kind @ (0 | 8) => {
-                let what = if *kind == 8 { "request" } else { "reply" };
-                let id = read_u16(ip.payload, 4)?;
-                let sequence = read_u16(ip.payload, 6)?;
-                format!("ICMP echo {what}, id {id}, seq {sequence}, length {length}")
-            }
-            kind => format!("ICMP type-#{kind}, length {length}"),
-        },
+        ICMP => icmp(ip.payload)?,
         ICMP6 => format!("ICMP6, length {length}"),
         ESP => {
-            format!("ESP(spi=0x{:08x},seq=0x{:x}), length {length}", read_u32(ip.payload, 0)?, read_u32(ip.payload, 4)?)
+            let spi = read_u32(ip.payload, 0)?;
+            let sequence = read_u32(ip.payload, 4)?;
+            format!("ESP(spi=0x{spi:08x},seq=0x{sequence:x}), length {length}")
         }
         other => format!("ip-proto-{other} {length}"),
     })
+}
+
+/// Formats an ICMP message. Returns `None` if it is truncated.
+fn icmp(message: &[u8]) -> Option<String> {
+    let length = message.len();
+    let name = match message.first()? {
+        0 => "echo reply",
+        8 => "echo request",
+        kind => return Some(format!("ICMP type-#{kind}, length {length}")),
+    };
+
+    let id = read_u16(message, 4)?;
+    let sequence = read_u16(message, 6)?;
+    Some(format!("ICMP {name}, id {id}, seq {sequence}, length {length}"))
 }
 
 fn vxlan(data: &[u8], depth: usize) -> Option<String> {
@@ -210,38 +217,62 @@ mod tests {
         describe(&Packet::read(0x0800, packet))
     }
 
+    /// Encodes 16-bit header fields in network byte order.
+    fn u16_fields(fields: &[u16]) -> Vec<u8> {
+        fields.iter().flat_map(|field| field.to_be_bytes()).collect()
+    }
+
     /// The expected output matches that of tcpdump 4.99.3 for the same packets.
     #[test]
     fn packets_are_formatted_like_tcpdump() {
-        // The header has the ports 40000 and 8000, the length and an empty checksum.
-        let udp = ip(UDP, &[&[0x9c, 0x40, 0x1f, 0x40, 0, 17, 0, 0][..], b"card 4711"].concat());
+        // Source port, destination port, length and checksum.
+        let udp_header = u16_fields(&[40000, 8000, 17, 0]);
+        let udp = ip(UDP, &[&udp_header[..], b"card 4711"].concat());
         assert_eq!(line_text(&udp), "IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9");
 
         // Wrap that packet in an Ethernet frame, and put UDP and VXLAN headers in front of it.
-        let frame = [&[0; 12][..], &[8, 0], &udp].concat();
-        let vxlan = [&[0xe1, 0xf5, 0x12, 0xb5, 0, 0, 0, 0][..], &[8, 0, 0, 0, 0, 0x10, 1, 0], &frame].concat();
+        let mac_addresses = vec![0; 12];
+        let ether_type_ipv4 = u16_fields(&[0x0800]);
+        let outer_udp_header = u16_fields(&[57845, 4789, 0, 0]);
+        let vxlan_flags = vec![0x08, 0, 0, 0];
+        let vni = (4097_u32 << 8).to_be_bytes().to_vec();
+        let vxlan = [outer_udp_header, vxlan_flags, vni, mac_addresses, ether_type_ipv4, udp].concat();
         assert_eq!(
             line_text(&ip(UDP, &vxlan)),
             "IP 10.0.1.3.57845 > 10.0.1.4.4789: VXLAN, flags [I] (0x08), vni 4097\n\
              IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9"
         );
 
-        let esp = ip(ESP, &[&[0x8a, 0x1b, 0x2c, 0x3d, 0, 0, 0, 1][..], &[7; 80]].concat());
+        let spi_and_sequence = [0x8a1b_2c3d, 1].map(u32::to_be_bytes).concat();
+        let esp = ip(ESP, &[spi_and_sequence, vec![7; 80]].concat());
         assert_eq!(line_text(&esp), "IP 10.0.1.3 > 10.0.1.4: ESP(spi=0x8a1b2c3d,seq=0x1), length 88");
 
-        let echo = ip(ICMP, &[&[8, 0, 0, 0, 0, 7, 0, 1][..], &[0; 56]].concat());
+        // Type 8 with code 0, checksum, ID and sequence number.
+        let echo_header = u16_fields(&[0x0800, 0, 7, 1]);
+        let echo = ip(ICMP, &[echo_header, vec![0; 56]].concat());
         assert_eq!(line_text(&echo), "IP 10.0.1.3 > 10.0.1.4: ICMP echo request, id 7, seq 1, length 64");
+    }
 
-        let options = [1, 1, 8, 10, 0, 0, 0, 1, 0, 0, 0, 2];
-        // Ports, sequence and acknowledgment numbers, header length, flags, window, checksum and urgent pointer.
-        let head = [0xa9, 0x30, 0, 80, 0, 0, 3, 0xe9, 0, 0, 7, 0xd1, 0x80, 0x18, 1, 0xf6, 0, 0, 0, 0];
-        let tcp = ip(TCP, &[&head[..], &options, b"GET /?card=4711 HTTP/1.1\r\nHost: bank\r\n\r\n"].concat());
+    #[test]
+    fn tcp_segments_are_formatted_like_tcpdump() {
+        let ports = u16_fields(&[43312, 80]);
+        let sequence_and_ack = [1001, 2001].map(u32::to_be_bytes).concat();
+        // A header length of 8 words with the flags PSH and ACK, then the window, checksum and urgent pointer.
+        let control = u16_fields(&[0x8018, 502, 0, 0]);
+        // Two NOPs, and a timestamp option of 10 bytes with the values 1 and 2.
+        let options = vec![1, 1, 8, 10, 0, 0, 0, 1, 0, 0, 0, 2];
+        let request = b"GET /?card=4711 HTTP/1.1\r\nHost: bank\r\n\r\n".to_vec();
+
+        let tcp = ip(TCP, &[ports, sequence_and_ack, control, options, request].concat());
         assert_eq!(
             line_text(&tcp),
             "IP 10.0.1.3.43312 > 10.0.1.4.80: Flags [P.], seq 1001:1041, ack 2001, win 502, \
              options [nop,nop,TS val 1 ecr 2], length 40: HTTP: GET /?card=4711 HTTP/1.1"
         );
+    }
 
+    #[test]
+    fn unprintable_bytes_are_shown_as_dots() {
         assert_eq!(text(b"\x45\0GET /\r\nHost: bank\tx\xff"), "E.GET /\nHost: bank\tx.");
     }
 

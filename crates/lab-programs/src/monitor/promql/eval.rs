@@ -57,7 +57,7 @@ pub enum EvalError {
 
 /// Evaluates an expression at time `at`.
 pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, EvalError> {
-    let vector = match expr {
+    let series = match expr {
         Expr::Number(number) => return Ok(Value::Number(*number)),
         Expr::Selector(Selector { range: Some(_), .. }) => return Err(EvalError::UnexpectedRange),
         Expr::Selector(selector) => select(selector, store, at),
@@ -73,10 +73,10 @@ pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, EvalError> {
         Expr::Binary(binary) => return operate(binary, store, at),
     };
 
-    if vector.len() > MAX_RESULT_SERIES {
+    if series.len() > MAX_RESULT_SERIES {
         return Err(EvalError::TooManySeries);
     }
-    Ok(Value::Vector(vector))
+    Ok(Value::Vector(series))
 }
 
 fn vector(expr: &Expr, store: &Store, at: i64) -> Result<Vector, EvalError> {
@@ -211,7 +211,9 @@ struct Bucket {
 fn bucket_quantile(quantile: f64, mut buckets: Vec<Bucket>) -> Option<f64> {
     buckets.sort_by(|a, b| a.bound.total_cmp(&b.bound));
     let total = buckets.last()?;
-    if total.bound != f64::INFINITY || buckets.len() < 2 || total.count == 0.0 || quantile.is_nan() {
+    // The last bucket must be `+Inf`, which counts all observations, and must not be the only one.
+    let is_histogram = total.bound == f64::INFINITY && buckets.len() >= 2;
+    if !is_histogram || total.count == 0.0 || quantile.is_nan() {
         return Some(f64::NAN);
     }
     if !(0.0..=1.0).contains(&quantile) {
@@ -268,6 +270,7 @@ fn reduce_group(operator: &str, parameter: f64, members: Vector) -> f64 {
             let mut values: Vec<f64> = values.collect();
             values.sort_by(f64::total_cmp);
 
+            // `parameter` is the quantile. Interpolate between the two values on either side of its rank.
             let rank = parameter.clamp(0.0, 1.0) * (count - 1.0);
             let low = values[rank.floor() as usize];
             let high = values[rank.ceil() as usize];
@@ -339,13 +342,14 @@ impl Binary {
         }
 
         let mut results = BTreeMap::new();
-        for (labels, value) in left {
-            let group = labels.grouped(&self.matching);
+        for (left_labels, left_value) in left {
+            let group = left_labels.grouped(&self.matching);
             let Some(right_value) = right_values.get(&group) else { continue };
-            let computed = compute(self.operator, value, *right_value);
-            let Some((mut labels, value)) = self.output(labels, value, computed) else { continue };
+            let computed = compute(self.operator, left_value, *right_value);
+            // A comparison may filter the pair out.
+            let Some((mut labels, value)) = self.output(left_labels, left_value, computed) else { continue };
 
-            // `on` and `ignoring` also limit the result's labels.
+            // `on` (`By`) and `ignoring` (`Without`) also limit the result's labels.
             match &self.matching {
                 Grouping::By(_) => labels = group.clone(),
                 Grouping::Without(ignored) => labels.0.retain(|name, _| !ignored.contains(name)),

@@ -178,15 +178,17 @@ impl<'t> Parser<'t> {
         Ok(left)
     }
 
+    /// Parses a signed expression, an expression in parentheses, or a plain operand.
     fn unary(&mut self) -> Result<Expr, ParseError> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
             return Err(ParseError::TooDeep);
         }
 
+        // Only `^`, the last precedence level, binds tighter than a sign.
         let power_level = OPERATORS.len() - 1;
         let expr = if self.take("-") {
-            // Unary minus has lower precedence than `^`.
+            // `-x` becomes `-1 * x`.
             let right = self.binary(power_level)?;
             let left = Expr::Number(-1.0);
             let matching = Grouping::Without(Vec::new());
