@@ -27,13 +27,19 @@ fn edges() -> BTreeMap<String, BTreeSet<String>> {
     let packages = metadata["packages"].as_array().unwrap();
     let names: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
 
-    let siblings = |package: &serde_json::Value| {
-        let normal = |dep: &&serde_json::Value| dep["kind"].is_null();
-        let name =
-            |dep: &serde_json::Value| dep["name"].as_str().filter(|name| names.contains(name)).map(str::to_owned);
-        package["dependencies"].as_array().unwrap().iter().filter(normal).filter_map(name).collect()
-    };
-    packages.iter().map(|package| (package["name"].as_str().unwrap().to_owned(), siblings(package))).collect()
+    let mut edges = BTreeMap::new();
+    for package in packages {
+        let mut siblings = BTreeSet::new();
+        for dependency in package["dependencies"].as_array().unwrap() {
+            let name = dependency["name"].as_str().unwrap();
+            let is_normal = dependency["kind"].is_null();
+            if is_normal && names.contains(name) {
+                siblings.insert(name.to_owned());
+            }
+        }
+        edges.insert(package["name"].as_str().unwrap().to_owned(), siblings);
+    }
+    edges
 }
 
 #[test]

@@ -16,6 +16,7 @@ fn each_page_accepts_only_its_own_key_and_none_accepts_the_released_one() {
         return;
     }
 
+    // The account starts with the one key that an earlier release used for all pages.
     let account = Account::new(users().pop().unwrap());
     let shared_key_file = account.write(".local/state/swarmlab/page.key", SHARED_KEY);
     account.expect("new course", 0, &[]);
@@ -27,8 +28,9 @@ fn each_page_accepts_only_its_own_key_and_none_accepts_the_released_one() {
     let keys: Vec<&str> = servers.iter().map(Server::key).chain([SHARED_KEY]).collect();
 
     for (line, server) in lines.into_iter().zip(&servers) {
-        let opens = |key: &&str| server.get(&format!("/{key}/")).starts_with("HTTP/1.1 200");
-        assert_eq!(keys.iter().copied().filter(opens).collect::<Vec<_>>(), [server.key()], "{line}");
+        let mut accepted_keys = keys.clone();
+        accepted_keys.retain(|key| server.get(&format!("/{key}/")).starts_with("HTTP/1.1 200"));
+        assert_eq!(accepted_keys, [server.key()], "{line}");
         assert_eq!(start(line).key(), server.key(), "{line}: an open page must be able to reconnect");
     }
 

@@ -15,12 +15,10 @@ fn archive(entries: &[Entry<'_>]) -> Vec<u8> {
     let mut archive = Vec::new();
     for (name, kind, text) in entries {
         let mut header = tar::Header::new_gnu();
-        let old = header.as_old_mut();
-        old.name[..name.len()].copy_from_slice(name.as_bytes());
-        let content = if *kind == FILE { text.as_bytes() } else { b"" };
-        if *kind != FILE {
-            old.linkname[..text.len()].copy_from_slice(text.as_bytes());
-        }
+        let raw_fields = header.as_old_mut();
+        raw_fields.name[..name.len()].copy_from_slice(name.as_bytes());
+        let (content, link_target) = if *kind == FILE { (text.as_bytes(), "") } else { (&b""[..], *text) };
+        raw_fields.linkname[..link_target.len()].copy_from_slice(link_target.as_bytes());
 
         header.set_entry_type(*kind);
         header.set_mode(0o644);
@@ -92,7 +90,7 @@ fn failed_build_leaves_nothing_behind() {
         let before = state();
 
         let link = tar::EntryType::Symlink;
-        for (dockerfile, more, says) in [
+        for (dockerfile, context_entries, expected_error) in [
             (
                 "FROM swarmlab/tools:1.0\n\nBOGUS x",
                 &[][..],
@@ -104,8 +102,8 @@ fn failed_build_leaves_nothing_behind() {
             ("FROM swarmlab/tools:1.0\nCOPY . /x", &[("sda", tar::EntryType::Block, "")], "sda is a device"),
             ("FROM swarmlab/tools:1.0\nCOPY . /x", &[("l", link, "/"), ("l/../x", FILE, "x")], "unsafe path"),
         ] {
-            let done = c.feed("manager1 build -t bad:1 -", &context(dockerfile, more));
-            assert!(done.code == Some(1) && done.err.contains(says), "{dockerfile}: {done:?}");
+            let done = c.feed("manager1 build -t bad:1 -", &context(dockerfile, context_entries));
+            assert!(done.code == Some(1) && done.err.contains(expected_error), "{dockerfile}: {done:?}");
             assert_eq!(state(), before, "{dockerfile}");
         }
 
@@ -204,24 +202,26 @@ fn failed_step_keeps_earlier_steps_cached() {
 fn onbuild_triggers_run_in_child_builds() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
-    let built =
+    let build =
         |name: &str, lines: &str| c.feed(&format!("manager1 build -t {name} -"), &context(lines, &[("f", FILE, "hi")]));
 
-    // An invalid ONBUILD instruction fails only when it's triggered.
     let base = "FROM swarmlab/tools:1.0\nONBUILD COPY f /f\nONBUILD RUN cat /f > /g\nONBUILD ENV A=b\n";
-    assert_eq!((built("base:1", base).code, built("odd:1", "FROM base:1\nONBUILD BOGUS x").code), (Some(0), Some(0)));
-    let config = "manager1 inspect -f '{{json .Config.OnBuild}}'";
-    assert_eq!(c.ok(&format!("{config} base:1")), r#"["COPY f /f","RUN cat /f > /g","ENV A=b"]"#);
+    assert_eq!(build("base:1", base).code, Some(0));
+    let invalid_trigger = build("odd:1", "FROM base:1\nONBUILD BOGUS x");
+    assert_eq!(invalid_trigger.code, Some(0), "an invalid ONBUILD instruction fails only when it's triggered");
+    let inspect_triggers = "manager1 inspect -f '{{json .Config.OnBuild}}'";
+    assert_eq!(c.ok(&format!("{inspect_triggers} base:1")), r#"["COPY f /f","RUN cat /f > /g","ENV A=b"]"#);
 
-    let made = built("made:1", "FROM base:1\nRUN echo $A >> /g");
+    // The triggers write `hi` to `/g` and set `A`, and the child appends its value `b`.
+    let made = build("made:1", "FROM base:1\nRUN echo $A >> /g");
     assert!(made.code == Some(0) && made.out.contains("FROM base:1\n# Executing 3 build triggers\n"), "{made:?}");
     assert_eq!(c.ok("manager1 run --rm made:1 cat /g"), "hib");
-    assert_eq!(c.ok(&format!("{config} made:1")), "null", "triggers aren't inherited");
+    assert_eq!(c.ok(&format!("{inspect_triggers} made:1")), "null", "triggers aren't inherited");
 
     // The three triggers and the `RUN` are cached.
-    let again = built("again:1", "FROM base:1\nRUN echo $A >> /g");
+    let again = build("again:1", "FROM base:1\nRUN echo $A >> /g");
     assert_eq!(again.out.matches("Using cache").count(), 4, "{again:?}");
 
-    let odd = built("x:1", "FROM odd:1\nRUN true");
+    let odd = build("x:1", "FROM odd:1\nRUN true");
     assert!(odd.code == Some(1) && odd.err.contains("unknown instruction: BOGUS"), "{odd:?}");
 }

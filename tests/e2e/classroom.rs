@@ -90,13 +90,14 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
         let graded = student.standing.as_deref() == Some("graded");
         let copied_from: Vec<&str> = actual["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
         let notes = actual["notes"].to_string();
-        let is_as_expected = actual["standing"].as_str() == student.standing.as_deref()
-            && actual["points"].as_f64() == student.points
-            && (!graded || Some(&statuses) == student.holds.as_ref())
-            && copied_from == student.fits.iter().map(String::as_str).collect::<Vec<_>>()
-            && student.says.as_ref().is_none_or(|says| notes.contains(says.as_str()));
 
-        if !is_as_expected {
+        let standing_matches = actual["standing"].as_str() == student.standing.as_deref();
+        let points_match = actual["points"].as_f64() == student.points;
+        let statuses_match = !graded || Some(&statuses) == student.holds.as_ref();
+        let copying_matches = copied_from == student.fits.iter().map(String::as_str).collect::<Vec<_>>();
+        let notes_match = student.says.as_ref().is_none_or(|phrase| notes.contains(phrase.as_str()));
+
+        if !(standing_matches && points_match && statuses_match && copying_matches && notes_match) {
             wrong.push(format!("{student:#?}\ngot {statuses:?}, {} points: {actual:#}", actual["points"]));
         }
     }
@@ -284,8 +285,7 @@ fn the_generated_gradescope_autograder_grades_a_submission() {
 fn all_forty_students_get_their_expected_grades_twice() {
     let students = forty::students();
     let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
-    // If the tests run as root, the submissions are graded once as root and once as an ordinary user.
-    let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|mut user| {
+    let grade_as = |mut user: User| {
         // Reports state the time limits, which otherwise follow the load on the machine during each run.
         user.env.push(("SWARMLAB_SLOWDOWN", "2".into()));
         let submissions = class(&user, &ids).join("submissions");
@@ -299,7 +299,10 @@ fn all_forty_students_get_their_expected_grades_twice() {
         let grades = serde_json::from_slice(&output.stdout).unwrap();
         assert_expected_grades(&grades, &ids);
         without_varying_fields(grades)
-    });
+    };
+
+    // If the tests run as root, the submissions are graded once as root and once as an ordinary user.
+    let [first, again] = [users().remove(0), users().pop().unwrap()].map(grade_as);
     assert_eq!(again, first, "grading is deterministic");
 }
 

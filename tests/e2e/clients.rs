@@ -181,18 +181,14 @@ fn copies_and_builds_of_both_clients_are_the_same() {
 
 /// Runs [`COPIES`] and a build with one client. Returns its output, the files on the host and the image's layers.
 fn copy_and_build(c: &Cluster, run: impl Fn(&str) -> CommandResult) -> String {
-    // The directory is made world-writable, because the two clients run as different users.
     let dir = tempfile::tempdir().unwrap();
     let dir_path = dir.path().to_str().unwrap();
-    let script = "cd $0 && chmod 777 . && mkdir -p from/d/deep from/junk && echo a > from/a && echo b > from/d/deep/b && \
-        ln -s a from/link && echo junk > from/.dockerignore && chmod -R a+rX,a+w . && \
-        printf 'FROM scratch\\nCOPY . /all/\\nCOPY d/ link /some/\\n' > from/Dockerfile && \
-        find from -exec touch -h -d @1700000000 {} +";
-    assert!(Command::new("sh").args(["-c", script, dir_path]).status().unwrap().success());
+    write_source_files(dir_path);
 
     c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
     let mut printed = String::new();
     for line in COPIES.lines() {
+        // `AT` stands for the directory on the host, and `IN` for one in the container.
         let done = run(&line.replace("AT", dir_path).replace("IN", "/srv/in"));
         // Docker's client sometimes logs an extra line when a copy is rejected, so filter out log lines.
         let shown = show(done).replace(dir_path, "AT");
@@ -200,6 +196,7 @@ fn copy_and_build(c: &Cluster, run: impl Fn(&str) -> CommandResult) -> String {
         printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
     }
 
+    // List each file's path, type and link target.
     let found = Command::new("find").args([dir_path, "-printf", "%P %y %l\n"]).output().unwrap();
     let mut found: Vec<String> = String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect();
     found.sort();
@@ -210,6 +207,15 @@ fn copy_and_build(c: &Cluster, run: impl Fn(&str) -> CommandResult) -> String {
 
     c.ok("manager1 rm -f one");
     format!("{printed}\n{}\n{layers}", found.join("\n"))
+}
+
+/// Creates the build context `from`. The directory becomes world-writable, because the clients run as different users.
+fn write_source_files(dir_path: &str) {
+    let script = "cd $0 && chmod 777 . && mkdir -p from/d/deep from/junk && echo a > from/a && echo b > from/d/deep/b && \
+        ln -s a from/link && echo junk > from/.dockerignore && chmod -R a+rX,a+w . && \
+        printf 'FROM scratch\\nCOPY . /all/\\nCOPY d/ link /some/\\n' > from/Dockerfile && \
+        find from -exec touch -h -d @1700000000 {} +";
+    assert!(Command::new("sh").args(["-c", script, dir_path]).status().unwrap().success());
 }
 
 /// Masks ages that are shown in seconds, because on a busy machine the second client always runs at least a second

@@ -20,10 +20,12 @@ fn node_root_is_unprivileged_on_the_host() {
         let uid = daemon.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap().split_whitespace().next();
         assert_ne!(uid, Some("0"), "the lab's root must not be root on the host");
 
+        // The node's root can't change the host's kernel settings.
         let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
         root(&c.user, "manager1", "echo taken > /proc/sys/kernel/core_pattern");
         assert_eq!(fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap(), pattern);
 
+        // It sees none of these three host paths, and can't make `/usr` writable.
         let seen = root(
             &c.user,
             "manager1",
@@ -42,11 +44,15 @@ fn node_root_cannot_reach_the_daemon() {
     for c in Cluster::each(1, 0) {
         let privileged =
             |command: &str| format!("docker run --rm --privileged -v /:/host swarmlab/tools:1.0 {command}");
-        for see in ["cat /proc/[0-9]*/cmdline".to_owned(), privileged("sh -c 'cat /host/proc/[0-9]*/cmdline'")] {
-            let seen = root(&c.user, "manager1", &see);
+        // Both a shell and a privileged container see their own command line, but not the daemon.
+        for list_processes in
+            ["cat /proc/[0-9]*/cmdline".to_owned(), privileged("sh -c 'cat /host/proc/[0-9]*/cmdline'")]
+        {
+            let seen = root(&c.user, "manager1", &list_processes);
             assert!(seen.contains("cmdline") && !seen.contains("node-daemon"), "{seen:?}");
         }
 
+        // `grep -c` prints `FILE:0` for each of the two files.
         let solution = "docker network create --driver overlay";
         let count_solutions = format!("grep -c '{solution}' /swarmlab/bin/swarmlab /proc/1/exe");
         assert_eq!(
@@ -70,10 +76,13 @@ fn node_root_cannot_reach_the_daemon() {
         let left = root(&c.user, "manager1", tamper);
         assert!(left.lines().any(|line| line == "docker.sock") && !left.lines().any(|line| line == "mine"), "{left}");
 
-        let before = c.daemon("manager1");
+        let daemon_pid = c.daemon("manager1");
         // This kills every process that the shell can see.
         c.user.run(&["cluster", "exec", "c", "manager1", "sh", "-c", "kill -9 -1"]);
-        assert_eq!((c.daemon("manager1"), c.ok("manager1 node ls --format {{.Status}}")), (before, "Ready".to_owned()));
+        assert_eq!(
+            (c.daemon("manager1"), c.ok("manager1 node ls --format {{.Status}}")),
+            (daemon_pid, "Ready".to_owned())
+        );
     }
 }
 
@@ -343,8 +352,11 @@ fn containers_cannot_create_namespaces_by_default() {
             assert_ne!(run("", command).code, Some(0), "{command}");
         }
 
-        // mount, keyctl and bpf fail with EPERM regardless of their arguments.
-        for call in ["165, 0, 0, 0, 0, 0", "250, 0, 0", "321, 0, 0, 0"] {
+        // These x86-64 system calls fail with EPERM regardless of their arguments. The script then exits with 7.
+        let mount = "165, 0, 0, 0, 0, 0";
+        let keyctl = "250, 0, 0";
+        let bpf = "321, 0, 0, 0";
+        for call in [mount, keyctl, bpf] {
             let refused = run("", &format!("perl -e 'exit(syscall({call}) == -1 && $!{{EPERM}} ? 7 : 0)'"));
             assert_eq!(refused.code, Some(7), "{call}: {refused:?}");
         }

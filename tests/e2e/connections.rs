@@ -69,7 +69,8 @@ fn exec_output_waits_until_the_response_headers_are_read() {
         let mut answer = String::new();
         let exec = r#"{"AttachStdout": true, "Cmd": ["echo", "word"]}"#;
         post(&c, "/containers/plain/exec", "Connection: close\r\n", exec).read_to_string(&mut answer).unwrap();
-        let id: String = answer.split_once("\"Id\":\"").unwrap().1.chars().take_while(|c| *c != '"').collect();
+        let (_, from_id) = answer.split_once(r#""Id":""#).unwrap();
+        let (id, _) = from_id.split_once('"').unwrap();
 
         let mut stream = post(&c, &format!("/exec/{id}/start"), "Connection: Upgrade\r\nUpgrade: tcp\r\n", "{}");
         // Wait longer than `echo` takes to run. The first read must still return only the headers.

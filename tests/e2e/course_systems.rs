@@ -99,6 +99,7 @@ fn write_moodle_worksheet_and_download(teacher: &Teacher) {
         ("Gus Hale", "gus", on_time),
     ];
 
+    // The participant numbers, from 11, link these rows to the file names below.
     let mut worksheet = format!("\u{feff}{MOODLE_HEADER}\n");
     for (number, (name, mail, time)) in (11..).zip(students) {
         worksheet +=
@@ -746,6 +747,7 @@ fn moodles_participant_numbers_belong_to_one_assignment() {
         teacher.run(&format!("grade {week} --roster {week}.csv --trusted --out week-{week}"), 0);
     }
     let table = teacher.run("class table week-1 week-2", 0);
+    // She has 5 points in each week, which makes 10 of 10.
     assert!(table.contains("Ada Quill,,5,5,10,10"), "{table}");
 
     // The first week's worksheet doesn't fit the second week's download.
@@ -778,7 +780,9 @@ fn a_class_may_attach_more_than_fits_in_memory() {
         expected.push(format!("s{number}={points}"));
     }
 
-    let done = teacher.run_within(192, "grade in --trusted");
+    // The 80 students attach three logs of nearly 1 MB each, which together exceed this limit.
+    let memory_limit_mib = 192;
+    let done = teacher.run_within(memory_limit_mib, "grade in --trusted");
 
     assert_eq!(done.code, Some(0), "{done:?}");
     assert_eq!(teacher.points(), expected.join(" "));

@@ -73,14 +73,17 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
 
     // Go through the writes as they began, and track the highest log index among those that had finished by then.
     let mut finished = by_end.into_iter().peekable();
-    let mut last_in_log = (0, "");
+    let mut earlier_index = 0;
+    let mut earlier_name = "";
     for write in by_begin {
         while let Some(earlier) = finished.next_if(|earlier| earlier.ended < write.began) {
-            last_in_log = last_in_log.max((log[&earlier.name], &earlier.name));
+            if log[&earlier.name] > earlier_index {
+                earlier_index = log[&earlier.name];
+                earlier_name = earlier.name.as_str();
+            }
         }
 
         let index = log[&write.name];
-        let (earlier_index, earlier_name) = last_in_log;
         assert!(
             index > earlier_index,
             "{} (index {index}) started after {earlier_name} (index {earlier_index}) had finished",
@@ -96,7 +99,7 @@ enum Fault {
     Daemon,
     Partition,
     /// A second manager loses power too, which breaks the quorum.
-    PowerOfTwo,
+    QuorumLoss,
 }
 
 #[test]
@@ -125,14 +128,15 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
             clients.push(scope.spawn(move || client(manager, socket, count, &stop)));
         }
 
-        await_writes(&acknowledged, &[0, 1, 2]);
+        let all_managers = [0, 1, 2];
+        await_writes(&acknowledged, &all_managers);
         for round in 0..rounds {
-            let victim = random.usize(..3);
-            let fault = random.choice([Fault::Power, Fault::Daemon, Fault::Partition, Fault::PowerOfTwo]).unwrap();
+            let victim = random.usize(..MANAGERS.len());
+            let fault = random.choice([Fault::Power, Fault::Daemon, Fault::Partition, Fault::QuorumLoss]).unwrap();
             println!("round {round}: {} {fault:?}", MANAGERS[victim]);
 
             inject_and_repair(&c, fault, victim, &acknowledged);
-            await_writes(&acknowledged, &[0, 1, 2]);
+            await_writes(&acknowledged, &all_managers);
         }
 
         drop(stop_senders);
@@ -166,7 +170,7 @@ fn inject_and_repair(c: &Cluster, fault: Fault, victim: usize, acknowledged: &[A
             await_writes(acknowledged, &others);
             c.fault("heal");
         }
-        Fault::PowerOfTwo => {
+        Fault::QuorumLoss => {
             let two = [victim, others[0]].map(|at| MANAGERS[at]);
             two.iter().for_each(|manager| c.power(manager, "kill"));
             two.iter().for_each(|manager| c.power(manager, "start"));

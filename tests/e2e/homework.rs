@@ -56,11 +56,15 @@ impl Student {
         let mut toml = format!("format_version = 1\nid = \"hw\"\ntitle = \"Homework\"\n{settings}\n");
         for (id, from) in exercises {
             toml.push_str(&format!("[[exercise]]\nid = \"{id}\"\nfrom = \"{from}\"\npoints = 1\n"));
-            if let Some(own) = from.strip_suffix("/label").filter(|lab| !lab.starts_with("chapter-")) {
-                let own = teacher.join("exercises").join(own);
-                fs::create_dir_all(&own).unwrap();
-                fs::write(own.join("chapter.md"), CHAPTER).unwrap();
-                fs::write(own.join("lab.toml"), LAB).unwrap();
+
+            // `from` is `LAB/STEP`. A lab that isn't a chapter of the book needs its files in the assignment.
+            if let Some(lab) = from.strip_suffix("/label")
+                && !lab.starts_with("chapter-")
+            {
+                let lab_dir = teacher.join("exercises").join(lab);
+                fs::create_dir_all(&lab_dir).unwrap();
+                fs::write(lab_dir.join("chapter.md"), CHAPTER).unwrap();
+                fs::write(lab_dir.join("lab.toml"), LAB).unwrap();
             }
         }
 
@@ -164,6 +168,7 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
     // Neither another shell nor an interrupted command may change the directory or the variables.
     student.sh("manager1", "cd /tmp; export A=other");
     shell.types("sh -c 'echo $((6*7))waits; exec sleep 600' && B=wrong\n");
+    // Only the command's output contains `42`, so the terminal's echo can't match.
     shell.until("42waits");
     shell.types(CTRL_C);
     shell.until(PROMPT);

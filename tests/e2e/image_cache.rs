@@ -182,8 +182,9 @@ fn a_node_reaches_only_the_registries_that_the_user_allows() {
     other.publish("library/tool:1", "amd64", &[&layer(&program(WAIT))]);
     m.says("cluster up c", 0, "");
 
-    let tool = format!("manager1 pull {}/library/tool:1", other.address);
-    m.c.refused(&tool, 1, "connection refused");
+    // With the default settings, none of these commands may send a request to either registry.
+    let pull_tool = format!("manager1 pull {}/library/tool:1", other.address);
+    m.c.refused(&pull_tool, 1, "connection refused");
     m.c.refused(&format!("manager1 login -u ann -p secret {}", other.address), 1, "connection refused");
     m.c.refused("manager1 pull registry.invalid/tool", 1, "only if it is in the list `allow` in");
     m.c.refused("manager1 pull swarmlab/web:9", 1, "has this name and tag, and swarmlab/web:9 is not on this node");
@@ -192,7 +193,9 @@ fn a_node_reaches_only_the_registries_that_the_user_allows() {
     assert_eq!((hub.take_requests(), other.take_requests()), (vec![], vec![]));
 
     m.configure(&format!("allow = [\"{}\"]", other.address));
-    m.c.ok(&tool);
+    m.c.ok(&pull_tool);
+
+    // A misspelled setting is reported.
     m.configure("alow = []");
     m.c.refused("manager1 pull nginx", 1, "images.toml: line 2: unknown field `alow`");
 }
@@ -252,7 +255,11 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
     // Three concurrent pulls download each missing blob only once.
     hub.set_fault(None);
     hub.take_requests();
-    std::thread::scope(|scope| (0..3).for_each(|_| drop(scope.spawn(|| m.says("image pull nginx", 0, "Cached")))));
+    std::thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(|| m.says("image pull nginx", 0, "Cached"));
+        }
+    });
     assert_eq!(hub.take_requests().iter().filter(|line| line.contains("/blobs/")).count(), 2, "three pulls at once");
 
     // Pruning repairs a damaged index.
@@ -266,7 +273,9 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
 fn a_private_image_needs_the_nodes_or_the_users_credentials() {
     needs!(Namespaces);
     let hub = Hub::start();
-    ["ann/one:latest", "ann/two:latest"].iter().for_each(|name| drop(hub.publish(name, "amd64", &[&data(name, 1)])));
+    for name in ["ann/one:latest", "ann/two:latest"] {
+        hub.publish(name, "amd64", &[&data(name, 1)]);
+    }
     let m = Machine::one(&hub);
     m.says("cluster up c", 0, "");
     m.says("cluster exec c manager1 docker login -u ann -p wrong", 1, "failed with status: 401 Unauthorized");
@@ -503,6 +512,7 @@ fn grading_uses_exactly_the_images_that_the_assignment_lists() {
 
     let grades: serde_json::Value =
         serde_json::from_slice(&fs::read(m.home.join("class/grades/grades.json")).unwrap()).unwrap();
+    // Ada's answer runs nginx, and Bob's runs redis.
     let [ada, bob] = [0, 1].map(|student| grades["grades"][student]["points"].as_f64());
     assert_eq!(ada, Some(1.0), "the pinned nginx still runs: {grades:#}");
     assert_eq!(bob, Some(0.0), "redis is cached but not listed: {grades:#}");

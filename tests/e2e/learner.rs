@@ -425,11 +425,8 @@ fn resumed_lab_has_a_leader() {
     learner.leaves_nothing();
 }
 
-#[test]
-fn invariants_are_checked_after_an_update_takes_effect() {
-    needs!(Namespaces);
-    let chapter = "# A lab\n\n```exercise {step=mark}\nGive `web` a label, and leave its tasks alone.\n```\n";
-    let lab = r#"
+/// One exercise that asks for a label on `web`, with the invariant that its tasks keep their image.
+const INVARIANT_LAB: &str = r#"
 format_version = 1
 title = "A lab"
 slug = "sample"
@@ -458,9 +455,14 @@ always = "they run from the beginning"
 words = "The tasks of `web` are those that were there."
 "#;
 
-    let learner = Learner::all(chapter, lab).last().unwrap();
+#[test]
+fn invariants_are_checked_after_an_update_takes_effect() {
+    needs!(Namespaces);
+    let chapter = "# A lab\n\n```exercise {step=mark}\nGive `web` a label, and leave its tasks alone.\n```\n";
+    let learner = Learner::all(chapter, INVARIANT_LAB).last().unwrap();
     learner.says("start 7", 0);
     learner.docker("service create -q --name web --replicas 2 swarmlab/web:1.0");
+    // This update adds the label, but also replaces the tasks in the background.
     learner.docker("service update -d -q --label-add a=b --image swarmlab/web:2.0 web");
 
     let printed = learner.says("check mark", 1);
@@ -535,10 +537,14 @@ fn shell_works_without_a_terminal(learner: &Learner) {
 }
 
 fn shell_has_editing_completion_and_history(learner: &Learner) {
+    const LEFT: &str = "\x1b[D";
+    const UP: &str = "\x1b[A";
+
     let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
     shell.until("manager1$ ");
-    // The arrow keys edit the line, and Tab completes `docker` commands.
-    shell.types("docker node ls --format '{{.Host}}'\x1b[D\x1b[D\x1b[Dname\r");
+    // The arrow keys help to turn `.Host` into `.Hostname`, and Tab completes `docker` commands.
+    shell.types("docker node ls --format '{{.Host}}'");
+    shell.types(&format!("{LEFT}{LEFT}{LEFT}name\r"));
     shell.until("manager1\r\nworker1\r\n");
     shell.types("docker node insp\tself --format '{{.Spec.Role}}'\r");
     shell.until("manager\r");
@@ -548,8 +554,8 @@ fn shell_has_editing_completion_and_history(learner: &Learner) {
 
     let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
     shell.until("manager1$ ");
-    // The previous shell's history is available.
-    shell.types("\x1b[A\x1b[A\r");
+    // The previous shell's history is available, so this repeats `docker node inspect`.
+    shell.types(&format!("{UP}{UP}\r"));
     shell.until("manager\r");
     shell.types("exit\r");
     shell.finish();
@@ -655,7 +661,10 @@ fn solve_waits_for_a_starting_task_instead_of_resetting() {
         let health = "--health-cmd </tmp/ready --health-interval 500ms --health-retries 1000";
         learner
             .docker(&format!("service create -d --name web --constraint node.role==manager {health} swarmlab/web:1.0"));
-        eventually("the container runs", || learner.docker("ps -q").lines().next().map(drop).ok_or("none".into()));
+        eventually(
+            "the container runs",
+            || if learner.docker("ps -q").is_empty() { Err("none".into()) } else { Ok(()) },
+        );
 
         // Wait for the first line from `solve` before letting the task become healthy.
         let mut solve = learner.command(&["solve", "tidy"]).stdout(Stdio::piped()).spawn().unwrap();

@@ -182,7 +182,9 @@ fn a_published_port_answers_on_every_node_and_spreads_evenly() {
                 addresses.extend(["[::1]", "localhost"]);
             }
             for address in addresses {
-                let shares = shares(&c, node, "probe", &format!("http://{address}:8080/"), 2, 6);
+                let tasks = 2;
+                let requests = 6;
+                let shares = shares(&c, node, "probe", &format!("http://{address}:8080/"), tasks, requests);
                 assert_eq!(shares.values().copied().collect::<Vec<_>>(), [3, 3], "{node} at {address}: {shares:?}");
             }
         }

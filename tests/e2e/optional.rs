@@ -6,6 +6,8 @@ use serde_json::Value;
 use crate::serve::Book;
 use crate::support::{Account, Browser, Hub, Terminal, has_web_libraries, users};
 
+const CTRL_G: &str = "\x07";
+
 const CHAPTER: &str = "# Tea
 
 ```console {step=first}
@@ -91,6 +93,8 @@ fn status(account: &Account) -> Value {
 fn commands_neither_demand_nor_tick_a_step_until_it_can_run() {
     needs!(Namespaces);
     let account = learner();
+
+    // `real` and `dependent` need an image that isn't cached, and `elsewhere` needs another engine.
     account.expect("start 1 --at dependent", 0, &NOTICE);
     for command in ["check", "hint", "solve", "reset"] {
         account.expect(&format!("{command} real"), 0, &NOTICE);
@@ -124,24 +128,24 @@ fn the_workbook_ends_a_chapter_without_its_optional_steps_and_pulls_their_image(
     let mut window = Terminal::open(account.command(&["learn", "1"]), (24, 80));
     window.until_shown("Step 2: real (optional)");
 
-    // Run `first`, skip ahead to `last` and run it. `\x07` is Ctrl-G, after which Enter inserts the command, `n` goes
+    // Run `first`, skip ahead to `last` and run it. After Ctrl-G, Enter inserts the command, `n` goes
     // to the next step and `p` to the previous one.
-    window.types("\x07\r\r");
+    window.types(&format!("{CTRL_G}\r\r"));
     window.until_shown("goes to an optional step");
-    window.types("\x07nnn\r\r");
+    window.types(&format!("{CTRL_G}nnn\r\r"));
     window.until_shown("1 of 1 points");
     window.until_shown(NEXT_CHAPTER);
 
     // Go back to `dependent`, and pull its image.
-    window.types("\x07p");
+    window.types(&format!("{CTRL_G}p"));
     window.until_shown("Press Ctrl-G P to pull tea:1");
     assert!(window.shown().contains(NEEDS_IMAGE));
-    window.types("\x07P");
+    window.types(&format!("{CTRL_G}P"));
     window.until_shown("Cached tea:1");
     window.until_shown("press Enter to return");
 
     // Go back to `real`, which can now run.
-    window.types("\r\x07p");
+    window.types(&format!("\r{CTRL_G}p"));
     window.until_shown("insert the command");
     window.types("\r\r");
     window.until_shown("Done. Ctrl-G n goes to dependent");

@@ -112,14 +112,17 @@ fn only_a_cluster_that_asks_for_it_has_a_route_out() {
         let c = Cluster { user };
         let swarmlab = c.user.command(&[]);
         let uid = c.user.uid().unwrap_or(0).to_string();
+
+        // The script gets the path of swarmlab, followed by a command that runs swarmlab as the user.
         let mut command = Command::new("unshare");
         command.args(["--net", "--mount", "sh", "-c", PROBE_ROUTES, "sh"]).arg(swarmlab.get_program());
         command.args(["setpriv", "--reuid", &uid, "--regid", &uid, "--clear-groups"]).arg(swarmlab.get_program());
         command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
         let done = CommandResult::of(command.current_dir(c.user.folder("home")).output().unwrap());
 
-        // curl prints 000 if it can't connect. The second URL is the router's own address, which must stay closed
-        // because it would lead to the machine's loopback interface.
+        // A line has three HTTP statuses for the "internet", three for the router, and 1 if containers use the router's
+        // DNS server. curl prints 000 if it can't connect. The router's own address must stay closed, because it would
+        // lead to the machine's loopback interface.
         let isolated = "000 000 000 000 000 000 0";
         let with_internet = "200 200 200 000 000 000 1";
         assert_eq!(done.code, Some(0), "as {}: {done:?}", c.user.name());

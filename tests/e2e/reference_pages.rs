@@ -228,11 +228,12 @@ fn several_machines() {
         private_machine::hide("/var/lib");
         let node = reader.start(&page.take(), "Ctrl-C");
 
-        // The other commands are for a second terminal, as root.
-        let mut printed = node.output.lines().filter_map(|line| line.strip_prefix("  "));
-        let export_docker_host = printed.next().unwrap();
+        // The node prints indented commands for a second terminal. The first sets `DOCKER_HOST`. The others, and the
+        // rest of the page, run as root.
+        let mut suggested = node.output.lines().filter_map(|line| line.strip_prefix("  "));
+        let export_docker_host = suggested.next().unwrap();
         reader.run(export_docker_host);
-        for line in printed.map(str::to_owned).chain(page.rest()).chain(page.inline("docker swarm leave")) {
+        for line in suggested.map(str::to_owned).chain(page.rest()).chain(page.inline("docker swarm leave")) {
             reader.run(&format!("sudo {line}"));
         }
 

@@ -30,8 +30,8 @@ fn certificates(client_dir: &Path) -> rustls::ServerConfig {
         (certificate.pem(), key.serialize_pem())
     };
 
-    let (certificate, key) = signed("me");
-    for (name, text) in [("ca.pem", &authority.pem()), ("cert.pem", &certificate), ("key.pem", &key)] {
+    let (client_certificate, client_key) = signed("me");
+    for (name, text) in [("ca.pem", &authority.pem()), ("cert.pem", &client_certificate), ("key.pem", &client_key)] {
         std::fs::write(client_dir.join(name), text).unwrap();
         std::fs::set_permissions(client_dir.join(name), std::fs::Permissions::from_mode(0o644)).unwrap();
     }
@@ -41,14 +41,14 @@ fn certificates(client_dir: &Path) -> rustls::ServerConfig {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build().unwrap();
 
-    let (certificate, key) = signed("localhost");
+    let (engine_certificate, engine_key) = signed("localhost");
     rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_client_cert_verifier(verifier)
         .with_single_cert(
-            vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()],
-            PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap(),
+            vec![CertificateDer::from_pem_slice(engine_certificate.as_bytes()).unwrap()],
+            PrivateKeyDer::from_pem_slice(engine_key.as_bytes()).unwrap(),
         )
         .unwrap()
 }
@@ -95,6 +95,7 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
     client.reaches_the_swarm(&[tls_host, verify, own_ca]);
     client.reaches_the_swarm(&[("DOCKER_HOST", "ssh://me@far")]);
 
+    // The fake `ssh` only knows the host `far`. For any other, it fails and prints its arguments.
     let ssh_error = "stderr=who is -o ConnectTimeout=30 -T -- near docker system dial-stdio";
     client.is_refused(&[("DOCKER_HOST", "ssh://near")], ssh_error);
     client.is_refused(&[tls_host, verify], ".docker/ca.pem: no such file or directory");

@@ -251,13 +251,12 @@ fn killing_a_node_init_stops_only_that_node() {
         let sleeper_pid = processes(&node1_sleeper)[0].0;
         let node_inits = process_tree(&user).node_inits;
 
-        // Find node1's init process, which is the background process's grandparent. The background process is an
-        // orphan, so it was adopted by PID 1 of the namespace that holds the node's shells and containers. The node's
-        // init is the parent of that PID 1.
+        // The sleeper is an orphan, so PID 1 of the node's shells adopted it. The node's init is that process's parent.
         let adopter = parent(sleeper_pid).unwrap();
-        let node1 = *node_inits.iter().find(|node| Some(**node) == parent(adopter)).unwrap();
+        let node1_init = parent(adopter).unwrap();
+        assert!(node_inits.contains(&node1_init));
 
-        kill_hard(node1);
+        kill_hard(node1_init);
         eventually("the node's processes end", || {
             if processes(&node1_sleeper).is_empty() { Ok(()) } else { Err("still there".into()) }
         });

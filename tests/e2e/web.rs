@@ -90,27 +90,14 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-7.html");
     browser.work_through(12);
-    let first = publisher.site.take_sent();
-    assert!(first <= 18_000_000, "{first} bytes");
+    let first_chapter_bytes = publisher.site.take_sent();
+    assert!(first_chapter_bytes <= 18_000_000, "{first_chapter_bytes} bytes");
 
-    // A shell's variables survive only if the same processes continue.
-    shell(&mut browser, "tea=oolong; read before _ </proc/uptime; echo set:$?", "set:0");
-    browser.reload();
-    // After the reload, the uptime must still advance: before < a < b. `${a/.}` drops the decimal point.
-    let clock = "read a _ </proc/uptime; until read b _ </proc/uptime; [ $a != $b ] || ((++n > 3000)); do :; done";
-    shell(
-        &mut browser,
-        &format!("{clock}; echo ticks:$((${{b/.}} > ${{a/.}} && ${{a/.}} > ${{before/.}}))"),
-        "ticks:1",
-    );
-    shell(&mut browser, "echo first:$tea; tea=sencha", "first:oolong");
-    browser.go(&publisher.url("glossary.html"));
-    browser.until_text(".wb-chapter-score", "12/");
-    browser.go(&publisher.url("chapter-7.html"));
-    shell(&mut browser, "echo second:$tea", "second:sencha");
+    processes_survive_reloading_and_leaving_the_page(&mut browser, &publisher);
     browser.until_text(".wb-score", "12 of ");
     browser.work_through(20);
 
+    // After a crash, the progress and a volume's data are still there, even without the server.
     std::thread::sleep(CRASH_WINDOW);
     publisher.site.is_offline.store(true, SeqCst);
     let mut browser = browser.crash_and_reopen();
@@ -123,19 +110,36 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     browser.until_text(".wb-chapter-score", "done");
     browser.until_text("#step-redis-start .wb-optional", "a browser can't download");
 
+    // Back online, another chapter needs only a small download.
     publisher.site.is_offline.store(false, SeqCst);
     publisher.site.take_sent();
     browser.go(&publisher.url("chapter-5.html"));
     browser.click_text(".wb-bar button", "Switch to this page's lab");
     browser.agree("Stop it and switch");
     browser.work_through(1);
-    let further = publisher.site.take_sent();
-    assert!(further <= 3_000_000, "{further} bytes");
-    println!("downloaded {first} bytes for the first chapter, and {further} for another");
+    let next_chapter_bytes = publisher.site.take_sent();
+    assert!(next_chapter_bytes <= 3_000_000, "{next_chapter_bytes} bytes");
+    println!("downloaded {first_chapter_bytes} bytes for the first chapter, and {next_chapter_bytes} for another");
 
     browser.click_text(".wb-tab", "Cluster");
     browser.click("button.pic-port");
     browser.until_text(".wb-preview pre", "-on-worker");
+}
+
+fn processes_survive_reloading_and_leaving_the_page(browser: &mut Browser, publisher: &Publisher) {
+    // A shell's variables survive only if the same processes continue.
+    shell(browser, "tea=oolong; read before _ </proc/uptime; echo set:$?", "set:0");
+    browser.reload();
+
+    // After the reload, the uptime must still advance: before < a < b. `${a/.}` drops the decimal point.
+    let clock = "read a _ </proc/uptime; until read b _ </proc/uptime; [ $a != $b ] || ((++n > 3000)); do :; done";
+    shell(browser, &format!("{clock}; echo ticks:$((${{b/.}} > ${{a/.}} && ${{a/.}} > ${{before/.}}))"), "ticks:1");
+    shell(browser, "echo first:$tea; tea=sencha", "first:oolong");
+
+    browser.go(&publisher.url("glossary.html"));
+    browser.until_text(".wb-chapter-score", "12/");
+    browser.go(&publisher.url("chapter-7.html"));
+    shell(browser, "echo second:$tea", "second:sencha");
 }
 
 #[test]
@@ -148,7 +152,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     browser.write_file_in_editor();
     shell(&mut browser, "echo made:$(docker volume create mine)", "made:mine");
 
-    // With the same machine, the cluster is kept too.
+    // A new edition with the same machine keeps the progress and the cluster.
     replace(&publisher.path("source/book/src/chapter-7.md"), "opened a second time", "opened once more");
     fs::write(publisher.path("source/labs/chapter-7/fixtures/new.txt"), "fresh").unwrap();
     publisher.publish("course", "release");
@@ -158,6 +162,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     browser.click_text(".wb-bar button", "Start lab");
     shell(&mut browser, "echo $(cat /lab/new.txt):$(docker volume ls -qf name=mine)", "fresh:mine");
 
+    // An edition with a new machine keeps only the progress and files, such as the editor's `tea.yml`.
     publisher.publish_new_machine();
     browser.reload();
     browser.expect_error("Your progress and files are back");
@@ -165,8 +170,13 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     browser.work_through(3);
     shell(&mut browser, "cat tea.yml", "price: 4");
 
+    work_moves_to_an_installation_and_back(&mut browser, &publisher);
+}
+
+fn work_moves_to_an_installation_and_back(browser: &mut Browser, publisher: &Publisher) {
+    // The installation continues after the three finished steps, and changes the price in `tea.yml`.
     let installed = &publisher.account;
-    choose_in_your_work(&mut browser, "Export");
+    choose_in_your_work(browser, "Export");
     let exported = browser.downloaded("swarmlab-work.json");
     installed.write("online.json", &exported);
     installed.expect("work import online.json", 0, &["chapter-7"]);
@@ -174,6 +184,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     installed.expect_on_manager("sed -i s/4/5/ tea.yml; tail -n 1 tea.yml", "price: 5");
     installed.expect("work export back.json", 0, &[]);
 
+    // The browser refuses a truncated and a newer file, and then imports the installation's work.
     browser.give_file("cut.json", &exported[..exported.len() / 2]);
     browser.expect_error("Nothing was changed");
     browser.give_file("newer.json", br#"{ "format_version": 2 }"#);
@@ -182,9 +193,10 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     browser.agree("Discard them");
     browser.expect_error("has been imported");
     browser.click_text(".wb-bar button", "Start lab");
-    shell(&mut browser, "cat tea.yml", "price: 5");
+    shell(browser, "cat tea.yml", "price: 5");
 
-    choose_in_your_work(&mut browser, "Start over");
+    // The export also restores the quiz and the progress after everything was erased.
+    choose_in_your_work(browser, "Start over");
     browser.agree("Erase everything");
     browser.until("window.isAlive && !document.querySelector('.wb-chapter-score')");
     browser.give_file("work.json", &exported);
@@ -286,12 +298,15 @@ fn move_a_busy_machine_between_tabs(browser: &mut Browser) {
 fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-7.html");
+
+    // A browser that forbids storage can still export the work.
     browser.value("IDBFactory.prototype.open = () => { throw new DOMException('', 'SecurityError'); }; null");
     browser.work_through(1);
     browser.until_text(".wb-unsaved", "doesn't let the book store anything");
     choose_in_your_work(&mut browser, "Export");
     let exported = browser.downloaded("swarmlab-work.json");
 
+    // With little storage, 8 MB of random data make the cluster too large to save, but the progress survives a crash.
     drop(browser);
     let mut browser = Browser::open_with_little_storage(&publisher.url("chapter-7.html"));
     browser.until("window.isAlive");

@@ -10,26 +10,30 @@ const VERSION_1: &str = include_str!("../fixtures/work-1/swarmlab-work.json");
 #[test]
 fn files_return_to_a_rebuilt_lab_and_replace_work_only_with_consent() {
     needs!(Namespaces);
-    let before = Account::new(users().pop().unwrap());
-    before.expect("start 7 --at inspect", 0, &[]);
+    let exporter = Account::new(users().pop().unwrap());
+    exporter.expect("start 7 --at inspect", 0, &[]);
+
+    // Only the small binary file `a/차` can be exported, not the link or the large file.
     let script = r"mkdir -p a; printf '\377\0' >a/차; chmod 700 a/차; ln -sf /etc/passwd link; truncate -s 5M big";
-    before.expect_on_manager(script, "");
-    before.expect("work export", 0, &["1 file", "big: it's larger than 4 MiB", "link: it isn't a regular file"]);
-    before.expect("work export", 2, &["already exists"]);
-    before.expect("stop", 0, &[]);
+    exporter.expect_on_manager(script, "");
+    exporter.expect("work export", 0, &["1 file", "big: it's larger than 4 MiB", "link: it isn't a regular file"]);
+    exporter.expect("work export", 2, &["already exists"]);
+    exporter.expect("stop", 0, &[]);
 
-    let after = Account::new(users().remove(0));
-    after.write("work.json", fs::read(before.home.join("swarmlab-work.json")).unwrap());
-    after.expect("start 7", 0, &[]);
-    after.expect_on_manager("touch own", "");
-    after.expect("work import work.json", 2, &["your progress, files and cluster in chapter-7", "--yes"]);
-    after.expect_on_manager("ls", "own");
+    // Without `--yes`, an import leaves existing work alone.
+    let importer = Account::new(users().remove(0));
+    importer.write("work.json", fs::read(exporter.home.join("swarmlab-work.json")).unwrap());
+    importer.expect("start 7", 0, &[]);
+    importer.expect_on_manager("touch own", "");
+    importer.expect("work import work.json", 2, &["your progress, files and cluster in chapter-7", "--yes"]);
+    importer.expect_on_manager("ls", "own");
 
-    after.expect("work import work.json --yes", 0, &["Imported chapter-7"]);
-    after.expect("work import work.json", 0, &["already have everything"]);
-    after.expect("start 77", 2, &["no chapter"]);
-    after.expect("start", 0, &["chapter-7: Volumes"]);
-    after.expect_on_manager("echo $(ls) $(od -An -tx1 a/차) $(stat -c %a a/차)", "a ff 00 700");
+    importer.expect("work import work.json --yes", 0, &["Imported chapter-7"]);
+    importer.expect("work import work.json", 0, &["already have everything"]);
+    importer.expect("start 77", 2, &["no chapter"]);
+    importer.expect("start", 0, &["chapter-7: Volumes"]);
+    // `own` is gone, and the imported file has its two bytes and its mode.
+    importer.expect_on_manager("echo $(ls) $(od -An -tx1 a/차) $(stat -c %a a/차)", "a ff 00 700");
 }
 
 #[test]

@@ -40,24 +40,41 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
         return;
     }
     let mut reader = Reader::at("chapter-10.html");
-    let browser = &mut reader.browser;
 
+    output_replaces_the_recording(&mut reader.browser);
+    check_the_exercise_and_scroll_away(&mut reader.browser);
+    save_a_copy_of_a_lab_file(&mut reader);
+    write_the_stack_file_and_fix_its_error(&mut reader.browser);
+    draft_and_layout_outlast_the_page(&mut reader);
+    deploying_solves_the_exercise(&mut reader.browser);
+    reset_reopens_the_exercise(&mut reader);
+    widening_the_text_keeps_the_exercise_in_view(&mut reader.browser);
+    draft_of_an_earlier_release_is_restored(&mut reader.browser);
+}
+
+fn output_replaces_the_recording(browser: &mut Browser) {
     // A command's output replaces the recording, and a table moves to where it fits.
     browser.work_through(4);
     browser.until_text(".wb-wide-output", "DESIRED STATE");
     assert_eq!(browser.value("document.querySelector('#step-list').innerText.match(/SERVICES|DESIRED/g).length"), 1);
+}
 
+fn check_the_exercise_and_scroll_away(browser: &mut Browser) {
     browser.click_text("#step-write button", "Check");
     browser.until_text("#step-write .wb-why", "there is no service till_register");
     browser.click_text("#step-write button", "Hint");
     browser.until("document.querySelector('#step-write').innerText.match(/Hint . of/g)?.length === 1");
     browser.click("#step-list .lab-id");
+}
 
-    browser.edit("/lab/shop.yml");
-    browser.types("# mine\n");
-    browser.click_text(".wb-toolbar button", "Save a copy in /root");
+fn save_a_copy_of_a_lab_file(reader: &mut Reader) {
+    reader.browser.edit("/lab/shop.yml");
+    reader.browser.types("# mine\n");
+    reader.browser.click_text(".wb-toolbar button", "Save a copy in /root");
     reader.account.expect_on_manager("head -n 1 /root/shop.yml", "# mine");
+}
 
+fn write_the_stack_file_and_fix_its_error(browser: &mut Browser) {
     browser.edit("till.yml");
     browser.types("services:\n  register:\n  image: swarmlab/web:2.0\ndeploy:\n  placement: {constraints: [node.role==worker]}\nreplicas: x");
     browser.until_text(".wb-editor-message", "Line 6");
@@ -65,20 +82,22 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     browser.press("Backspace");
     browser.types("2");
     browser.until("!document.querySelector('.cm-lintRange-error')");
+}
 
-    // The draft and the layout outlast the page.
-    browser.click_text(".wb-head button", "Split");
+fn draft_and_layout_outlast_the_page(reader: &mut Reader) {
+    reader.browser.click_text(".wb-head button", "Split");
     reader.go("chapter-10.html");
-    let browser = &mut reader.browser;
-    browser.until_text(".cm-content", "replicas: 2");
-    browser.until_text("[aria-label=worker1] .xterm-rows", "worker1$");
-    browser.click_text(".wb-head button", "Split");
-    browser.save();
+    reader.browser.until_text(".cm-content", "replicas: 2");
+    reader.browser.until_text("[aria-label=worker1] .xterm-rows", "worker1$");
+    reader.browser.click_text(".wb-head button", "Split");
+    reader.browser.save();
 
     // A terminal whose pane was resized while it was hidden fills the pane.
-    browser.choose_shell("worker1");
-    browser.until("Math.abs(document.querySelector('.wb-screen').offsetHeight - document.querySelector('.xterm-screen').offsetHeight) < 35");
+    reader.browser.choose_shell("worker1");
+    reader.browser.until("Math.abs(document.querySelector('.wb-screen').offsetHeight - document.querySelector('.xterm-screen').offsetHeight) < 35");
+}
 
+fn deploying_solves_the_exercise(browser: &mut Browser) {
     browser.choose_shell("manager1");
     browser
         .enter_line("docker stack deploy -d -c till.yml till; until docker stack ps --no-trunc till; do sleep 1; done");
@@ -87,19 +106,24 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     );
     browser.until_text("#step-write .wb-badge", "done");
     browser.until_text(".wb-resume", "Stacks, step 15");
+}
 
-    browser.click_text("#step-write button", "Reset");
-    browser.agree("Reset the exercise");
-    browser.until_text("#step-write .wb-verdict", "at the start");
-    browser.until("document.querySelector('#step-write').dataset.state === 'open'");
+fn reset_reopens_the_exercise(reader: &mut Reader) {
+    reader.browser.click_text("#step-write button", "Reset");
+    reader.browser.agree("Reset the exercise");
+    reader.browser.until_text("#step-write .wb-verdict", "at the start");
+    reader.browser.until("document.querySelector('#step-write').dataset.state === 'open'");
     reader.account.expect_on_manager("docker stack ls --format {{.Name}}", "shop");
+}
 
-    // The reader keeps their place when the text gets wider.
+fn widening_the_text_keeps_the_exercise_in_view(browser: &mut Browser) {
     let is_in_view = "(({ top, bottom }) => bottom > 0 && top < innerHeight)(document.querySelector('#step-write').getBoundingClientRect())";
     browser.click(".wb-hide");
     assert_eq!(browser.value(is_in_view), true);
     browser.click(".wb-launcher button");
+}
 
+fn draft_of_an_earlier_release_is_restored(browser: &mut Browser) {
     // Release 0.2.0 kept its one draft in session storage.
     let draft = r#"{"chapter":"chapter-10","node":"worker1","path":"/root/old","text":"oolong","saved":"","crlf":false,"version":null}"#;
     browser.value(&format!("addEventListener('pagehide', () => sessionStorage.setItem('swarmlab-editor', {draft:?}))"));
@@ -144,16 +168,18 @@ fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
     browser.until_text(".wb-quiz-score", "1 of 2 right");
     browser.until_text(".wb-chapter-score", "quiz 1/");
 
+    // The dialog refuses an incomplete address until the rest is typed, and accepts a name that looks like an option.
     browser.click("#mdbook-sidebar-toggle");
     browser.click_text(".wb-course button", "Join a class");
-    let (address, code) = class.join.split_at(class.join.len() - 4);
-    browser.enter_line(address);
+    let (incomplete_address, missing_end) = class.join.split_at(class.join.len() - 4);
+    browser.enter_line(incomplete_address);
     browser.until_text("dialog[open] .wb-failure", "ask your teacher");
-    browser.enter_line(code);
+    browser.enter_line(missing_end);
     browser.until_text("dialog[open]", "none of your commands");
     browser.enter_line("--Ada");
     browser.until_text("main h1", "Why orchestration");
 
+    // The teacher sees her raised hand, and then her solution.
     browser.run("step-init", 0);
     browser.click_text("#step-scale-web button", "Check");
     browser.click_text("#step-scale-web button", "Set it up");

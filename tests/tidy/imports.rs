@@ -32,11 +32,13 @@ fn tokens(source: &str) -> Vec<&str> {
     tokens
 }
 
-/// Flattens the tree of a `use` declaration.
+/// Flattens the tokens of a `use` tree into pairs of an imported name and its full path.
 fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
     let mut path = Segments::new();
+    // For each open brace, the length of the path that the items inside it share.
     let mut prefix_lengths = Vec::new();
     let mut alias = None;
+    // The extra comma ends the last item.
     let mut tokens = tree.iter().copied().chain([","]);
 
     while let Some(token) = tokens.next() {
@@ -59,27 +61,30 @@ fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
 }
 
 impl Mentions {
+    /// Collects a file's imports, and its other paths that start with `crate` or `super`.
     fn of(source: &str) -> Self {
         let tokens = tokens(source);
         let mut mentions = Self::default();
         let mut rest = tokens.as_slice();
 
         while !rest.is_empty() {
-            let consumed = match rest {
+            match rest {
                 ["use", _, ":", ":", ..] => {
                     let end = rest.iter().position(|token| *token == ";").unwrap_or(rest.len());
                     flatten(&rest[1..end], &mut mentions.imports);
-                    end
+                    rest = &rest[end..];
                 }
-                ["crate" | "super", ":", ":", ..] => {
-                    // Each further segment is three tokens: two colons and a name.
-                    let more = rest[1..].chunks(3).take_while(|chunk| matches!(chunk, [":", ":", _])).count();
-                    mentions.inline.push((0..=more).map(|at| rest[3 * at].to_owned()).collect());
-                    1 + 3 * more
+                [root @ ("crate" | "super"), ":", ":", ..] => {
+                    let mut path = vec![(*root).to_owned()];
+                    rest = &rest[1..];
+                    while let [":", ":", name, after @ ..] = rest {
+                        path.push((*name).to_owned());
+                        rest = after;
+                    }
+                    mentions.inline.push(path);
                 }
-                _ => 1,
-            };
-            rest = &rest[consumed..];
+                _ => rest = &rest[1..],
+            }
         }
         mentions
     }
@@ -96,24 +101,27 @@ impl Crate {
         Self(files.map(|(path, source)| (module(path), Mentions::of(&source))).collect())
     }
 
-    /// Returns the module that defines `path`, following re-exports, or `None` if another crate defines it.
+    /// Returns the module that defines `path`, as written in the module `from`, or `None` if another crate defines it.
     fn resolve(&self, from: &[String], path: &[String]) -> Option<Segments> {
+        let Self(modules) = self;
         let mut module = from.to_vec();
-        for (at, name) in path.iter().enumerate() {
+        for (position, name) in path.iter().enumerate() {
             let child = [module.as_slice(), std::slice::from_ref(name)].concat();
-            match name.as_str() {
-                "crate" => module.clear(),
-                "super" => drop(module.pop()),
-                _ if self.0.contains_key(&child) => module = child,
-                _ if at == 0 => return None,
-                _ => {
-                    let import = self.0.get(&module)?.imports.iter().find(|(imported, _)| imported == name);
-                    // Don't follow the import that is being resolved, which would recurse forever.
-                    return match import.filter(|(_, source)| (&module[..], &source[..]) != (from, path)) {
-                        Some((_, source)) => self.resolve(&module, source),
-                        None => Some(module),
-                    };
-                }
+            if name == "crate" {
+                module.clear();
+            } else if name == "super" {
+                module.pop();
+            } else if modules.contains_key(&child) {
+                module = child;
+            } else if position == 0 {
+                // The path starts with the name of another crate.
+                return None;
+            } else {
+                // `name` is an item, which `module` either defines or re-exports.
+                let import = modules.get(&module)?.imports.iter().find(|(imported, _)| imported == name);
+                let Some((_, source)) = import else { return Some(module) };
+                let would_recurse_forever = module.as_slice() == from && source.as_slice() == path;
+                return if would_recurse_forever { Some(module) } else { self.resolve(&module, source) };
             }
         }
         Some(module)
@@ -141,27 +149,33 @@ impl Crate {
         let mut cycles = BTreeSet::new();
 
         for start in edges.keys() {
-            let mut queue = VecDeque::from([vec![start.as_str()]]);
-            let mut seen = BTreeSet::new();
-            while let Some(mut path) = queue.pop_front() {
-                let next = edges.get(path[path.len() - 1]).into_iter().flatten();
-                if next.clone().any(|module| module == start) {
-                    // Start at the smallest name, so that each cycle is reported only once.
-                    let first = (0..path.len()).min_by_key(|at| path[*at]).unwrap_or(0);
-                    path.rotate_left(first);
-                    cycles.insert(format!("{} -> {}", path.join(" -> "), path[0]));
-                    break;
-                }
-
-                for module in next {
-                    if seen.insert(module) {
-                        queue.push_back([&path[..], &[module.as_str()]].concat());
-                    }
-                }
-            }
+            let Some(mut cycle) = shortest_cycle(&edges, start) else { continue };
+            // Start at the smallest name, so that each cycle is reported only once.
+            let smallest = (0..cycle.len()).min_by_key(|at| cycle[*at]).unwrap_or(0);
+            cycle.rotate_left(smallest);
+            cycles.insert(format!("{} -> {}", cycle.join(" -> "), cycle[0]));
         }
         cycles.into_iter().collect()
     }
+}
+
+/// Searches breadth-first for a path from `start` to a module that imports `start`.
+fn shortest_cycle<'a>(edges: &'a BTreeMap<String, BTreeSet<String>>, start: &'a str) -> Option<Vec<&'a str>> {
+    let mut queue = VecDeque::from([vec![start]]);
+    let mut seen = BTreeSet::new();
+    while let Some(path) = queue.pop_front() {
+        let Some(imported) = edges.get(*path.last()?) else { continue };
+        if imported.contains(start) {
+            return Some(path);
+        }
+
+        for module in imported {
+            if seen.insert(module) {
+                queue.push_back([&path[..], &[module.as_str()]].concat());
+            }
+        }
+    }
+    None
 }
 
 fn cycles(files: &[(&str, &str)]) -> Vec<String> {

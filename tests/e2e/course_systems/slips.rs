@@ -9,6 +9,9 @@ fn a_line_that_is_not_run_is_a_question_if_its_exercise_fails() {
     let teacher = Teacher::new("");
     let solve = "docker node update --label-add tea=green manager1";
     let block = |id: &str, body: &str| format!("```console {{step={id}}}\nmanager1$ docker node ls\n{body}\n```\n");
+
+    // The first four students wrote the solution where it isn't run: outside the block, in a comment, or after a
+    // misspelled prompt. `solved` passes despite such a line, and `wrong` has none.
     for (student, answer) in [
         ("above", format!("manager1$ {solve}\n\n{}", block("label", ""))),
         ("below", format!("{}manager1$ {solve}\n", block("label", ""))),
@@ -21,9 +24,9 @@ fn a_line_that_is_not_run_is_a_question_if_its_exercise_fails() {
     }
 
     let printed = teacher.run("grade in --trusted", 1);
-    let asked: Vec<_> =
+    let students_in_question: Vec<_> =
         printed.split("Please decide: the points of ").skip(1).filter_map(|rest| rest.split(' ').next()).collect();
-    assert_eq!(asked, ["above", "below", "comment", "prompt"], "{printed}");
+    assert_eq!(students_in_question, ["above", "below", "comment", "prompt"], "{printed}");
 
     teacher.run("grade in --trusted --accept-replays", 0);
 }

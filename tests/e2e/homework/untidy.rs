@@ -57,7 +57,11 @@ fn every_mark_is_the_verdict_of_the_lab() {
     // Students mostly wait. This many keep the machine under load.
     let default = 8 * std::thread::available_parallelism().unwrap().get();
     let students = std::env::var("SWARMLAB_STUDENTS").map_or(default, |count| count.parse().unwrap());
-    std::thread::scope(|scope| (0..students).for_each(|_| drop(scope.spawn(work))));
+    std::thread::scope(|scope| {
+        for _ in 0..students {
+            scope.spawn(work);
+        }
+    });
 
     let counts = counts.into_inner().unwrap();
     let count = |outcome| counts.get(&outcome).copied().unwrap_or(0);
@@ -67,12 +71,14 @@ fn every_mark_is_the_verdict_of_the_lab() {
     assert!(count(Outcome::TeacherAsked) * 100 <= trials.len(), "at most 1% of the answers may need the teacher");
 }
 
+/// Picks one example answer for each chosen exercise of the book. An even seed picks wrong answers.
 fn trials(seed: u64) -> Vec<Trial> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let chapters = (1..).map(|number| format!("chapter-{number}")).take_while(|id| root.join("labs").join(id).is_dir());
+    let wants_wrong_answer = seed.is_multiple_of(2);
 
     let mut trials = Vec::new();
-    for chapter in (1..).map(|number| format!("chapter-{number}")).take_while(|id| root.join("labs").join(id).is_dir())
-    {
+    for chapter in chapters {
         let source = Content::Folder(root.to_owned()).source(&chapter).unwrap();
         let lab = source.parse(false).unwrap();
         let examples = source.examples();
@@ -80,7 +86,7 @@ fn trials(seed: u64) -> Vec<Trial> {
         for step in lab.steps.iter().filter(|step| step.kind == StepKind::Exercise) {
             let from = format!("{chapter}/{}", step.id);
             let mut answers = examples[&step.id].with_solution(step);
-            answers.retain(|answer| matches!(answer.kind, ExampleKind::Wrong { .. }) == seed.is_multiple_of(2));
+            answers.retain(|answer| matches!(answer.kind, ExampleKind::Wrong { .. }) == wants_wrong_answer);
             // The tests' user has no subordinate IDs, so a task can't give a file to another owner.
             answers.retain(|answer| answer.commands.iter().all(|command| !command.line.contains(",uid=")));
 
@@ -106,6 +112,7 @@ fn random(exercise: &str, seed: u64) -> Rng {
 }
 
 impl Trial {
+    /// Enters the answer in a new student's lab, submits it, and compares the lab's verdict with the grader's.
     fn run(&self) -> Outcome {
         let student = Student::with("", &[("it", &self.from)]);
         student.ok(&["start"]);
@@ -128,8 +135,8 @@ impl Trial {
         self.answer.commands.iter().for_each(|command| desk.work_on(command));
 
         // Repeat the check while the swarm is still converging.
-        let checks = (0..5).map(|_| CommandResult::of(student.command(&["check", "--plain"]).output().unwrap()));
-        let check = checks.into_iter().find(|check| !check.out.contains("again in a moment")).unwrap();
+        let mut checks = (0..5).map(|_| CommandResult::of(student.command(&["check", "--plain"]).output().unwrap()));
+        let check = checks.find(|check| !check.out.contains("again in a moment")).unwrap();
         assert!(matches!(check.code, Some(0 | 1)), "{check:?}");
         student.submit(&["--no-replay"]);
         student.ok(&["stop", "--discard"]);
@@ -139,14 +146,17 @@ impl Trial {
 
     /// Grades the submission, and compares the result with the lab's `check`. Prints the details unless they agree.
     fn compare_with_grader(&self, student: &Student, check: &CommandResult, screen: &str) -> Outcome {
-        let (code, results) = student.grade(&[]);
+        let (grader_exit_code, results) = student.grade(&[]);
         let grade = &results["grades"][0]["exercises"][0];
-        let graded = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
-        let shown = check.out.lines().filter_map(status_in);
+        let grader_statuses = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
+        let lab_statuses = check.out.lines().filter_map(status_in);
 
         let is_solved = check.code == Some(0);
-        let agrees = if grade["answered"] == true { shown.eq(graded) } else { !is_solved };
-        let outcome = match code {
+        let agrees = if grade["answered"] == true { lab_statuses.eq(grader_statuses) } else { !is_solved };
+        let is_right_answer = !matches!(self.answer.kind, ExampleKind::Wrong { .. });
+        let outcome = match grader_exit_code {
+            // The lab itself must accept a right answer and reject a wrong one.
+            _ if is_solved != is_right_answer => Outcome::Broken,
             Some(0) if agrees && is_solved => Outcome::BothSolved,
             Some(0) if agrees => Outcome::BothUnsolved,
             Some(0) => Outcome::WrongMark,
@@ -154,15 +164,7 @@ impl Trial {
             _ => Outcome::Broken,
         };
 
-        // Log how the command from `Desk::visit` ended in the replay.
-        let is_visit = |ran: &&serde_json::Value| ran["command"].as_str().unwrap().ends_with(" hostname");
-        if let Some(visit) = grade["commands"].as_array().unwrap().iter().find(is_visit) {
-            println!("Visit: {} in {}, seed {}: {}", visit["end"], self.from, self.seed, visit["output"]);
-        }
-
-        // The lab itself must accept a right answer and reject a wrong one.
-        let is_right = !matches!(self.answer.kind, ExampleKind::Wrong { .. });
-        let outcome = if is_solved == is_right { outcome } else { Outcome::Broken };
+        self.log_visit(grade);
         if !matches!(outcome, Outcome::BothSolved | Outcome::BothUnsolved) {
             let sheet = student.sheet();
             let answer = sheet.split("```console").last().unwrap();
@@ -172,6 +174,14 @@ impl Trial {
             );
         }
         outcome
+    }
+
+    /// Logs how the command from `Desk::visit` ended in the replay.
+    fn log_visit(&self, grade: &serde_json::Value) {
+        let is_visit = |ran: &&serde_json::Value| ran["command"].as_str().unwrap().ends_with(" hostname");
+        if let Some(visit) = grade["commands"].as_array().unwrap().iter().find(is_visit) {
+            println!("Visit: {} in {}, seed {}: {}", visit["end"], self.from, self.seed, visit["output"]);
+        }
     }
 }
 
@@ -193,6 +203,7 @@ struct Desk<'a> {
 }
 
 impl Desk<'_> {
+    /// Runs one command of the answer as an untidy student would: after detours, and with pasted values and IDs.
     fn work_on(&mut self, command: &lab::Command) {
         let node = &command.node;
         if node == lab::LAB_NODE {
@@ -219,7 +230,10 @@ impl Desk<'_> {
                 output = self.enter(node, &line);
             }
         }
-        self.copied.extend(command.save.clone().map(|name| (name, output)));
+
+        if let Some(variable) = &command.save {
+            self.copied.insert(variable.clone(), output);
+        }
     }
 
     /// Runs a command in a container on `node`, which works in the replay only if the tasks were placed alike.
@@ -285,18 +299,24 @@ impl Desk<'_> {
 
     /// Replaces the names at the end of a command with IDs from a listing.
     fn replace_names(&mut self, node: &str, line: &str) -> Option<String> {
-        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        if !is_simple(line) {
+            return None;
+        }
+
+        // Choose the command that lists the IDs, and how many of the last words may be names.
         let (listing, max_names) = match line.split(' ').collect::<Vec<_>>().as_slice() {
-            _ if !is_simple(line) => return None,
-            ["docker", "rm" | "stop" | "kill" | "start", ..] => ("docker ps -a".to_owned(), words.len() - 2),
+            ["docker", "rm" | "stop" | "kill" | "start", arguments @ ..] => {
+                ("docker ps -a".to_owned(), arguments.len())
+            }
             ["docker", "stack" | "volume" | "swarm" | "image" | "container", ..] => return None,
             ["docker", noun, "update" | "rollback", ..] => (format!("docker {noun} ls"), 1),
-            ["docker", noun, "rm" | "scale" | "promote" | "demote", ..] => {
-                (format!("docker {noun} ls"), words.len() - 3)
+            ["docker", noun, "rm" | "scale" | "promote" | "demote", arguments @ ..] => {
+                (format!("docker {noun} ls"), arguments.len())
             }
             _ => return None,
         };
 
+        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         for word in words.iter_mut().rev().take(max_names).filter(|word| !word.starts_with('-')) {
             // An argument of `scale` has the form NAME=REPLICAS.
             let name = word.split('=').next().unwrap().to_owned();
@@ -322,8 +342,13 @@ impl Desk<'_> {
 
     /// Pastes a command into the node's terminal, presses Enter and returns what the command printed.
     fn enter(&mut self, node: &str, line: &str) -> String {
-        // Bash turns bracketed paste on (`?2004h`) at each prompt, and off (`?2004l`) when it runs a command.
-        let prompt = format!("\x1b[?2004h{node}$ ");
+        // Bash turns bracketed paste on at each prompt, and off when it runs a command.
+        const PASTE_MODE_ON: &str = "\x1b[?2004h";
+        const PASTE_MODE_OFF: &str = "\x1b[?2004l";
+        const PASTE_START: &str = "\x1b[200~";
+        const PASTE_END: &str = "\x1b[201~";
+
+        let prompt = format!("{PASTE_MODE_ON}{node}$ ");
         let mut terminal = match self.terminals.remove(node) {
             Some(terminal) => terminal,
             None => {
@@ -334,10 +359,10 @@ impl Desk<'_> {
             }
         };
 
-        terminal.types(&format!("\x1b[200~{}\x1b[201~\n", line.trim_end()));
-        terminal.until("\x1b[?2004l");
+        terminal.types(&format!("{PASTE_START}{}{PASTE_END}\n", line.trim_end()));
+        terminal.until(PASTE_MODE_OFF);
         let output = terminal.read_until(&prompt, COMMAND_TIMEOUT).or_else(|| {
-            terminal.types("\x03");
+            terminal.types(super::CTRL_C);
             terminal.read_until(&prompt, COMMAND_TIMEOUT)
         });
 

@@ -26,6 +26,25 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 /// The timeout for one message or condition.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A function that scrolls to an element and returns its centre. The next click sets `window.hit`. If that click lands
+/// on another element, it's cancelled and `window.missed` shows that element.
+const AIM_AT: &str = "(target) => {
+    target.scrollIntoView({ block: 'center', behavior: 'instant' });
+    window.hit = null;
+    addEventListener('click', (event) => {
+        window.hit = target.contains(event.target);
+        if (window.hit) return;
+        event.stopPropagation();
+        event.preventDefault();
+        window.missed = event.target.outerHTML.slice(0, 300);
+    }, { capture: true, once: true });
+
+    /* Firefox refuses to point outside the window, where a sidebar is while it slides in. */
+    const within = (at, size) => Math.max(0, Math.min(at, size - 1));
+    const box = target.getBoundingClientRect();
+    return [within(box.x + box.width / 2, innerWidth), within(box.y + box.height / 2, innerHeight)];
+}";
+
 /// Unlike a swarm, a browser keeps a CPU busy. More of them at once would only make each one time out.
 static BROWSERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(cpu_count()));
 
@@ -80,7 +99,7 @@ pub struct Browser {
     session: String,
     /// The same for the tab in the background.
     other_session: Option<String>,
-    asked: u64,
+    last_request_id: u64,
     /// Whether "clicks" use the keyboard instead of the mouse.
     pub keyboard_only: bool,
     profile: Arc<tempfile::TempDir>,
@@ -121,25 +140,17 @@ impl Browser {
         let mut command = if is_firefox { firefox(profile.path()) } else { chromium(profile.path()) };
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut process = command.spawn().expect("the browser is installed");
-        let mut printed = BufReader::new(process.stderr.take().unwrap());
-        let mut line = String::new();
-        let at = loop {
-            line.clear();
-            assert!(printed.read_line(&mut line).unwrap() > 0, "the browser exited");
-            if let Some((_, at)) = line.trim().split_once(" listening on ws://") {
-                break format!("ws://{at}{}", if is_firefox { "/session" } else { "" });
-            }
-        };
-        // Drain the pipe, so that the browser doesn't block on writing to it.
-        std::thread::spawn(move || printed.lines().for_each(drop));
-        let socket = Socket::connect(&at, None).unwrap();
+
+        let endpoint = read_control_address(&mut process);
+        let path = if is_firefox { "/session" } else { "" };
+        let socket = Socket::connect(&format!("ws://{endpoint}{path}"), None).unwrap();
         let mut browser = Self {
             process,
             socket,
             is_firefox,
             session: String::new(),
             other_session: None,
-            asked: 0,
+            last_request_id: 0,
             keyboard_only: false,
             profile,
             _permit: permit,
@@ -238,24 +249,21 @@ impl Browser {
         self.try_call(method, parameters).unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
+    /// Sends a command and waits for its response. Panics if the page reports an uncaught error in the meantime.
     fn try_call(&mut self, method: &str, parameters: Value) -> Result<Value, Value> {
-        self.asked += 1;
-        let mut question = json!({ "id": self.asked, "method": method, "params": parameters });
+        self.last_request_id += 1;
+        let mut request = json!({ "id": self.last_request_id, "method": method, "params": parameters });
         if !self.is_firefox && !self.session.is_empty() {
-            question["sessionId"] = self.session.clone().into();
+            request["sessionId"] = self.session.clone().into();
         }
-        self.socket.send(Message::text(question.to_string()));
+        self.socket.send(Message::text(request.to_string()));
         loop {
             let Message::Text(text) = self.socket.next() else { continue };
-            let mut answer: Value = serde_json::from_str(&text).unwrap();
-            let is_logged_error = answer["params"]["type"] == "javascript" && answer["params"]["level"] == "error";
-            // Firefox logs a refused or interrupted WebSocket like an error, although the page handles it.
-            let is_socket_notice = answer["params"]["text"].as_str().is_some_and(|text| text.contains("/live/socket"));
-            let is_uncaught = answer["method"] == "Runtime.exceptionThrown" || is_logged_error && !is_socket_notice;
-            assert!(!is_uncaught, "uncaught error in the page: {answer:#}");
+            let mut message: Value = serde_json::from_str(&text).unwrap();
+            assert!(!is_uncaught_error(&message), "uncaught error in the page: {message:#}");
 
-            if answer["id"] == self.asked {
-                return if answer["error"].is_null() { Ok(answer["result"].take()) } else { Err(answer) };
+            if message["id"] == self.last_request_id {
+                return if message["error"].is_null() { Ok(message["result"].take()) } else { Err(message) };
             }
         }
     }
@@ -302,33 +310,30 @@ impl Browser {
         }
 
         let began = Instant::now();
-        // Firefox refuses to point outside the window, where a sidebar is while it slides in.
-        let place = format!(
-            "(() => {{ const e = document.querySelector({selector:?}); e.scrollIntoView({{ block: 'center', behavior: 'instant' }}); \
-             window.hit = null; addEventListener('click', (event) => {{ window.hit = e.contains(event.target); \
-             if (!window.hit) {{ event.stopPropagation(); event.preventDefault(); window.missed = event.target.outerHTML.slice(0, 300); }} }}, {{ capture: true, once: true }}); \
-             const r = e.getBoundingClientRect(); const within = (at, size) => Math.max(0, Math.min(at, size - 1)); \
-             return [within(r.x + r.width / 2, innerWidth), within(r.y + r.height / 2, innerHeight)]; }})()"
-        );
         loop {
-            let place = self.value(&place);
-            if self.is_firefox {
-                let button = |kind| json!({ "type": kind, "button": 0 });
-                let to = json!({ "type": "pointerMove", "x": place[0], "y": place[1] });
-                self.perform("pointer", json!([to, button("pointerDown"), button("pointerUp")]));
-            } else {
-                for kind in ["mousePressed", "mouseReleased"] {
-                    let event =
-                        json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
-                    self.call("Input.dispatchMouseEvent", event);
-                }
-            }
-            // If the click loaded another page, the variable is gone.
-            if self.evaluate("window.hit === false || window.hit === null") != Ok(true.into()) {
+            let centre = self.value(&format!("({AIM_AT})(document.querySelector({selector:?}))"));
+            self.click_at(&centre[0], &centre[1]);
+
+            // `AIM_AT` records the result in `window.hit`. If the click loaded another page, the variable is gone.
+            let missed = self.evaluate("window.hit === false || window.hit === null") == Ok(true.into());
+            if !missed {
                 return;
             }
             let instead = self.value("window.missed");
             assert!(began.elapsed() < TIMEOUT, "a click on {selector} goes to {instead}");
+        }
+    }
+
+    fn click_at(&mut self, x: &Value, y: &Value) {
+        if self.is_firefox {
+            let button = |kind| json!({ "type": kind, "button": 0 });
+            let to = json!({ "type": "pointerMove", "x": x, "y": y });
+            self.perform("pointer", json!([to, button("pointerDown"), button("pointerUp")]));
+        } else {
+            for kind in ["mousePressed", "mouseReleased"] {
+                let event = json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": 1 });
+                self.call("Input.dispatchMouseEvent", event);
+            }
         }
     }
 
@@ -342,7 +347,7 @@ impl Browser {
     fn click_found(&mut self, element: &str) {
         self.until(element);
 
-        let mark = self.asked;
+        let mark = self.last_request_id;
         self.value(&format!("{element}.dataset.target = {mark}"));
         self.click(&format!("[data-target='{mark}']"));
     }
@@ -365,6 +370,30 @@ fn chromium(profile: &Path) -> Command {
         command.arg("--no-sandbox");
     }
     command
+}
+
+/// Waits until a starting browser prints the address of its WebSocket, and returns it without the scheme.
+fn read_control_address(process: &mut Child) -> String {
+    let mut printed = BufReader::new(process.stderr.take().unwrap());
+    let mut line = String::new();
+    let address = loop {
+        line.clear();
+        assert!(printed.read_line(&mut line).unwrap() > 0, "the browser exited");
+        if let Some((_, address)) = line.trim().split_once(" listening on ws://") {
+            break address.to_owned();
+        }
+    };
+
+    // Drain the pipe, so that the browser doesn't block on writing to it.
+    std::thread::spawn(move || printed.lines().for_each(drop));
+    address
+}
+
+fn is_uncaught_error(message: &Value) -> bool {
+    let is_logged_error = message["params"]["type"] == "javascript" && message["params"]["level"] == "error";
+    // Firefox logs a refused or interrupted WebSocket like an error, although the page handles it.
+    let is_socket_notice = message["params"]["text"].as_str().is_some_and(|text| text.contains("/live/socket"));
+    message["method"] == "Runtime.exceptionThrown" || (is_logged_error && !is_socket_notice)
 }
 
 fn firefox(profile: &Path) -> Command {

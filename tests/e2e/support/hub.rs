@@ -66,6 +66,7 @@ impl Hub {
     pub fn publish(&self, name: &str, architecture: &str, layers: &[&[u8]]) -> String {
         let (repository, tag) = name.split_once(':').unwrap();
         let files = &mut self.state.lock().unwrap().files;
+        // Stores content under its digest, and returns the descriptor that refers to it.
         let mut store = |kind: &str, media_type: &str, content: Vec<u8>| {
             let descriptor = json!({"mediaType": media_type, "digest": digest(&content), "size": content.len()});
             files.insert(format!("/v2/{repository}/{kind}/{}", digest(&content)), content);
@@ -80,13 +81,14 @@ impl Hub {
 
         let config = json!({"architecture": architecture, "os": "linux", "config": {"Cmd": ["/hello"]},
             "rootfs": {"type": "layers", "diff_ids": diff_ids}});
-        let config = store("blobs", "application/vnd.oci.image.config.v1+json", config.to_string().into());
-        let manifest = json!({"schemaVersion": 2, "config": config, "layers": layers});
-        let mut manifest =
+        let config_descriptor = store("blobs", "application/vnd.oci.image.config.v1+json", config.to_string().into());
+        let manifest = json!({"schemaVersion": 2, "config": config_descriptor, "layers": layers});
+        let mut manifest_descriptor =
             store("manifests", "application/vnd.oci.image.manifest.v1+json", manifest.to_string().into());
-        manifest["platform"] = json!({"architecture": architecture, "os": "linux"});
+        manifest_descriptor["platform"] = json!({"architecture": architecture, "os": "linux"});
 
-        let index = json!({"schemaVersion": 2, "manifests": [manifest]}).to_string().into_bytes();
+        // The index can be fetched both by digest and by tag.
+        let index = json!({"schemaVersion": 2, "manifests": [manifest_descriptor]}).to_string().into_bytes();
         store("manifests", "", index.clone());
         files.insert(format!("/v2/{repository}/manifests/{tag}"), index.clone());
         digest(&index)
@@ -104,45 +106,32 @@ impl Hub {
     }
 }
 
+/// Answers and records one request to the registry or its CDN.
 fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String; 2]) {
     let head: Vec<String> =
         BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-    let Some([method, target]) =
-        head.first().and_then(|line| line.split(' ').collect::<Vec<_>>().first_chunk().copied())
-    else {
-        return;
-    };
+    let Some(request_line) = head.first() else { return };
+    let words: Vec<&str> = request_line.split(' ').collect();
+    let [method, target, ..] = words[..] else { return };
     let authorization = head.iter().find_map(|line| line.strip_prefix("authorization: "));
     let path = target.split('?').next().unwrap();
     let is_cdn = client.local_addr().unwrap().to_string() == *cdn;
 
     let mut state = state.lock().unwrap();
-    let error =
-        |code: &str, message: &str| json!({"errors": [{"code": code, "message": message}]}).to_string().into_bytes();
-    let challenge = format!("WWW-Authenticate: Bearer realm=\"http://{registry}/token\",service=\"hub\"");
-    let is_public = path == "/v2/" || path.starts_with("/v2/library/");
-    let (status, header, mut body) = match (authorization, state.files.get(path)) {
-        _ if state.fault == Some(Fault::Down) => return,
-        (Some(_), _) if is_cdn => (400, String::new(), b"the CDN got credentials".to_vec()),
-        (None, Some(blob)) if is_cdn => (200, String::new(), blob.clone()),
-        (None, _) if path == "/token" => (200, String::new(), br#"{"token": "anyone"}"#.to_vec()),
-        (Some(ANN), _) if path == "/token" => (200, String::new(), br#"{"token": "ann"}"#.to_vec()),
-        (_, _) if path == "/token" => (401, String::new(), br#"{"details": "incorrect username or password"}"#.into()),
-        (None, _) => (401, format!("{challenge}\r\n"), Vec::new()),
-        (Some(token), _) if !is_public && token != "Bearer ann" => {
-            (401, format!("{challenge},error=\"insufficient_scope\"\r\n"), Vec::new())
-        }
-        _ if path == "/v2/" => (200, String::new(), Vec::new()),
-        _ if state.fault == Some(Fault::RateLimit) => {
-            (429, "Retry-After: 21600\r\n".into(), error("TOOMANYREQUESTS", "You have reached your pull rate limit"))
-        }
-        _ if state.fault == Some(Fault::Overloaded) => (503, String::new(), Vec::new()),
-        (_, None) => (404, String::new(), error("MANIFEST_UNKNOWN", "manifest unknown")),
-        _ if path.contains("/blobs/") => (307, format!("Location: http://{cdn}{path}?signed=1\r\n"), Vec::new()),
-        (_, Some(manifest)) => (200, format!("Docker-Content-Digest: {}\r\n", digest(manifest)), manifest.clone()),
+    if state.fault == Some(Fault::Down) {
+        return;
+    }
+
+    let Response { status, header, mut body } = match state.files.get(path) {
+        _ if is_cdn && authorization.is_some() => Response::new(400, "the CDN got credentials"),
+        Some(blob) if is_cdn => Response::new(200, blob.clone()),
+        _ if path == "/token" => issue_token(authorization),
+        _ => challenge(path, authorization, registry).unwrap_or_else(|| look_up(&state, path, cdn)),
     };
 
+    // The client repeats a request after a challenge or a redirect, so record only the status of those.
     state.requests.push(if [401, 307].contains(&status) { status.to_string() } else { format!("{method} {path}") });
+
     let length = body.len();
     let is_gzipped_layer = body.starts_with(&[0x1f, 0x8b]);
     match state.fault {
@@ -154,6 +143,66 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
 
     let _ = write!(client, "HTTP/1.1 {status} Status\r\n{header}Content-Length: {length}\r\nConnection: close\r\n\r\n");
     let _ = client.write_all(if method == "HEAD" { &[] } else { &body });
+}
+
+fn issue_token(authorization: Option<&str>) -> Response {
+    match authorization {
+        None => Response::new(200, r#"{"token": "anyone"}"#),
+        Some(ANN) => Response::new(200, r#"{"token": "ann"}"#),
+        Some(_) => Response::new(401, r#"{"details": "incorrect username or password"}"#),
+    }
+}
+
+/// Returns a response that asks for a token, or `None` if the request's token allows it to read `path`.
+fn challenge(path: &str, authorization: Option<&str>, registry: &str) -> Option<Response> {
+    let is_public = path == "/v2/" || path.starts_with("/v2/library/");
+    let error = match authorization {
+        Some(token) if is_public || token == "Bearer ann" => return None,
+        Some(_) => ",error=\"insufficient_scope\"",
+        None => "",
+    };
+    let value = format!("Bearer realm=\"http://{registry}/token\",service=\"hub\"{error}");
+    Some(Response::new(401, "").with_header("WWW-Authenticate", &value))
+}
+
+/// Answers an authorized request to the registry.
+fn look_up(state: &State, path: &str, cdn: &str) -> Response {
+    let error = |code: &str, message: &str| json!({"errors": [{"code": code, "message": message}]}).to_string();
+    if path == "/v2/" {
+        return Response::new(200, "");
+    }
+    if state.fault == Some(Fault::RateLimit) {
+        let body = error("TOOMANYREQUESTS", "You have reached your pull rate limit");
+        return Response::new(429, body).with_header("Retry-After", "21600");
+    }
+    if state.fault == Some(Fault::Overloaded) {
+        return Response::new(503, "");
+    }
+
+    match state.files.get(path) {
+        None => Response::new(404, error("MANIFEST_UNKNOWN", "manifest unknown")),
+        Some(_) if path.contains("/blobs/") => {
+            Response::new(307, "").with_header("Location", &format!("http://{cdn}{path}?signed=1"))
+        }
+        Some(manifest) => Response::new(200, manifest.clone()).with_header("Docker-Content-Digest", &digest(manifest)),
+    }
+}
+
+struct Response {
+    status: u16,
+    /// One header line with its line ending, or nothing.
+    header: String,
+    body: Vec<u8>,
+}
+
+impl Response {
+    fn new(status: u16, body: impl Into<Vec<u8>>) -> Self {
+        Self { status, header: String::new(), body: body.into() }
+    }
+
+    fn with_header(self, name: &str, value: &str) -> Self {
+        Self { header: format!("{name}: {value}\r\n"), ..self }
+    }
 }
 
 fn gzip(layer: &[u8]) -> Vec<u8> {

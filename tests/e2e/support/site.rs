@@ -41,14 +41,18 @@ impl Site {
         self.sent.swap(0, SeqCst)
     }
 
-    /// Errors are ignored, because a browser may disconnect early.
+    /// Serves one file. Errors are ignored, because a browser may disconnect early.
     fn answer(&self, mut client: TcpStream) -> Option<()> {
         let mut head = BufReader::new(client.try_clone().ok()?).lines();
-        let line = head.next()?.ok().filter(|_| !self.is_offline.load(SeqCst))?;
+        let request_line = head.next()?.ok()?;
+        if self.is_offline.load(SeqCst) {
+            return None;
+        }
         // Read all headers, or closing the socket would reset the connection.
         head.take_while(|line| line.as_ref().is_ok_and(|line| !line.is_empty())).for_each(drop);
 
-        let mut path = self.root.join(line.split([' ', '?']).nth(1)?.trim_start_matches('/'));
+        let url_path = request_line.split([' ', '?']).nth(1)?;
+        let mut path = self.root.join(url_path.trim_start_matches('/'));
         if path.is_dir() {
             path.push("index.html");
         }
@@ -62,14 +66,15 @@ impl Site {
             _ => "application/octet-stream",
         };
 
+        // `cuts_image` makes the next download of a `.zst` file break off halfway.
         let size = body.len();
-        let part = if extension == "zst" && self.cuts_image.swap(false, SeqCst) { size / 2 } else { size };
-        self.sent.fetch_add(part, SeqCst);
+        let bytes_to_send = if extension == "zst" && self.cuts_image.swap(false, SeqCst) { size / 2 } else { size };
+        self.sent.fetch_add(bytes_to_send, SeqCst);
         write!(
             client,
             "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {size}\r\nConnection: close\r\n\r\n"
         )
         .ok()?;
-        client.write_all(&body[..part]).ok()
+        client.write_all(&body[..bytes_to_send]).ok()
     }
 }

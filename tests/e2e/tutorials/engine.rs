@@ -14,6 +14,7 @@ fn a_tmpfs_has_the_options_that_were_asked_for() {
     needs!(Namespaces);
     let c = Cluster::plain(1);
 
+    // `expected` is how the options in `/proc/mounts` begin. Of two conflicting options, the later one wins.
     for (options, expected) in [
         ("", "rw,nosuid,nodev,noexec,relatime"),
         ("exec,suid,noatime,uid=0,gid=0", "rw,nodev,noatime"),

@@ -81,12 +81,14 @@ fn do_homework(keyboard_only: bool) {
     browser.give_file("tea.zip", &handout);
     browser.until("location.search.includes('=')");
     browser.until_text("main h1", "Tea <b>time</b>");
+    // The HTML and scripts in the handout must neither run nor become elements.
     assert_eq!(
         browser.value("window.ran ?? document.querySelector('main :is(img, script, [href^=java])')"),
         Value::Null
     );
     solve_note(browser);
 
+    // The second exercise asks for 8 replicas. The student packs a wrong answer first.
     browser.click_text("#exercise-scale-web button", "Start");
     browser.agree("Move on");
     browser.until_text(".wb-status", "Running: More visitors");
@@ -182,23 +184,27 @@ fn a_file_that_is_no_whole_handout_is_refused_and_leaves_nothing() {
     let mut page = book.page();
 
     let (files, _) = archive::unpack("tea.zip", &handout);
-    let with = |path: &str, content: Vec<u8>| {
+    // Packs the handout again, with one file added or replaced.
+    let handout_with = |path: &str, content: Vec<u8>| {
         let others = files.iter().filter(|(other, _)| *other != path);
         archive::pack_with("", &Files::new(), &Vec::from_iter(others.chain([(path, &content[..])])))
     };
 
-    for (bytes, words) in [
+    for (bytes, expected_error) in [
         (b"%PDF".to_vec(), "isn't a .zip file"),
         (handout[..handout.len() / 2].to_vec(), "Download it again"),
         (vec![0; (5 << 20) + 1], "larger than 5 MiB"),
-        (with("tea/big", vec![0; 2 << 20]), "MiB"),
-        (with("../outside", Vec::new()), "outside the folder"),
-        (with("bob/assignment.toml", Vec::new()), "several handouts"),
-        (with("tea/assignment.toml", ASSIGNMENT.into()), "isn't a handout"),
-        (with("tea/exercises/note/lab.toml", "title = [".into()), "opened: exercises/note/lab.toml:1"),
+        (handout_with("tea/big", vec![0; 2 << 20]), "MiB"),
+        (handout_with("../outside", Vec::new()), "outside the folder"),
+        (handout_with("bob/assignment.toml", Vec::new()), "several handouts"),
+        (handout_with("tea/assignment.toml", ASSIGNMENT.into()), "isn't a handout"),
+        (handout_with("tea/exercises/note/lab.toml", "title = [".into()), "opened: exercises/note/lab.toml:1"),
     ] {
         let reply = page.ask(json!({ "do": "import", "name": "tea.zip", "base64": BASE64_STANDARD.encode(bytes) }));
-        assert!(reply["error"].as_str().is_some_and(|error| error.contains(words)), "{words}: {reply}");
+        assert!(
+            reply["error"].as_str().is_some_and(|error| error.contains(expected_error)),
+            "{expected_error}: {reply}"
+        );
     }
     assert_eq!(fs::read_dir(account.home.join(".local/state/swarmlab/handouts")).unwrap().count(), 0);
 }

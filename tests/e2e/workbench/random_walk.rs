@@ -21,6 +21,7 @@ fn a_random_walk_loses_no_work() {
     seeds.split(',').for_each(|seed| walk(seed.parse().unwrap()));
 }
 
+/// Makes random moves in the workbench, and checks that a solved exercise, a file and the editor's draft survive.
 fn walk(seed: u64) {
     let mut random = Rng::with_seed(seed);
     let mut reader = Reader::at(HOME_PAGE);

@@ -31,24 +31,36 @@ const NEXT_KEYS: &str = "(target) => {
     return focus.closest('.cm-editor') ? ['Escape', tab] : [tab];
 }";
 
+fn named_key(key: &str) -> Option<(&'static str, char, u32)> {
+    NAMED_KEYS.into_iter().find(|(name, ..)| *name == key)
+}
+
 impl Browser {
     /// Presses a key with its modifiers, such as `Shift+Tab`.
     pub fn press(&mut self, chord: &str) {
         let keys: Vec<&str> = if chord == "+" { vec![chord] } else { chord.split('+').collect() };
-        let named = |key: &str| NAMED_KEYS.into_iter().find(|(name, ..)| *name == key);
+        if self.is_firefox { self.press_in_firefox(&keys) } else { self.press_in_chromium(&keys) }
+    }
 
-        if self.is_firefox {
-            let values = keys.iter().map(|key| named(key).map_or((*key).to_owned(), |(_, code, _)| code.into()));
-            let down = values.clone().map(|value| json!({ "type": "keyDown", "value": value }));
-            let up = values.rev().map(|value| json!({ "type": "keyUp", "value": value }));
-            return self.perform("key", down.chain(up).collect());
-        }
+    fn press_in_firefox(&mut self, keys: &[&str]) {
+        let values = keys.iter().map(|key| match named_key(key) {
+            Some((_, webdriver_code, _)) => webdriver_code.to_string(),
+            None => (*key).to_owned(),
+        });
+        let down = values.clone().map(|value| json!({ "type": "keyDown", "value": value }));
+        let up = values.rev().map(|value| json!({ "type": "keyUp", "value": value }));
+        self.perform("key", down.chain(up).collect());
+    }
 
+    fn press_in_chromium(&mut self, keys: &[&str]) {
         let (key, held) = keys.split_last().unwrap();
         let bits = [("Alt", 1), ("Control", 2), ("Shift", 8)];
         let modifiers: u32 = bits.iter().filter(|(name, _)| held.contains(name)).map(|(_, bit)| bit).sum();
-        let (text, code) = match named(key) {
-            Some((name, _, code)) => (if name == "Enter" { "\r" } else { "" }, code),
+
+        // A key may type text, act through its virtual key code, or both.
+        let (text, code) = match named_key(key) {
+            Some(("Enter", _, code)) => ("\r", code),
+            Some((_, _, code)) => ("", code),
             None if held.is_empty() => (*key, 0),
             None => ("", key.as_bytes()[0].to_ascii_uppercase().into()),
         };

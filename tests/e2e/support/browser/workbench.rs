@@ -30,23 +30,23 @@ impl Browser {
         self.until("window.isAlive");
         let steps = self.value(
             "[...document.querySelectorAll('.lab-step:not([data-state=optional])')]
-                .map((step) => [step.id, step.querySelectorAll('.wb-run').length, /done|skipped/.test(step.dataset.state)])",
+                .map((step) => ({
+                    id: step.id,
+                    runButtons: step.querySelectorAll('.wb-run').length,
+                    isFinished: /done|skipped/.test(step.dataset.state),
+                }))",
         );
 
-        // Each step is `[ID, number of Run buttons, is finished]`. An exercise has no Run button.
-        for step in steps.as_array().unwrap().iter().take(most).filter(|step| step[2] == false) {
-            let id = step[0].as_str().unwrap();
-            let run_buttons = step[1].as_u64().unwrap();
-            match run_buttons {
-                0 => {
-                    assert_eq!(
-                        self.value(&format!("document.querySelector('#{id}').dataset.state")),
-                        "open",
-                        "a demo solved {id}"
-                    );
-                    solve(self, id);
-                }
-                commands => (0..commands).for_each(|command| self.run(id, command)),
+        for step in steps.as_array().unwrap().iter().take(most).filter(|step| step["isFinished"] == false) {
+            let id = step["id"].as_str().unwrap();
+            let run_buttons = step["runButtons"].as_u64().unwrap();
+            let is_exercise = run_buttons == 0;
+            if is_exercise {
+                let state = self.value(&format!("document.querySelector('#{id}').dataset.state"));
+                assert_eq!(state, "open", "a demo solved {id}");
+                solve(self, id);
+            } else {
+                (0..run_buttons).for_each(|command| self.run(id, command));
             }
 
             self.until(&format!("/done|skipped/.test(document.querySelector('#{id}').dataset.state)"));
