@@ -54,6 +54,8 @@ impl Harness {
     }
 }
 
+/// Schedules a service with `tasks` replicas on `nodes` nodes. Returns the real time spent working and the simulated
+/// time spent waiting for timers.
 fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
     let now = Timestamp::from_secs(1_000);
     let config = || ManagerConfig { raft_id: 1, node_id: NodeId::from_bits(0), raft: RaftSpec::default(), seed: 1 };
@@ -86,9 +88,9 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
     harness.manager.control(now, &ControlRequest::CreateService(Box::new(service))).unwrap();
     loop {
         harness.settle();
-        let all = harness.manager.store().tasks();
-        let placed = all.len() as u64 == tasks && all.iter().all(|task| task.node_id.is_some());
-        if placed {
+        let stored_tasks = harness.manager.store().tasks();
+        let all_placed = stored_tasks.len() as u64 == tasks && stored_tasks.iter().all(|task| task.node_id.is_some());
+        if all_placed {
             return (started.elapsed(), harness.now.since(now));
         }
 
@@ -96,7 +98,7 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
         assert!(
             harness.now.since(now) < Duration::from_secs(60),
             "scheduling did not finish ({} tasks exist)",
-            all.len()
+            stored_tasks.len()
         );
         harness.manager.tick(harness.now).unwrap();
     }

@@ -66,21 +66,21 @@ mod tests {
 
     #[test]
     fn invalid_pools_get_docker_error_messages() {
-        let check = |pool: &str, size| check(&[pool.to_owned()], size);
-        for good in [("10.0.0.0/8", 24), ("10.0.0.0/8", 0), (" 10.1.0.0/29", 29), ("fd00::/16", 24)] {
-            check(good.0, good.1).unwrap();
+        let check_one = |pool: &str, size| check(&[pool.to_owned()], size);
+        for (pool, subnet_size) in [("10.0.0.0/8", 24), ("10.0.0.0/8", 0), (" 10.1.0.0/29", 29), ("fd00::/16", 24)] {
+            check_one(pool, subnet_size).unwrap();
         }
 
-        assert_eq!(check("10.0.0.0/8", 30).unwrap_err(), "subnet size is out of range: 30");
+        assert_eq!(check_one("10.0.0.0/8", 30).unwrap_err(), "subnet size is out of range: 30");
         assert_eq!(
-            check("10.0.0.0/40", 24).unwrap_err(),
+            check_one("10.0.0.0/40", 24).unwrap_err(),
             "invalid base pool 10.0.0.0/40: invalid CIDR address: 10.0.0.0/40"
         );
         assert_eq!(
-            check("10.0.0.0/25", 24).unwrap_err(),
+            check_one("10.0.0.0/25", 24).unwrap_err(),
             "invalid CIDR: \"10.0.0.0/25\". Subnet size is too small for pool: 24"
         );
-        assert_eq!(super::check(&[], 30), Ok(()));
+        assert_eq!(check(&[], 30), Ok(()), "without pools, the subnet size is ignored");
 
         assert!(check_data_path_port(0).is_ok() && check_data_path_port(7777).is_ok());
         assert_eq!(

@@ -116,6 +116,7 @@ impl TaskContext {
         let language = Language {
             name: NAME,
             docker: false,
+            // Each function with its number of arguments, or `None` if it takes any number.
             functions: &[("join", None), ("env", Some(1)), ("secret", Some(1)), ("config", Some(1))],
             call: &|name, texts| call_function(name, texts, spec, secrets, configs).map_err(|error| error.to_string()),
         };

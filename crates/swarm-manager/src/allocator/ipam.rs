@@ -162,23 +162,27 @@ mod tests {
         pool.claim(address("10.0.1.250"), OWNER);
         for seed in 0..100 {
             pool.reposition_cursor(seed);
-            let next = Cidr::number(pool.free(|_| false).unwrap()) - Cidr::number(address("10.0.1.0"));
+            let last_octet = Cidr::number(pool.free(|_| false).unwrap()) - Cidr::number(address("10.0.1.0"));
             // The cursor lands in the middle half of the gap between .1 and .250.
-            assert!((60..=190).contains(&next), "{next}");
+            assert!((60..=190).contains(&last_octet), "{last_octet}");
         }
 
-        let mut full = Pool::new("10.0.1.0/30".parse().unwrap(), None);
-        full.claim(address("10.0.1.1"), Owner::Network);
-        full.reposition_cursor(7);
-        assert_eq!(all(&mut full), ["10.0.1.2"]);
+        // The only free address is found wherever the cursor lands.
+        let mut nearly_full = Pool::new("10.0.1.0/30".parse().unwrap(), None);
+        nearly_full.claim(address("10.0.1.1"), Owner::Network);
+        nearly_full.reposition_cursor(7);
+        assert_eq!(all(&mut nearly_full), ["10.0.1.2"]);
 
-        let mut none = Pool::new("10.0.1.0/24".parse().unwrap(), Some("10.0.1.0/32".parse().unwrap()));
-        none.reposition_cursor(7);
-        assert_eq!(none.free(|_| false), None);
+        // This range holds only the network address, which can't be allocated.
+        let mut empty = Pool::new("10.0.1.0/24".parse().unwrap(), Some("10.0.1.0/32".parse().unwrap()));
+        empty.reposition_cursor(7);
+        assert_eq!(empty.free(|_| false), None);
 
+        // In a huge subnet, the cursor stays near the start.
         let mut ipv6 = Pool::new("fd00::/64".parse().unwrap(), None);
         ipv6.reposition_cursor(7);
-        assert!(Cidr::number(ipv6.free(|_| false).unwrap()) - Cidr::number(address("fd00::")) < MAX_START_RANGE);
+        let offset = Cidr::number(ipv6.free(|_| false).unwrap()) - Cidr::number(address("fd00::"));
+        assert!(offset < MAX_START_RANGE);
     }
 
     #[test]

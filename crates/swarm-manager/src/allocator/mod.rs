@@ -382,6 +382,8 @@ impl Component for Allocator {
         self.networks.reposition_cursor(store.version().0);
     }
 
+    /// Records the addresses and ports that an event claims or releases, and queues the affected objects in the `new_*`
+    /// sets for `poll_actions`. Blocked objects are retried when something they need may have become available.
     fn handle(&mut self, _now: Timestamp, event: &Event, store: &Store) {
         match event {
             Event::Created(Object::Network(network)) | Event::Updated { new: Object::Network(network), .. } => {
@@ -484,14 +486,16 @@ impl Component for Allocator {
 
 impl Allocator {
     fn task_updated(&mut self, old: &Task, new: &Task, store: &Store) {
-        let terminated = new.status.state.is_terminal() && !old.status.state.is_terminal();
+        let just_terminated = new.status.state.is_terminal() && !old.status.state.is_terminal();
+        let networks_changed = old.networks != new.networks;
 
         // A node needs an address on each network that its live tasks use.
-        if !new.networks.is_empty() && (old.node_id != new.node_id || old.networks != new.networks || terminated) {
+        if !new.networks.is_empty() && (old.node_id != new.node_id || networks_changed || just_terminated) {
             self.new_nodes.extend(new.node_id);
         }
 
-        if old.networks != new.networks || old.endpoint != new.endpoint || terminated {
+        // Update the task's claims. The addresses that it releases may unblock other objects.
+        if networks_changed || old.endpoint != new.endpoint || just_terminated {
             self.release_task(old, store);
             self.claim_task(new);
             if !old.networks.is_empty() {

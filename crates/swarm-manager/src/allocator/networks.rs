@@ -177,7 +177,8 @@ impl Networks {
         Ok(Cidr { address, ..pool.subnet })
     }
 
-    /// Returns a copy of the network with its subnets, gateways and VXLAN IDs allocated.
+    /// Returns a copy of the network with its subnets, gateways and VXLAN IDs allocated. The subnets and IDs are added
+    /// to `proposed`, so that other networks in the same proposal don't get them too.
     pub fn allocate_network(
         &self,
         network: &Network,
@@ -196,8 +197,9 @@ impl Networks {
         if ipam.configs.len() > MAX_SUBNETS {
             return Err(NetworkError::TooManySubnets);
         }
+
+        // Every network needs an IPv4 subnet, even if the user specified no subnets or only IPv6 ones.
         if ipam.configs.iter().all(is_ipv6) {
-            // Add an IPv4 subnet, because every network needs one even if the user specified only IPv6 subnets.
             ipam.configs.insert(0, IpamConfig::default());
         }
         if network.spec.ipv6 && !ipam.configs.iter().any(is_ipv6) {
@@ -207,17 +209,17 @@ impl Networks {
         }
 
         // Fill in the missing subnets and gateways.
-        let mut taken = Vec::new();
+        let mut own_subnets = Vec::new();
         for config in &mut ipam.configs {
-            let used: Vec<Cidr> = self.subnets(proposed).chain(taken.iter().copied()).collect();
-            taken.push(complete(config, &used, store)?);
+            let used: Vec<Cidr> = self.subnets(proposed).chain(own_subnets.iter().copied()).collect();
+            own_subnets.push(complete(config, &used, store)?);
         }
         if ipam.driver.name.is_empty() {
             ipam.driver.name = "default".to_owned();
         }
 
         // Record one VXLAN ID per IPv4 subnet in the driver's options.
-        let ipv4_subnets = taken.iter().filter(|subnet| !subnet.is_ipv6()).count();
+        let ipv4_subnets = own_subnets.iter().filter(|subnet| !subnet.is_ipv6()).count();
         let ids = self.choose_vxlan_ids(network, ipv4_subnets, proposed)?;
         let mut state = network.spec.driver.clone().unwrap_or_default();
         state.name = "overlay".to_owned();
@@ -226,7 +228,7 @@ impl Networks {
 
         allocated.driver_state = Some(state);
         allocated.ipam = Some(ipam);
-        proposed.subnets.extend(taken);
+        proposed.subnets.extend(own_subnets);
         proposed.vxlan_ids.extend(ids);
         Ok(allocated)
     }

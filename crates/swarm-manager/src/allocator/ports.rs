@@ -68,9 +68,11 @@ impl Ports {
         for port in ports.iter_mut().filter(|port| needs_number(port)) {
             let previous = before.iter().filter(|old| is_dynamic_assignment_of(old, port));
             let numbers = previous.map(|old| old.published_port);
+            // A port without an earlier number stays 0.
             port.published_port = self.take_first(service, port.protocol, numbers, &mut taken).unwrap_or(0);
         }
 
+        // The ports that are still 0 get new numbers from the dynamic range.
         for port in ports.iter_mut().filter(|port| needs_number(port)) {
             let number = self.take_first(service, port.protocol, DYNAMIC, &mut taken);
             port.published_port = number.ok_or(PortError::Exhausted)?;

@@ -218,18 +218,21 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
         Object::Task(task(1, &web).into()),
         Object::Service(web.into()),
     ]);
+
+    // Nodes 1 and 2 start with only an address on `ingress`.
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24"]);
     assert_eq!(swarm.addresses(2), ["10.0.0.3/24"]);
 
+    // Task 1 brings node 1 onto `front`, where the gateway, the virtual IP and the task hold .1 to .3.
     swarm.place(1, 1);
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24", "10.0.1.4/24"]);
     assert_eq!(swarm.addresses(2), ["10.0.0.3/24"]);
 
     // A new leader keeps the existing allocations unchanged.
     swarm.allocator.start(Timestamp::ZERO, &swarm.store);
-    let index = swarm.index;
+    let log_index_before = swarm.index;
     swarm.settle();
-    assert_eq!(swarm.index, index);
+    assert_eq!(swarm.index, log_index_before);
 
     let status = TaskStatus { state: TaskState::Failed, ..TaskStatus::default() };
     swarm.apply(vec![StoreAction::SetTaskStatus { id: TaskId::from_bits(1), status }]);
@@ -372,7 +375,7 @@ fn run(swarm: &mut Swarm, bits: u128, owner: &Service) -> Cidr {
 /// were still serving traffic for that virtual IP.
 #[test]
 fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
-    for removed in [false, true] {
+    for remove_service in [false, true] {
         // Use a tiny subnet so that the network fills up.
         let mut front = network(2, "front");
         let configs = vec![IpamConfig { subnet: "10.0.1.0/29".into(), ..IpamConfig::default() }];
@@ -383,7 +386,7 @@ fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
         let vip = swarm.endpoint(1).virtual_ips[0].address;
         assert_eq!(swarm.task(1).endpoint.as_ref().unwrap().virtual_ips[0].address, vip);
 
-        let leave_network = if removed {
+        let leave_network = if remove_service {
             StoreAction::Remove(ObjectId::Service(ServiceId::from_bits(1)))
         } else {
             let mut web = (**swarm.store.services().get(ServiceId::from_bits(1)).unwrap()).clone();
@@ -395,22 +398,23 @@ fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
 
         // A new leader must also keep the virtual IP reserved.
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
-        // Of the six usable addresses, the gateway, the old virtual IP and the task hold three.
-        let others: Vec<_> = (10..16).filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
+
+        // Six more services ask for a virtual IP. Of the six usable addresses, the gateway, the old virtual IP and the
+        // task hold three.
+        let other_services = 10..16;
+        let others: Vec<_> = other_services.clone().filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
         assert_eq!(others.len(), 3, "{others:?}: the network is full");
         assert!(!others.contains(&vip), "{others:?}");
 
+        // Removing the task frees two addresses: its own and the old virtual IP.
         swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
         swarm.settle();
-        let addresses: Vec<Cidr> = (10..16)
+        let addresses: Vec<Cidr> = other_services
             .filter_map(|bits| swarm.store.services().get(ServiceId::from_bits(bits))?.endpoint.clone())
             .flat_map(|endpoint| endpoint.virtual_ips.into_iter().map(|vip| vip.address))
             .collect();
-        assert_eq!(
-            (addresses.len(), addresses.contains(&vip)),
-            (5, true),
-            "the blocked services should get the freed addresses: {addresses:?}"
-        );
+        assert_eq!(addresses.len(), 5, "the blocked services should get the freed addresses: {addresses:?}");
+        assert!(addresses.contains(&vip), "{addresses:?}");
     }
 }
 

@@ -239,7 +239,9 @@ impl Consensus {
         let mut raw = RawNode::new(&config, log, &logger).map_err(raft_error)?;
 
         let voters = raw.store().conf_state.voters.clone();
-        let early_campaign_ticks = if voters.len() > 1 && voters.contains(&raft_id) { config.election_tick } else { 0 };
+        // For its first election timeout, a voter with peers may start an election early (see `campaign_early`).
+        let is_voter_with_peers = voters.len() > 1 && voters.contains(&raft_id);
+        let early_campaign_ticks = if is_voter_with_peers { config.election_tick } else { 0 };
         if voters == [raft_id] {
             // A member that is the only voter can elect itself immediately, without waiting for an election timeout.
             raw.campaign().map_err(raft_error)?;

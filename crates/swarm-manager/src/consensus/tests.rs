@@ -265,24 +265,30 @@ fn a_malformed_message_changes_nothing() {
 
 #[test]
 fn leadership_is_confirmed_once_no_other_majority_is_possible() {
+    const SERIAL: u64 = 77;
+    const UNKNOWN_SERIAL: u64 = 76;
+
     // Each case gives the size of the Raft group and the number of responses needed to confirm leadership. A response
     // from the member that asked for the confirmation doesn't count.
-    for (members, needed) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
+    for (group_size, needed) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
         let mut cluster = Cluster::single_member();
-        (2..=members).for_each(|id| cluster.add(id));
+        (2..=group_size).for_each(|id| cluster.add(id));
         assert!(cluster.members[&1].is_leader());
 
-        let offline: Vec<_> = (2..=members).map(|id| (id, cluster.members.remove(&id).unwrap())).collect();
-        cluster.members.get_mut(&1).unwrap().ask_confirmation(77).unwrap();
+        let offline: Vec<_> = (2..=group_size).map(|id| (id, cluster.members.remove(&id).unwrap())).collect();
+        cluster.members.get_mut(&1).unwrap().ask_confirmation(SERIAL).unwrap();
         cluster.settle();
 
-        for (answered, (id, other)) in offline.into_iter().enumerate() {
+        // Bring the followers back one at a time. The last of them is the member that asked.
+        let asking_member = group_size;
+        for (answered, (id, follower)) in offline.into_iter().enumerate() {
             let leader = cluster.members.get_mut(&1).unwrap();
-            // No leadership check with this serial number was started.
-            assert!(!leader.take_confirmation(76, members));
+            assert!(!leader.take_confirmation(UNKNOWN_SERIAL, asking_member));
             // `take_confirmation` succeeds only once per leadership check.
-            assert_eq!(leader.take_confirmation(77, members), answered == needed, "{answered} of {members} answered");
-            cluster.members.insert(id, other);
+            let confirmed = leader.take_confirmation(SERIAL, asking_member);
+            assert_eq!(confirmed, answered == needed, "{answered} of {group_size} answered");
+
+            cluster.members.insert(id, follower);
             // The leadership check is resent with each heartbeat.
             cluster.ticks(1);
         }
@@ -334,19 +340,22 @@ fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
 
     let disk = &cluster.disks[&1];
     let recovered = RecoveredState::read(disk).unwrap();
-    assert_eq!(recovered.proposals.last().unwrap().1.id.serial, 8);
+    let (_, last_proposal) = recovered.proposals.last().unwrap();
+    assert_eq!(last_proposal.id.serial, 8);
     let index = recovered.next_index();
     assert_eq!(index, disk.entries.last().unwrap().index + 1);
     let state = recovered.state_of_one(1, member(1), StoreSnapshot::default()).unwrap();
     assert!(state.hard_state.term > disk.hard_state.term);
 
+    // The new cluster starts from a snapshot, so a restart replays only the proposal made since.
     cluster.start(1, state);
     cluster.propose(9);
     cluster.restart(1);
     assert_eq!(cluster.applied[&1], [9]);
     let alone = &cluster.members[&1];
     assert_eq!(alone.members(), &BTreeMap::from([(1, member(1))]));
-    assert_eq!([1, 2, 3, 4].map(|id| alone.has_left_behind(id)), [false, true, true, false]);
+    let left_behind: Vec<u64> = (1..=4).filter(|id| alone.has_left_behind(*id)).collect();
+    assert_eq!(left_behind, [2, 3]);
 
     // A member that joins later also learns which members `--force-new-cluster` dropped.
     cluster.add(4);

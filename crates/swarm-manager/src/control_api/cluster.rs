@@ -38,6 +38,8 @@ pub(super) fn unlock_key(store: &Store) -> Result<Decision, ControlError> {
     Ok(Decision::Answer(ControlResponse::UnlockKey(key)))
 }
 
+/// Replaces the cluster's spec and rotates the secrets that `rotate` names. `fresh` holds newly generated secrets, and
+/// is required only if a join token, the unlock key or the root CA needs a new value.
 pub(super) fn update(
     now: Timestamp,
     store: &Store,
@@ -74,11 +76,12 @@ pub(super) fn update(
         cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
     }
 
+    let wants_new_root = spec.ca_force_rotate != current.spec.ca_force_rotate || rotate.root.is_some();
     if let Some(fresh) = fresh
         && let Some(root) = &fresh.root
     {
         rotate_root(&mut cluster.root_ca, root.clone(), fresh)?;
-    } else if spec.ca_force_rotate != current.spec.ca_force_rotate || rotate.root.is_some() {
+    } else if wants_new_root {
         return Err(ControlError::new(
             ControlErrorKind::Internal,
             "cannot rotate the CA: no new root certificate was supplied",

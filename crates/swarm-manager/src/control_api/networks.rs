@@ -138,7 +138,9 @@ fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
 
 /// Checks that the VXLAN IDs requested in the driver's options are valid and unused.
 fn check_vxlan_ids(store: &Store, driver: &Driver) -> Result<(), ControlError> {
-    let Some(list) = driver.options.get(VXLAN_OPTION) else { return Ok(()) };
+    const MAX_VXLAN_ID: u32 = (1 << 24) - 1;
+
+    let Some(requested) = driver.options.get(VXLAN_OPTION) else { return Ok(()) };
     let used: Vec<u32> = store
         .networks()
         .iter()
@@ -147,9 +149,9 @@ fn check_vxlan_ids(store: &Store, driver: &Driver) -> Result<(), ControlError> {
         .filter_map(|id| id.parse().ok())
         .collect();
 
-    for text in list.split(',').map(str::trim) {
+    for text in requested.split(',').map(str::trim) {
         let shown: String = text.chars().take(16).collect();
-        let id: u32 = text.parse().ok().filter(|id| *id < 1 << 24).ok_or_else(|| {
+        let id: u32 = text.parse().ok().filter(|id| *id <= MAX_VXLAN_ID).ok_or_else(|| {
             daemon_error(ControlErrorKind::InvalidArgument, format!("invalid vxlan id value {shown:?} passed"))
         })?;
         if used.contains(&id) {

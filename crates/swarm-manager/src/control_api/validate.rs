@@ -57,21 +57,13 @@ pub(super) fn size(what: &str, spec: &impl Serialize) -> Result<(), ControlError
 
 /// Returns whether `text` is a valid image reference: `[registry[:port]/]path[:tag][@digest]`.
 pub(super) fn is_image_reference(text: &str) -> bool {
-    let rest = match text.split_once('@') {
-        Some((rest, digest)) if is_digest(digest) => rest,
+    let name_and_tag = match text.split_once('@') {
+        Some((name_and_tag, digest)) if is_digest(digest) => name_and_tag,
         Some(_) => return false,
         None => text,
     };
 
-    // A colon after the last slash starts the tag. A colon before that slash starts the registry's port.
-    let last_component = rest.rfind('/').map_or(0, |slash| slash + 1);
-    let (name, tag) = match rest[last_component..].find(':') {
-        Some(offset) => {
-            let colon = last_component + offset;
-            (&rest[..colon], Some(&rest[colon + 1..]))
-        }
-        None => (rest, None),
-    };
+    let (name, tag) = split_tag(name_and_tag);
     if tag.is_some_and(|tag| !is_tag(tag)) || name.is_empty() || name.len() > 255 {
         return false;
     }
@@ -91,6 +83,14 @@ pub(super) fn is_image_reference(text: &str) -> bool {
         _ => name,
     };
     path.split('/').all(is_path_component)
+}
+
+/// Splits `name[:tag]`. A colon after the last slash starts the tag. A colon before it starts the registry's port.
+fn split_tag(text: &str) -> (&str, Option<&str>) {
+    let last_component = text.rfind('/').map_or(0, |slash| slash + 1);
+    let Some(offset) = text[last_component..].find(':') else { return (text, None) };
+    let colon = last_component + offset;
+    (&text[..colon], Some(&text[colon + 1..]))
 }
 
 fn has_upper(text: &str) -> bool {

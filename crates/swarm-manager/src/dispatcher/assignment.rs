@@ -114,12 +114,13 @@ fn update(task: &Task, store: &Store) -> AssignmentChange {
     AssignmentChange::Update(Assignment::Task(Box::new(task)))
 }
 
+/// Returns the networks, secrets and configs that a node needs, each with its version in the store.
 fn dependencies(node: NodeId, store: &Store) -> BTreeMap<ObjectId, (Version, Assignment)> {
     let mut found = BTreeMap::new();
-    let not_ended = |task: &&Arc<Task>| is_assigned(task, node) && !task.status.state.is_terminal();
+    let live_tasks =
+        || store.node_tasks(node).filter(move |task| is_assigned(task, node) && !task.status.state.is_terminal());
 
-    let task_networks =
-        store.node_tasks(node).filter(not_ended).flat_map(|task| task.networks.iter().map(|a| a.network_id));
+    let task_networks = live_tasks().flat_map(|task| &task.networks).map(|attachment| attachment.network_id);
     let node_networks = store.nodes().get(node).into_iter().flat_map(|node| node.attachments.keys().copied());
     for network in task_networks.chain(node_networks).filter_map(|id| store.networks().get(id)) {
         let entry = found.entry(ObjectId::Network(network.id));
@@ -127,12 +128,14 @@ fn dependencies(node: NodeId, store: &Store) -> BTreeMap<ObjectId, (Version, Ass
     }
 
     // Only tasks that may still run need their secrets and configs.
-    for task in store.node_tasks(node).filter(not_ended).filter(|task| task.desired_state <= DesiredState::Complete) {
-        for secret in task.spec.container.secrets.iter().filter_map(|r| store.secrets().get(r.secret_id)) {
+    for task in live_tasks().filter(|task| task.desired_state <= DesiredState::Complete) {
+        for reference in &task.spec.container.secrets {
+            let Some(secret) = store.secrets().get(reference.secret_id) else { continue };
             let entry = found.entry(ObjectId::Secret(secret.id));
             entry.or_insert_with(|| (secret.meta.version, Assignment::Secret(Box::new(Secret::clone(secret)))));
         }
-        for config in task.spec.container.configs.iter().filter_map(|r| store.configs().get(r.config_id)) {
+        for reference in &task.spec.container.configs {
+            let Some(config) = store.configs().get(reference.config_id) else { continue };
             let entry = found.entry(ObjectId::Config(config.id));
             entry.or_insert_with(|| (config.meta.version, Assignment::Config(Box::new(Config::clone(config)))));
         }

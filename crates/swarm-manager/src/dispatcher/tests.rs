@@ -406,8 +406,12 @@ fn a_task_without_a_log_driver_gets_the_cluster_default() {
     let spec = ClusterSpec { default_log_driver: driver("none"), ..ClusterSpec::default() };
     let mut with_driver = task(2, WORKER, &[]);
     Arc::make_mut(&mut with_driver.spec).log_driver = driver("json-file");
-    let tasks = [task(1, WORKER, &[]), with_driver].map(|task| Object::Task(task.into()));
-    let mut swarm = Swarm::new([vec![Object::Cluster(cluster(spec).into())], tasks.to_vec()].concat());
+    let without_driver = task(1, WORKER, &[]);
+    let mut swarm = Swarm::new(vec![
+        Object::Cluster(cluster(spec).into()),
+        Object::Task(without_driver.into()),
+        Object::Task(with_driver.into()),
+    ]);
 
     let (_, answers) = swarm.open(WORKER);
     let sent = answers.into_iter().find_map(|message| match message {

@@ -69,7 +69,8 @@ impl Manager {
             if let Some(keys) = keys {
                 // If this proposal is dropped, the current keys stay in use until the next rotation.
                 let action = StoreAction::SetNetworkKeys { id: cluster.id, keys };
-                self.propose(now, vec![action], false);
+                let atomic = false;
+                self.propose(now, vec![action], atomic);
             }
         }
 

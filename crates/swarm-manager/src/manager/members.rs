@@ -41,12 +41,15 @@ impl Manager {
                 Some(_) => self.consensus.ask_confirmation(id.serial),
                 None => self.consensus.propose_member(id.serial, change.raft_id, change.member.as_ref()),
             };
-            if let Err(ConsensusError::NotLeader | ConsensusError::Raft(_)) = submitted {
-                // Raft isn't accepting changes right now, so try again later.
-                self.member_changes.waiting.push_front(change);
-                return Ok(false);
+            match submitted {
+                Ok(()) => {}
+                Err(ConsensusError::NotLeader | ConsensusError::Raft(_)) => {
+                    // Raft isn't accepting changes right now, so try again later.
+                    self.member_changes.waiting.push_front(change);
+                    return Ok(false);
+                }
+                Err(error) => return Err(error),
             }
-            submitted?;
 
             self.member_changes.confirming = existing_raft_id.map(|raft_id| (id, raft_id));
             self.in_flight.insert(Proposer::Members, id);
@@ -54,8 +57,10 @@ impl Manager {
                 self.in_flight.answers(id, request, Pending::Applied);
             }
 
-            // Only a leadership check can complete immediately and make room for the next change.
-            if existing_raft_id.is_none() {
+            // A proposal has to commit before the next change. A leadership check may already be complete, so
+            // loop again.
+            let proposed_change = existing_raft_id.is_none();
+            if proposed_change {
                 return Ok(true);
             }
         }

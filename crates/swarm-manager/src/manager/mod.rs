@@ -139,7 +139,7 @@ pub struct Manager {
     in_flight: InFlight,
     // The cached result of working out which Raft members to remove. It is set only when no other role changes are
     // pending, and is reset to `None` whenever a node or a member changes.
-    leaving: Option<Leaving>,
+    cached_removals: Option<Leaving>,
     keys_due: Timestamp,
     // The term in which this manager started its components as the leader.
     leading: Option<u64>,
@@ -233,7 +233,7 @@ impl Manager {
             ids,
             components,
             in_flight: InFlight::default(),
-            leaving: None,
+            cached_removals: None,
             keys_due: now,
             leading: None,
             announced: None,
@@ -506,7 +506,7 @@ impl Manager {
                 }
             }
             Committed::Members { serial, raft_id, member } => {
-                self.leaving = None;
+                self.cached_removals = None;
                 self.member_changed(ProposalId { proposer: self.config.raft_id, serial }, raft_id);
                 let was_removed = member.is_none();
                 if was_removed && raft_id == self.config.raft_id {
@@ -515,7 +515,7 @@ impl Manager {
             }
             Committed::Snapshot(data) => {
                 self.store = Store::restore(data.store);
-                self.leaving = None;
+                self.cached_removals = None;
                 self.outputs.push_back(Output::Replaced);
             }
         }
@@ -540,7 +540,7 @@ impl Manager {
             self.consensus.configure(&cluster.spec.raft);
         }
         if applied.events.iter().any(|event| matches!(event.object(), Object::Node(_))) {
-            self.leaving = None;
+            self.cached_removals = None;
         }
 
         if !applied.events.is_empty() {
@@ -553,7 +553,7 @@ impl Manager {
         self.step_down();
 
         self.leading = Some(term);
-        self.leaving = None;
+        self.cached_removals = None;
         self.plan_key_rotation(now);
         for component in self.components.iter_mut() {
             component.start(now, &self.store);

@@ -12,7 +12,7 @@ struct Swarm {
 }
 
 impl Swarm {
-    /// The worker connects `age` seconds after the first election.
+    /// Starts two managers and a worker. The worker connects `age` seconds after the first election.
     fn new(age: u32) -> Self {
         let now = Timestamp::from_secs(1_000);
         let [first, second, worker] = [1, 2, 3].map(NodeId::from_bits);
@@ -24,8 +24,10 @@ impl Swarm {
         let mut swarm = Self { managers, worker, now, is_partitioned: false };
         swarm.deliver();
 
+        // The leader registers the other two nodes, and assigns the Raft ID that the second manager starts with.
         let nodes = [Node::new(second, NodeRole::Manager), Node::new(worker, NodeRole::Worker)];
-        swarm.managers[0].write(now, nodes.map(|node| StoreAction::Create(Object::Node(node.into()))).into()).unwrap();
+        let creations = nodes.map(|node| StoreAction::Create(Object::Node(node.into())));
+        swarm.managers[0].write(now, creations.into()).unwrap();
         swarm.managers[0].add_member(now, second, "second".to_owned()).unwrap();
         swarm.deliver();
         let raft_id = swarm.managers[0].manager_statuses()[&second].raft_id;
@@ -108,25 +110,28 @@ fn a_leader_with_a_quorum_marks_a_worker_down_after_three_heartbeat_periods() {
 #[test]
 fn a_worker_has_time_to_reconnect_after_the_leader_was_cut_off() {
     // The leader checks its quorum every 10 s, so the age decides whether it steps down before the session expires.
-    for (age, length) in (40..50).flat_map(|age| [(age, 16), (age, 60)]) {
+    // Both partitions outlast the session, which expires after 15 s.
+    for (age, partition_secs) in (40..50).flat_map(|age| [(age, 16), (age, 60)]) {
         let mut swarm = Swarm::new(age);
 
         swarm.is_partitioned = true;
-        swarm.wait(length);
+        swarm.wait(partition_secs);
         swarm.is_partitioned = false;
-        let mut elected = false;
-        for _ in 0..120 {
-            swarm.wait(1);
-            elected = swarm.managers.iter().any(Manager::is_leader);
-            if elected {
-                break;
-            }
-        }
-        assert!(elected);
+        wait_for_leader(&mut swarm);
 
         swarm.wait(10);
-        assert_ne!(swarm.worker_state(), NodeState::Down, "cut off after {age} s, for {length} s");
+        assert_ne!(swarm.worker_state(), NodeState::Down, "cut off after {age} s, for {partition_secs} s");
         swarm.wait(20);
         assert_eq!(swarm.worker_state(), NodeState::Down, "a worker that stays silent is down");
     }
+}
+
+fn wait_for_leader(swarm: &mut Swarm) {
+    for _ in 0..120 {
+        swarm.wait(1);
+        if swarm.managers.iter().any(Manager::is_leader) {
+            return;
+        }
+    }
+    panic!("no leader was elected within 120 s");
 }

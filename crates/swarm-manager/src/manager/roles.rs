@@ -34,15 +34,15 @@ impl Manager {
             return Ok(false);
         }
 
-        // A cached plan means that no node or member has changed since it was made.
-        if let Some(leaving) = self.leaving {
+        // The cache is cleared whenever a node or member changes, so while it's set, only the removals are left to do.
+        if let Some(leaving) = self.cached_removals {
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
 
         let (actions, leaving) = self.plan_role_changes();
         if actions.is_empty() {
-            self.leaving = Some(leaving);
+            self.cached_removals = Some(leaving);
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
@@ -61,14 +61,16 @@ impl Manager {
         // Change roles. A demoted member keeps its role until it has left the Raft group, one member at a time.
         for node in self.store.nodes().iter().filter(|node| node.role != node.spec.desired_role) {
             let raft_id = self.members().iter().find(|(_, member)| member.node_id == node.id).map(|(id, _)| *id);
-            match (node.spec.desired_role, raft_id) {
-                (NodeRole::Worker, Some(raft_id)) => demoted = demoted.or(Some((node.id, raft_id))),
-                (role, _) => {
-                    let mut node = Node::clone(node);
-                    node.role = role;
-                    actions.push(StoreAction::Update(Object::Node(Arc::new(node))));
-                }
+            if node.spec.desired_role == NodeRole::Worker
+                && let Some(raft_id) = raft_id
+            {
+                demoted.get_or_insert((node.id, raft_id));
+                continue;
             }
+
+            let mut node = Node::clone(node);
+            node.role = node.spec.desired_role;
+            actions.push(StoreAction::Update(Object::Node(Arc::new(node))));
         }
 
         // Bring the other nodes' manager statuses in line with the Raft group.
@@ -81,6 +83,7 @@ impl Manager {
             }
         }
 
+        // A member whose node was removed from the swarm must leave the Raft group too.
         let removed = self.members().iter().find(|(_, member)| self.store.nodes().get(member.node_id).is_none());
         (actions, Leaving { demoted, removed: removed.map(|(raft_id, _)| *raft_id) })
     }

@@ -105,11 +105,14 @@ fn a_request_is_answered_after_it_was_written_and_its_tasks_follow() {
     };
 
     let request = manager.control(now(), &ControlRequest::CreateService(Box::new(spec.clone()))).unwrap();
-    let all = outputs(&mut manager);
-    assert!(all.iter().any(|output| matches!(output,
-        Output::Answered { request: r, answer: Ok(Answer::Control(ControlResponse::Created { .. })) } if *r == request)));
+    let answer = outputs(&mut manager).into_iter().find_map(|output| match output {
+        Output::Answered { request: answered, answer } if answered == request => Some(answer),
+        _ => None,
+    });
+    assert!(matches!(answer, Some(Ok(Answer::Control(ControlResponse::Created { .. })))));
     assert_eq!(manager.store().tasks().len(), 3);
 
+    // The same request fails now, because the name is taken.
     manager.control(now(), &ControlRequest::CreateService(Box::new(spec))).unwrap();
     assert!(outputs(&mut manager).iter().any(|output| matches!(output, Output::Answered { answer: Err(_), .. })));
 }

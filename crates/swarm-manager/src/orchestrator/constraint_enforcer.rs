@@ -28,7 +28,7 @@ impl ConstraintEnforcer {
 
 /// Returns the tasks that must be evicted from a node, sorted by ID.
 fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
-    let mut left = node.description.as_ref().map(|description| description.resources.clone()).unwrap_or_default();
+    let mut unreserved = node.description.as_ref().map(|description| description.resources.clone()).unwrap_or_default();
     let mut misplaced = Vec::new();
 
     for task in store.node_tasks(node.id) {
@@ -47,16 +47,16 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
 
         let reserved = task.spec.resources.as_ref().and_then(|resources| resources.reservations.clone());
         let reserved = reserved.unwrap_or_default();
-        let fits = reserved.memory_bytes <= left.memory_bytes.max(0)
-            && reserved.nano_cpus <= left.nano_cpus.max(0)
-            && has_generic(&left, &task.assigned_resources);
+        let fits = reserved.memory_bytes <= unreserved.memory_bytes.max(0)
+            && reserved.nano_cpus <= unreserved.nano_cpus.max(0)
+            && has_generic(&unreserved, &task.assigned_resources);
         if !fits || !matches_constraints(spec, node) {
             misplaced.push(task.as_ref());
             continue;
         }
 
-        left.memory_bytes -= reserved.memory_bytes;
-        left.nano_cpus -= reserved.nano_cpus;
+        unreserved.memory_bytes -= reserved.memory_bytes;
+        unreserved.nano_cpus -= reserved.nano_cpus;
     }
     misplaced
 }

@@ -30,6 +30,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, progress: &mut O
         }
     }
 
+    // Advance the rolling update, except on paused nodes. If it restores the previous spec, `service` is outdated.
     let (paused, updatable): (Vec<_>, Vec<_>) = retained.iter().copied().partition(|slot| is_paused(pass.store, slot));
     let updated = update(pass, service, &updatable, progress);
     if updated.reverted {
@@ -38,15 +39,17 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, progress: &mut O
 
     for slot in paused {
         // A paused node gets no new tasks, so terminated tasks aren't replaced.
-        for task in slot.active().filter(|task| task.status.state > TaskState::Running) {
+        for task in slot.active().filter(|task| task.status.state.is_terminal()) {
             if pass.has_room(1) {
                 pass.desire(task, DesiredState::Shutdown);
             }
         }
         start_ready(pass, slot);
     }
+
+    // Restart terminated tasks in the slots that the update didn't handle.
     for slot in updatable.iter().filter(|slot| !updated.slots.contains(&slot.key)) {
-        restart_or_start(pass, service, slot, |_, task| task.status.state > TaskState::Running);
+        restart_or_start(pass, service, slot, |_, task| task.status.state.is_terminal());
     }
 
     // Create a task on each eligible node that has none.

@@ -18,12 +18,12 @@ pub(super) fn reconcile(
     progress: &mut Option<UpdateProgress>,
 ) {
     let slots = slots_of(pass.store, service);
-    let (mut used, dead): (Vec<_>, Vec<_>) = slots.values().partition(|slot| is_used(service, slot));
+    let (mut used, unused): (Vec<_>, Vec<_>) = slots.values().partition(|slot| is_used(service, slot));
 
     // Scale down.
-    let count = used.len();
+    let current_replicas = used.len();
     let wanted = usize::try_from(replicas).unwrap_or(usize::MAX);
-    if count > wanted {
+    if current_replicas > wanted {
         sort_to_keep(&mut used);
         for slot in used.drain(wanted..) {
             pass.desire_all(slot, DesiredState::Remove);
@@ -33,9 +33,9 @@ pub(super) fn reconcile(
     // Choose the slot numbers for new replicas before cleaning up unused slots. An unused slot that is chosen again
     // then keeps its task history.
     let allowed = usize::try_from(replicas.min(max_slots)).unwrap_or(usize::MAX);
-    let added = free_numbers(&used, allowed.saturating_sub(count));
-    for slot in dead {
-        if !added.contains(&slot.key) {
+    let new_slots = free_numbers(&used, allowed.saturating_sub(current_replicas));
+    for slot in unused {
+        if !new_slots.contains(&slot.key) {
             pass.desire_all(slot, DesiredState::Remove);
         }
     }
@@ -50,11 +50,11 @@ pub(super) fn reconcile(
             continue;
         }
         restart_or_start(pass, service, slot, |pass, task| {
-            task.status.state > TaskState::Running || must_move(pass.store, task)
+            task.status.state.is_terminal() || must_move(pass.store, task)
         });
     }
 
-    fill_slots(pass, service, added);
+    fill_slots(pass, service, new_slots);
 }
 
 /// Creates a task in each new slot. If the proposal fills up and no other work is left, records the remaining slots in

@@ -106,7 +106,7 @@ fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task)
 /// Starts the slot's `READY` tasks once they no longer have to wait for a restart delay or for an old task to stop.
 pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
     for task in slot.active() {
-        if task.desired_state != DesiredState::Ready || task.status.state > TaskState::Running {
+        if task.desired_state != DesiredState::Ready || task.status.state.is_terminal() {
             continue;
         }
 

@@ -37,7 +37,7 @@ struct Filling {
     slots: Vec<SlotKey>,
     /// The number of tasks that the service should have once all slots are filled. If it ends up with a different
     /// number, Raft must have dropped a proposal.
-    tasks: usize,
+    expected_tasks: usize,
 }
 
 impl ServiceOrchestrator {
@@ -53,11 +53,13 @@ impl ServiceOrchestrator {
         }
     }
 
+    /// Marks a task's service for reconciliation if the change to the task calls for it. `old` is `None` for a new
+    /// task.
     fn on_task(&mut self, task: &Task, old: Option<&Task>, store: &Store) {
         let Some(service_id) = task.service_id else { return };
 
-        let ended = task.status.state > TaskState::Running;
-        let just_ended = ended && old.is_none_or(|old| old.status.state <= TaskState::Running);
+        let had_ended = old.is_some_and(|old| old.status.state.is_terminal());
+        let just_ended = task.status.state.is_terminal() && !had_ended;
         let desired_changed = old.is_none_or(|old| old.desired_state != task.desired_state);
         let newly_placed = is_active(task) && task.node_id != old.and_then(|old| old.node_id);
         let needs_pass = just_ended
@@ -83,15 +85,16 @@ impl ServiceOrchestrator {
         }
     }
 
-    /// Creates the next batch of tasks for a service's empty slots (see `filling`). Returns `false` if no empty slots
-    /// are left. If the service then has an unexpected number of tasks or is being updated, it gets a full
-    /// reconciliation.
+    /// Creates the next batch of tasks for a service's empty slots. Returns `false` if no empty slots were left.
     fn fill(&mut self, now: Timestamp, store: &Store, id: ServiceId, actions: &mut Vec<StoreAction>) -> bool {
         let (Some(filling), Some(service)) = (self.filling.get_mut(&id), store.services().get(id)) else {
             return false;
         };
         if filling.slots.is_empty() {
-            if store.count_service_tasks(id) == filling.tasks && !is_updating(service) {
+            // The service stays dirty, and so gets a full reconciliation, if a proposal was lost or an update is
+            // running.
+            let all_created = store.count_service_tasks(id) == filling.expected_tasks;
+            if all_created && !is_updating(service) {
                 self.dirty.remove(&id);
             }
             self.filling.remove(&id);
@@ -215,14 +218,17 @@ impl Component for ServiceOrchestrator {
         }
     }
 
+    /// Reconciles dirty services until the proposal is full or `MAX_SERVICES` of them have new tasks.
     fn poll_actions(&mut self, now: Timestamp, store: &Store) -> Vec<StoreAction> {
         let mut actions = Vec::new();
         let mut services_with_new_tasks = 0;
         while services_with_new_tasks < MAX_SERVICES
             && let Some(id) = self.dirty.first().copied()
         {
+            // Fast path: an earlier pass left this service with nothing to do but fill its empty slots.
             if self.filling.contains_key(&id) {
-                if self.fill(now, store, id, &mut actions) {
+                let had_empty_slots = self.fill(now, store, id, &mut actions);
+                if had_empty_slots {
                     // Leave the service in `dirty` so that it is reconciled again, because its new tasks aren't in the
                     // store yet.
                     break;
@@ -244,14 +250,15 @@ impl Component for ServiceOrchestrator {
             if !unfilled.is_empty() {
                 // `fill` takes slots from the end.
                 unfilled.reverse();
-                let tasks = store.count_service_tasks(id) + created + unfilled.len();
-                self.filling.insert(id, Filling { slots: unfilled, tasks });
+                let expected_tasks = store.count_service_tasks(id) + created + unfilled.len();
+                self.filling.insert(id, Filling { slots: unfilled, expected_tasks });
             }
             match wake {
                 Some(at) => self.wakes.insert(id, at),
                 None => self.wakes.remove(&id),
             };
 
+            // If the proposal is full, the service stays dirty for the next one.
             if truncated {
                 break;
             }

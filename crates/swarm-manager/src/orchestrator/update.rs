@@ -47,7 +47,8 @@ pub(super) struct Updated {
     pub slots: BTreeSet<SlotKey>,
 }
 
-/// Advances a service's update by one step.
+/// Advances a service's rolling update by one step. `saved` carries the update's progress from one pass to the next,
+/// and is cleared when the update ends or pauses.
 pub(super) fn update(
     pass: &mut Pass<'_>,
     service: &Service,
@@ -61,8 +62,9 @@ pub(super) fn update(
     }
 
     let in_progress = matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted));
-    let dirty: Vec<&Slot<'_>> = slots.iter().copied().filter(|slot| is_slot_dirty(service, slot, pass.store)).collect();
-    if dirty.is_empty() && !in_progress {
+    let outdated_slots: Vec<&Slot<'_>> =
+        slots.iter().copied().filter(|slot| is_slot_dirty(service, slot, pass.store)).collect();
+    if outdated_slots.is_empty() && !in_progress {
         *saved = None;
         return Updated::default();
     }
@@ -76,7 +78,7 @@ pub(super) fn update(
     }
     let progress = match saved {
         Some(progress) if progress.spec_version == service.spec_version => progress,
-        _ => saved.insert(UpdateProgress::reconstruct(pass, service, slots, dirty.len())),
+        _ => saved.insert(UpdateProgress::reconstruct(pass, service, slots, outdated_slots.len())),
     };
 
     // Stop if too many of the new tasks have failed.
@@ -85,7 +87,7 @@ pub(super) fn update(
     progress.observe_tasks(pass, config.delay);
     let has_new_failures = progress.count_failures(pass.now, pass.store, monitor);
     if has_new_failures
-        && progress.ratio() > config.max_failure_ratio
+        && progress.failure_ratio() > config.max_failure_ratio
         && config.failure_action != FailureAction::Continue
         && let Some(task) = progress.failed.last().copied()
     {
@@ -94,13 +96,14 @@ pub(super) fn update(
         return Updated { reverted, ..Updated::default() };
     }
 
+    // Finish if no slot is outdated or still being replaced. Otherwise, replace more tasks.
     let busy_slots =
         slots.iter().filter(|slot| slot.active().any(|task| progress.in_flight(task, pass.now, &config))).count();
-    if dirty.is_empty() && busy_slots == 0 {
+    if outdated_slots.is_empty() && busy_slots == 0 {
         complete(pass, service, &config, monitor, saved);
         return Updated::default();
     }
-    Updated { reverted: false, slots: update_slots(pass, service, &config, &dirty, busy_slots, progress) }
+    Updated { reverted: false, slots: update_slots(pass, service, &config, &outdated_slots, busy_slots, progress) }
 }
 
 /// Updates as many dirty slots as the parallelism allows while `busy_slots` are still in progress. Returns the slots
@@ -113,6 +116,7 @@ fn update_slots(
     mut busy_slots: usize,
     progress: &mut UpdateProgress,
 ) -> BTreeSet<SlotKey> {
+    // A parallelism of 0 means no limit.
     let parallelism = match usize::try_from(config.parallelism) {
         Ok(0) | Err(_) => usize::MAX,
         Ok(parallelism) => parallelism,
@@ -124,21 +128,23 @@ fn update_slots(
         // the new task is running.
         let up_to_date = slot.active().filter(|task| !is_dirty(service, task, pass.store));
         if let Some(keep) = up_to_date.max_by_key(|task| (task.desired_state, task.status.state)) {
-            let must_run_first = config.order == UpdateOrder::StartFirst && keep.status.state != TaskState::Running;
-            if !must_run_first {
+            let may_stop_others = config.order != UpdateOrder::StartFirst || keep.status.state == TaskState::Running;
+            if may_stop_others {
                 stop_others(pass, slot, Some(keep));
                 handled.insert(slot.key);
             }
             continue;
         }
 
+        // The proposal needs room to create the replacement and to stop each active task.
         if busy_slots >= parallelism || !pass.has_room(1 + slot.active().count()) {
             continue;
         }
 
         let replacement = pass.new_task(service, slot.key, DesiredState::Ready);
         let id = pass.create(replacement);
-        progress.created.insert(id, None);
+        let started_at = None;
+        progress.created.insert(id, started_at);
         if config.order == UpdateOrder::StopFirst {
             stop_others(pass, slot, None);
         }
@@ -263,10 +269,10 @@ fn set_status(pass: &mut Pass<'_>, service: &Service, state: UpdateState, messag
 impl UpdateProgress {
     /// Reconstructs an update's progress from the store. A task counts as part of the update if it has the current spec
     /// version and replaced an outdated task after the update started.
-    fn reconstruct(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
+    fn reconstruct(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], outdated_slots: usize) -> Self {
         let started_at = service.update_status.as_ref().and_then(|status| status.started_at);
         let mut created = BTreeMap::new();
-        let mut done = 0;
+        let mut finished_slots = 0;
 
         for slot in slots {
             let Some(first_new) = slot.tasks.iter().position(|task| task.spec_version == service.spec_version) else {
@@ -276,9 +282,9 @@ impl UpdateProgress {
             let replaced_outdated = slot.tasks[..first_new].iter().any(|old| is_dirty(service, old, pass.store));
             if replaced_outdated && started_at.is_some_and(|started_at| task.meta.created_at >= started_at) {
                 created.insert(task.id, None);
-                // A slot whose old task is still active is already counted in `dirty`.
+                // A slot whose old task is still active is already counted in `outdated_slots`.
                 if slot.active().count() == 1 {
-                    done += 1;
+                    finished_slots += 1;
                 }
             }
         }
@@ -287,7 +293,7 @@ impl UpdateProgress {
             spec_version: service.spec_version,
             created,
             failed: BTreeSet::new(),
-            slots: dirty + done,
+            slots: outdated_slots + finished_slots,
             last_started: Timestamp::ZERO,
         }
     }
@@ -336,7 +342,7 @@ impl UpdateProgress {
         self.failed.len() > before
     }
 
-    fn ratio(&self) -> f32 {
+    fn failure_ratio(&self) -> f32 {
         // The casts are exact, because the counts are far below 2^24.
         #[allow(clippy::cast_precision_loss)]
         let ratio = self.failed.len() as f32 / self.slots.max(1) as f32;

@@ -137,21 +137,20 @@ impl Usage {
         let mut claimed = Vec::new();
         for (kind, count) in &demand.generic {
             // Take free named resources first, and the rest as a discrete amount.
-            let mut wanted = *count;
+            let mut remaining = *count;
             let taken = self.named.get(kind);
-            let names = offered.into_iter().flat_map(|o| &o.generic).filter(|r| r.kind() == kind);
-            for resource in names {
-                if let GenericResource::Named { value, .. } = resource
-                    && wanted > 0
-                    && taken.is_none_or(|taken| !taken.contains(value))
-                {
+            let is_taken = |name: &String| taken.is_some_and(|taken| taken.contains(name));
+            let offered_of_kind = offered.into_iter().flat_map(|offered| &offered.generic).filter(|r| r.kind() == kind);
+            for resource in offered_of_kind {
+                let GenericResource::Named { value: name, .. } = resource else { continue };
+                if remaining > 0 && !is_taken(name) {
                     claimed.push(resource.clone());
-                    wanted -= 1;
+                    remaining -= 1;
                 }
             }
 
-            if wanted > 0 {
-                claimed.push(GenericResource::Discrete { kind: kind.clone(), value: wanted });
+            if remaining > 0 {
+                claimed.push(GenericResource::Discrete { kind: kind.clone(), value: remaining });
             }
         }
         claimed

@@ -41,9 +41,11 @@ impl Requirements {
         endpoint: Option<&ServiceEndpoint>,
         network_drivers: &[String],
     ) -> Self {
-        let volumes = spec.container.mounts.iter().filter_map(volume_plugin).map(|name| ("Volume", name.clone()));
-        let networks =
+        let volume_plugins =
+            spec.container.mounts.iter().filter_map(volume_plugin).map(|name| ("Volume", name.clone()));
+        let network_plugins =
             network_drivers.iter().filter(|name| !is_builtin_network(name)).map(|name| ("Network", name.clone()));
+        let log_driver = spec.log_driver.as_ref().map(|driver| driver.name.clone());
         let placement = spec.placement.as_ref();
 
         Self {
@@ -52,8 +54,8 @@ impl Requirements {
             // The control API has already rejected constraints that don't parse.
             constraints: placement.and_then(|p| constraint::parse_all(&p.constraints).ok()).unwrap_or_default(),
             platforms: placement.map(|p| p.platforms.clone()).unwrap_or_default(),
-            plugins: volumes.chain(networks).collect(),
-            log_plugin: spec.log_driver.as_ref().map(|d| d.name.clone()).filter(|n| !n.is_empty() && n != "none"),
+            plugins: volume_plugins.chain(network_plugins).collect(),
+            log_plugin: log_driver.filter(|name| !name.is_empty() && name != "none"),
             max_replicas: placement.map_or(0, |p| p.max_replicas),
         }
     }

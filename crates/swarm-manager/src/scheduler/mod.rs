@@ -158,10 +158,12 @@ impl Scheduler {
     }
 
     fn task_updated(&mut self, now: Timestamp, old: &Task, new: &Task) {
+        // If the update is the scheduler's own assignment, the task's booking has already accounted for it.
         if self.confirm(old, new) {
             return;
         }
 
+        // Any other update cancels the booking, and may change what the task uses on its node.
         self.unbook(new.id, new.service_id);
         let same_usage = old.node_id == new.node_id
             && old.desired_state == new.desired_state
@@ -253,7 +255,8 @@ impl Scheduler {
             }
 
             let resources = info.usage.claim(info.offered(), &requirements.demand);
-            info.add(service, true, &requirements.demand, &resources);
+            let is_active = true;
+            info.add(service, is_active, &requirements.demand, &resources);
             let booking = Booking {
                 node,
                 index,
@@ -269,15 +272,18 @@ impl Scheduler {
         }
     }
 
+    /// Chooses nodes for the pending tasks, one group with the same service and spec version at a time.
     fn place_pending(&mut self, now: Timestamp, store: &Store) {
-        // Go by names and slots, so that random IDs don't decide where a task runs.
+        // Sort groups by service name and tasks by slot, so that random IDs don't decide where a task runs.
+        let service_name = |id: ServiceId| store.services().get(id).map(|service| &service.spec.annotations.name);
         let mut groups = Vec::from_iter(std::mem::take(&mut self.pending));
-        groups
-            .sort_by_cached_key(|((id, _), _)| store.services().get(*id).map(|service| &service.spec.annotations.name));
+        groups.sort_by_cached_key(|((service, _version), _tasks)| service_name(*service));
 
         for ((service, spec_version), tasks) in groups {
             let mut tasks: Vec<TaskId> = tasks.into_iter().filter(|id| !self.booked.contains_key(id)).collect();
             tasks.sort_by_cached_key(|id| store.tasks().get(*id).map(|task| task.slot));
+
+            // The tasks of a group have the same requirements, so the first stands for all.
             let Some(first) = tasks.iter().find_map(|id| store.tasks().get(*id)) else { continue };
             let group = Group {
                 service,

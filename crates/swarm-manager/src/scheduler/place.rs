@@ -236,16 +236,20 @@ impl Branch {
                 }
 
                 let resources = info.usage.claim(info.offered(), &requirements.demand);
-                info.add(requirements.service, true, &requirements.demand, &resources);
-                best.0.service_tasks += 1;
-                best.0.active += 1;
-                return Some((best.0, resources));
+                let is_active = true;
+                info.add(requirements.service, is_active, &requirements.demand, &resources);
+
+                // The heap moves the candidate to its new rank when `best` is dropped.
+                let Reverse(candidate) = &mut *best;
+                candidate.service_tasks += 1;
+                candidate.active += 1;
+                return Some((*candidate, resources));
             },
             Self::Split { children, open } => {
                 // Try the branch with the fewest tasks. A branch that turns out to be full isn't put back.
-                while let Some((count, child)) = open.pop_first() {
+                while let Some((task_count, child)) = open.pop_first() {
                     if let Some(taken) = children.get_mut(child).and_then(|c| c.take(nodes, requirements)) {
-                        open.insert((count + 1, child));
+                        open.insert((task_count + 1, child));
                         return Some(taken);
                     }
                 }

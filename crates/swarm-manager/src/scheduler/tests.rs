@@ -332,37 +332,50 @@ fn a_booking_for_a_node_that_went_down_is_not_proposed() {
     assert_eq!(swarm.counts(), [MAX_ACTIONS + MAX_ACTIONS / 2, MAX_ACTIONS / 2]);
 }
 
+#[derive(Debug, Clone, Copy)]
+enum Op {
+    Create { count: u128, service: u128 },
+    Stop { task: u128, desired: DesiredState },
+    Fail { task: u128 },
+    SetAvailability { node: u128, availability: NodeAvailability },
+}
+
+fn op() -> impl Strategy<Value = Op> {
+    (0u8..5, 0u128..12, any::<bool>()).prop_map(|(kind, pick, flag)| match kind {
+        0 | 1 => Op::Create { count: 1 + pick % 5, service: pick % 3 },
+        2 if flag => Op::Stop { task: 1 + pick, desired: DesiredState::Shutdown },
+        2 => Op::Stop { task: 1 + pick, desired: DesiredState::Remove },
+        3 => Op::Fail { task: 1 + pick },
+        _ if flag => Op::SetAvailability { node: 1 + pick % 4, availability: NodeAvailability::Active },
+        _ => Op::SetAvailability { node: 1 + pick % 4, availability: NodeAvailability::Drain },
+    })
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     /// After any sequence of operations, the scheduler's accounting matches the store and no node is overcommitted.
     #[test]
-    fn resource_accounting_matches_the_store(ops in proptest::collection::vec((0u8..5, 0u128..12, any::<bool>()), 1..60)) {
+    fn resource_accounting_matches_the_store(ops in proptest::collection::vec(op(), 1..60)) {
         let mut swarm = Swarm::new((1..=4).map(node));
         let spec = reserving(Resources { memory_bytes: 1000, ..Resources::default() });
-        let mut next = 1;
-        for (op, pick, flag) in ops {
-            // Create tasks, stop one, fail one, or change a node's availability.
-            let some_task = TaskId::from_bits(1 + pick);
+        let mut next_task = 1;
+        for op in ops {
+            let exists = |task: u128| swarm.store.tasks().get(TaskId::from_bits(task)).is_some();
             match op {
-                0 | 1 => {
-                    let count = 1 + pick % 5;
-                    let service = pick % 3;
-                    swarm.create(new_tasks(next, count, service, &spec));
-                    next += count;
+                Op::Create { count, service } => {
+                    swarm.create(new_tasks(next_task, count, service, &spec));
+                    next_task += count;
                 }
-                2 if swarm.store.tasks().get(some_task).is_some() => {
-                    let id = some_task;
-                    let desired = if flag { DesiredState::Shutdown } else { DesiredState::Remove };
-                    swarm.apply(vec![StoreAction::SetDesiredState { id, desired }]);
+                Op::Stop { task, .. } | Op::Fail { task } if !exists(task) => {}
+                Op::Stop { task, desired } => {
+                    swarm.apply(vec![StoreAction::SetDesiredState { id: TaskId::from_bits(task), desired }]);
                     swarm.settle();
                 }
-                3 if swarm.store.tasks().get(some_task).is_some() => swarm.end(1 + pick, TaskState::Failed),
-                4 => {
-                    let availability = if flag { NodeAvailability::Active } else { NodeAvailability::Drain };
-                    swarm.update_node(1 + pick % 4, |node| node.spec.availability = availability);
+                Op::Fail { task } => swarm.end(task, TaskState::Failed),
+                Op::SetAvailability { node, availability } => {
+                    swarm.update_node(node, |node| node.spec.availability = availability);
                 }
-                _ => {}
             }
 
             // The incremental accounting must match that of a scheduler that starts from the store.

@@ -64,6 +64,8 @@ impl<'a> OwnFields<'a> {
 }
 
 impl Serialize for Proposal {
+    /// Encodes each action as the index of a template and the fields in which the action may differ from it, so that
+    /// similar actions store their common part only once.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut templates: Vec<&StoreAction> = Vec::new();
         let mut actions = Vec::with_capacity(self.actions.len());
@@ -180,10 +182,10 @@ fn matches_template(kind: &StoreAction, action: &StoreAction) -> bool {
 /// Decodes an action by combining its template with the action's own fields. Returns `None` if those fields don't
 /// belong to that kind of action.
 fn from_template(
-    kind: &StoreAction,
+    template: &StoreAction,
     OwnFields(own_id, own_slot, own_node, own_networks): OwnFields<'static>,
 ) -> Option<StoreAction> {
-    let mut action = kind.clone();
+    let mut action = template.clone();
     let own_id = TaskId::from_bits(own_id);
 
     match &mut action {
@@ -212,7 +214,7 @@ fn from_template(
 
 /// Returns whether two tasks differ only in their [`OwnFields`]. The destructuring pattern lists every field, so a
 /// field added to `Task` can't be overlooked here.
-fn same_shared_fields(kind: &Task, task: &Task) -> bool {
+fn same_shared_fields(template: &Task, task: &Task) -> bool {
     let Task {
         id: _,
         meta,
@@ -228,7 +230,7 @@ fn same_shared_fields(kind: &Task, task: &Task) -> bool {
         endpoint,
         assigned_resources,
         job_iteration,
-    } = kind;
+    } = template;
 
     *service_id == task.service_id
         && *meta == task.meta

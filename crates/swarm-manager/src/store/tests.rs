@@ -69,7 +69,8 @@ fn status(state: TaskState) -> TaskStatus {
 #[test]
 fn an_atomic_proposal_with_one_refusal_changes_nothing() {
     let mut store = Store::default();
-    propose(&mut store, true, vec![create_service(1, "web"), create_task(1, 1)]);
+    let atomic = true;
+    propose(&mut store, atomic, vec![create_service(1, "web"), create_task(1, 1)]);
     let before = store.snapshot();
 
     let renamed = StoreAction::Update(Object::Service(Arc::new(Service {
@@ -78,7 +79,7 @@ fn an_atomic_proposal_with_one_refusal_changes_nothing() {
     })));
     let applied = propose(
         &mut store,
-        true,
+        atomic,
         vec![
             renamed,
             create_service(2, "web"),
@@ -98,6 +99,8 @@ fn an_atomic_proposal_with_one_refusal_changes_nothing() {
     // Only the last action is refused: names ignore case, so `WEB` conflicts with the new `web`.
     assert!(applied.events.is_empty());
     assert!(matches!(applied.refused.as_slice(), [(5, Refused::NameTaken { .. })]), "{:?}", applied.refused);
+
+    // The objects and their indexes are as before. Only the store's version has advanced.
     assert_eq!(store.snapshot().objects, before.objects);
     assert_eq!(store.version(), Version(2));
     assert_eq!(store.services().by_name("web").unwrap().id, ServiceId::from_bits(1));
@@ -132,14 +135,15 @@ fn an_update_of_an_older_version_is_refused() {
 #[test]
 fn states_of_tasks_only_advance() {
     let mut store = Store::default();
+    let atomic = false;
     let id = TaskId::from_bits(1);
-    propose(&mut store, false, vec![create_task(1, 1)]);
+    propose(&mut store, atomic, vec![create_task(1, 1)]);
     let set = |state| StoreAction::SetTaskStatus { id, status: status(state) };
     let desire = |desired| StoreAction::SetDesiredState { id, desired };
 
     let applied = propose(
         &mut store,
-        false,
+        atomic,
         vec![
             set(TaskState::Running),
             set(TaskState::Ready),
@@ -149,8 +153,8 @@ fn states_of_tasks_only_advance() {
         ],
     );
 
-    let indexes: Vec<usize> = applied.refused.iter().map(|(index, _)| *index).collect();
-    assert_eq!(indexes, [1, 3]);
+    let refused_positions: Vec<usize> = applied.refused.iter().map(|(index, _)| *index).collect();
+    assert_eq!(refused_positions, [1, 3], "running to ready, and shutdown to running");
     assert!(applied.refused.iter().all(|(_, refused)| matches!(refused, Refused::Backwards { .. })));
 }
 
@@ -185,25 +189,30 @@ fn the_status_of_an_update_is_refused_when_the_spec_changed_since() {
     assert_eq!(propose(&mut store, false, vec![set(2)]).refused.len(), 1);
 }
 
+/// Generates actions on so few IDs, names and versions that they often conflict.
 fn action() -> impl Strategy<Value = StoreAction> {
+    let ids = || 0..4u128;
+    let versions = || 0..30u64;
+    let names = "[ab]{1,2}";
     let states = prop::sample::select(TaskState::ALL.to_vec());
+
     prop_oneof![
-        (0..4u128, "[ab]{1,2}").prop_map(|(bits, name)| create_service(bits, &name)),
-        (0..4u128, "[ab]{1,2}", 0..30u64).prop_map(|(bits, name, version)| {
+        (ids(), names).prop_map(|(bits, name)| create_service(bits, &name)),
+        (ids(), names, versions()).prop_map(|(bits, name, version)| {
             let meta = Meta { version: Version(version), ..Meta::default() };
             StoreAction::Update(Object::Service(Arc::new(Service { meta, ..service(bits, &name) })))
         }),
-        (0..4u128).prop_map(|bits| StoreAction::Remove(ObjectId::Service(ServiceId::from_bits(bits)))),
-        (0..4u128, 0..3u128).prop_map(|(bits, service)| create_task(bits, service)),
-        (0..4u128).prop_map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(bits)))),
-        (0..4u128, 0..30u64, 0..2u128).prop_map(|(bits, version, node)| StoreAction::AssignTask {
+        ids().prop_map(|bits| StoreAction::Remove(ObjectId::Service(ServiceId::from_bits(bits)))),
+        (ids(), 0..3u128).prop_map(|(bits, service)| create_task(bits, service)),
+        ids().prop_map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(bits)))),
+        (ids(), versions(), 0..2u128).prop_map(|(bits, version, node)| StoreAction::AssignTask {
             id: TaskId::from_bits(bits),
             read: Version(version),
             node: NodeId::from_bits(node),
             resources: Vec::new(),
             status: status(TaskState::Assigned),
         }),
-        (0..4u128, states).prop_map(|(bits, state)| StoreAction::SetTaskStatus {
+        (ids(), states).prop_map(|(bits, state)| StoreAction::SetTaskStatus {
             id: TaskId::from_bits(bits),
             status: status(state),
         }),

@@ -86,7 +86,7 @@ impl Simulation {
         self.swarm.apply(vec![StoreAction::Create(object)]);
     }
 
-    fn fresh(&mut self) -> u128 {
+    fn next_id(&mut self) -> u128 {
         self.next += 1;
         self.next
     }
@@ -112,57 +112,14 @@ impl Simulation {
         self.swarm.store.nodes().iter().map(|node| node.id).collect()
     }
 
+    /// Applies `op` to the objects that its numbers `pick`. Does nothing if there is no suitable object.
     fn apply_op(&mut self, op: &Op) {
         match op {
-            Op::CreateNetwork { ipv6, small } => {
-                let bits = self.fresh();
-                let mut new = network(bits, &format!("n{bits}"));
-                new.spec.ipv6 = *ipv6;
-                if *small {
-                    // Use a tiny subnet so that it fills up quickly.
-                    let subnet = format!("192.168.{}.0/29", bits % 256);
-                    let configs = vec![IpamConfig { subnet, ..IpamConfig::default() }];
-                    new.spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
-                }
-                self.create(Object::Network(new.into()));
-            }
-            Op::RemoveNetwork(number) => {
-                // The control API refuses to remove a network that a service or attachment uses.
-                let used: BTreeSet<String> = self
-                    .services()
-                    .iter()
-                    .flat_map(|service| service.spec.task.networks.clone())
-                    .chain(self.tasks().iter().flat_map(|task| task.spec.networks.clone()))
-                    .map(|config| config.target)
-                    .collect();
-                let free = self.overlays().into_iter().filter(|id| !used.contains(id)).collect();
-                if let Some(id) = pick(free, *number) {
-                    self.swarm.apply(vec![StoreAction::Remove(ObjectId::Network(id.parse().unwrap()))]);
-                }
-            }
+            Op::CreateNetwork { ipv6, small } => self.create_network(*ipv6, *small),
+            Op::RemoveNetwork(number) => self.remove_unused_network(*number),
 
-            Op::CreateService { networks, ports, dnsrr } => {
-                let bits = self.fresh();
-                let ports = (0..*ports).map(|_| port(0)).collect();
-                let mut new = service(bits, &format!("s{bits}"), ports, &[]);
-                new.spec.task = TaskSpec { networks: self.attachments(networks), ..TaskSpec::default() }.into();
-                let endpoint = new.spec.endpoint.as_mut().unwrap();
-                if *dnsrr && endpoint.ports.is_empty() {
-                    endpoint.mode = EndpointMode::DnsRoundRobin;
-                }
-                self.create(Object::Service(new.into()));
-            }
-            Op::UpdateService { index, networks, ports } => {
-                if let Some(old) = pick(self.services(), *index) {
-                    let mut new = Service::clone(&old);
-                    new.spec.task = TaskSpec { networks: self.attachments(networks), ..TaskSpec::default() }.into();
-                    let endpoint = new.spec.endpoint.as_mut().unwrap();
-                    if endpoint.mode == EndpointMode::Vip {
-                        endpoint.ports = (0..*ports).map(|number| port(9_000 + u16::from(number))).collect();
-                    }
-                    self.swarm.apply(vec![StoreAction::Update(Object::Service(new.into()))]);
-                }
-            }
+            Op::CreateService { networks, ports, dnsrr } => self.create_service(networks, *ports, *dnsrr),
+            Op::UpdateService { index, networks, ports } => self.update_service(*index, networks, *ports),
             Op::RemoveService(number) => {
                 if let Some(service) = pick(self.services(), *number) {
                     self.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(service.id))]);
@@ -171,7 +128,7 @@ impl Simulation {
 
             Op::CreateTask(number) => {
                 if let Some(service) = pick(self.services(), *number) {
-                    let bits = self.fresh();
+                    let bits = self.next_id();
                     self.create(Object::Task(task(bits, &service).into()));
                 }
             }
@@ -193,44 +150,100 @@ impl Simulation {
                     self.swarm.apply(vec![StoreAction::Remove(ObjectId::Task(task.id))]);
                 }
             }
-            Op::Attach { network, node } => {
-                let networks = self.attachments(&[*network]);
-                if !networks.is_empty()
-                    && let Some(node) = pick(self.nodes(), *node)
-                {
-                    let bits = self.fresh();
-                    let mut new = task(bits, &service(1, "none", vec![], &[]));
-                    let attachment = Some(AttachmentSpec { container_id: format!("c{bits}") });
-                    new.spec = TaskSpec { attachment, networks, ..TaskSpec::default() }.into();
-                    new.service_id = None;
-                    new.node_id = Some(node);
-                    self.create(Object::Task(new.into()));
-                }
-            }
+            Op::Attach { network, node } => self.attach_container(*network, *node),
 
             Op::AddNode => {
-                let bits = self.fresh();
+                let bits = self.next_id();
                 self.create(Object::Node(node(bits).into()));
             }
-            Op::RemoveNode(number) => {
-                if self.nodes().len() > 1
-                    && let Some(id) = pick(self.nodes(), *number)
-                {
-                    let mut actions = Vec::new();
-                    for task in self.tasks().into_iter().filter(|task| task.node_id == Some(id)) {
-                        let status = TaskStatus { state: TaskState::Orphaned, ..task.status.clone() };
-                        actions.push(StoreAction::SetTaskStatus { id: task.id, status });
-                    }
-                    actions.push(StoreAction::Remove(ObjectId::Node(id)));
-                    self.swarm.apply(actions);
-                }
-            }
+            Op::RemoveNode(number) => self.remove_node(*number),
 
             Op::NewLeader => {
                 self.swarm.allocator = Allocator::new();
                 self.swarm.allocator.start(Timestamp::ZERO, &self.swarm.store);
             }
             Op::LoseProposal => drop(self.swarm.allocator.poll_actions(Timestamp::ZERO, &self.swarm.store)),
+        }
+    }
+
+    fn create_network(&mut self, ipv6: bool, small: bool) {
+        let bits = self.next_id();
+        let mut new = network(bits, &format!("n{bits}"));
+        new.spec.ipv6 = ipv6;
+        if small {
+            // Use a tiny subnet so that it fills up quickly.
+            let subnet = format!("192.168.{}.0/29", bits % 256);
+            let configs = vec![IpamConfig { subnet, ..IpamConfig::default() }];
+            new.spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
+        }
+        self.create(Object::Network(new.into()));
+    }
+
+    fn remove_unused_network(&mut self, number: u8) {
+        // The control API refuses to remove a network that a service or attachment uses.
+        let used: BTreeSet<String> = self
+            .services()
+            .iter()
+            .flat_map(|service| service.spec.task.networks.clone())
+            .chain(self.tasks().iter().flat_map(|task| task.spec.networks.clone()))
+            .map(|config| config.target)
+            .collect();
+        let free = self.overlays().into_iter().filter(|id| !used.contains(id)).collect();
+        if let Some(id) = pick(free, number) {
+            self.swarm.apply(vec![StoreAction::Remove(ObjectId::Network(id.parse().unwrap()))]);
+        }
+    }
+
+    fn create_service(&mut self, networks: &[u8], port_count: u8, dnsrr: bool) {
+        let bits = self.next_id();
+        let ports = (0..port_count).map(|_| port(0)).collect();
+        let mut new = service(bits, &format!("s{bits}"), ports, &[]);
+        new.spec.task = TaskSpec { networks: self.attachments(networks), ..TaskSpec::default() }.into();
+        let endpoint = new.spec.endpoint.as_mut().unwrap();
+        if dnsrr && endpoint.ports.is_empty() {
+            endpoint.mode = EndpointMode::DnsRoundRobin;
+        }
+        self.create(Object::Service(new.into()));
+    }
+
+    fn update_service(&mut self, index: u8, networks: &[u8], port_count: u8) {
+        if let Some(old) = pick(self.services(), index) {
+            let mut new = Service::clone(&old);
+            new.spec.task = TaskSpec { networks: self.attachments(networks), ..TaskSpec::default() }.into();
+            let endpoint = new.spec.endpoint.as_mut().unwrap();
+            if endpoint.mode == EndpointMode::Vip {
+                endpoint.ports = (0..port_count).map(|number| port(9_000 + u16::from(number))).collect();
+            }
+            self.swarm.apply(vec![StoreAction::Update(Object::Service(new.into()))]);
+        }
+    }
+
+    fn attach_container(&mut self, network: u8, node: u8) {
+        let networks = self.attachments(&[network]);
+        if !networks.is_empty()
+            && let Some(node) = pick(self.nodes(), node)
+        {
+            let bits = self.next_id();
+            let mut new = task(bits, &service(1, "none", vec![], &[]));
+            let attachment = Some(AttachmentSpec { container_id: format!("c{bits}") });
+            new.spec = TaskSpec { attachment, networks, ..TaskSpec::default() }.into();
+            new.service_id = None;
+            new.node_id = Some(node);
+            self.create(Object::Task(new.into()));
+        }
+    }
+
+    fn remove_node(&mut self, number: u8) {
+        if self.nodes().len() > 1
+            && let Some(id) = pick(self.nodes(), number)
+        {
+            let mut actions = Vec::new();
+            for task in self.tasks().into_iter().filter(|task| task.node_id == Some(id)) {
+                let status = TaskStatus { state: TaskState::Orphaned, ..task.status.clone() };
+                actions.push(StoreAction::SetTaskStatus { id: task.id, status });
+            }
+            actions.push(StoreAction::Remove(ObjectId::Node(id)));
+            self.swarm.apply(actions);
         }
     }
 
@@ -279,17 +292,21 @@ impl Simulation {
 
     fn check(&self) {
         assert!(self.swarm.allocator.networks.is_settled());
+
+        // No address has two holders.
         let holders = self.holders();
         for ((network, address), names) in &holders {
             assert_eq!(names.len(), 1, "{address} on {network} is held by {names:?}");
         }
 
+        // The allocator counts as many used addresses as the store holds.
         let store = &self.swarm.store;
         for network in store.networks().iter() {
             let known = holders.keys().filter(|(id, _)| *id == network.id).count();
             assert_eq!(self.swarm.allocator.networks.in_use(network.id), known, "on {}", network.spec.annotations.name);
         }
 
+        // A live, allocated task has one address per IP family on each of its networks.
         for task in store.tasks().iter().filter(|t| t.status.state > TaskState::New && !t.status.state.is_terminal()) {
             for attachment in &task.networks {
                 let Some(network) = store.networks().get(attachment.network_id) else { continue };
@@ -298,6 +315,7 @@ impl Simulation {
             }
         }
 
+        // No two services share a published port.
         let mut ports = BTreeMap::new();
         for service in store.services().iter() {
             for port in service.endpoint.iter().flat_map(|endpoint| &endpoint.ports) {
@@ -352,40 +370,33 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
     }
     sim.swarm.settle();
 
-    let mut done = 0;
-    let mut round = 0u64;
-    while done < 10_000 {
-        round += 1;
-        let service_bits = sim.fresh();
-        let first_task = sim.next + 1;
+    // Each of the 100 rounds creates one service and 99 tasks.
+    for round in 1..=100u8 {
+        let service_bits = sim.next_id();
+        let uses_mesh = !round.is_multiple_of(5);
         let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
         let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
-        if round.is_multiple_of(5) {
+        if !uses_mesh {
             // DNS round robin can't be used with the routing mesh.
             web.spec.endpoint = Some(EndpointSpec { mode: EndpointMode::DnsRoundRobin, ports: Vec::new() });
         }
         sim.create(Object::Service(web.clone().into()));
 
-        let tasks: Vec<u128> = (0..99).map(|_| sim.fresh()).collect();
+        let tasks: Vec<u128> = (0..99).map(|_| sim.next_id()).collect();
         let create = |bits: &u128| StoreAction::Create(Object::Task(task(*bits, &web).into()));
         sim.swarm.apply(tasks.iter().map(create).collect());
-        sim.apply_op(&Op::Attach { network: round.to_le_bytes()[0], node: 0 });
+        sim.apply_op(&Op::Attach { network: round, node: 0 });
         sim.swarm.settle();
 
-        for bits in &tasks {
-            let read = sim.swarm.task(*bits).meta.version;
-            let status = TaskStatus { state: TaskState::Assigned, ..TaskStatus::default() };
-            let id = TaskId::from_bits(*bits);
-            let node = NodeId::from_bits(1);
-            sim.swarm.apply(vec![StoreAction::AssignTask { id, read, node, resources: Vec::new(), status }]);
-        }
-        sim.swarm.settle();
+        assign_to_first_node(&mut sim.swarm, &tasks);
 
         // The mesh adds the ingress network. There is one virtual IP per network, and a second on `six` for IPv6.
-        let on_mesh = !round.is_multiple_of(5);
-        assert_eq!(sim.swarm.task(first_task).networks.len(), if on_mesh { 4 } else { 3 });
-        let endpoint = sim.swarm.task(first_task).endpoint.as_ref().unwrap();
-        assert_eq!(endpoint.virtual_ips.len(), if on_mesh { 5 } else { 0 });
+        let first_task = sim.swarm.task(tasks[0]);
+        assert_eq!(first_task.networks.len(), if uses_mesh { 4 } else { 3 });
+        let endpoint = first_task.endpoint.as_ref().unwrap();
+        assert_eq!(endpoint.virtual_ips.len(), if uses_mesh { 5 } else { 0 });
+
+        // Now and then, check the invariants, change the leader and lose a proposal.
         if round % 10 == 1 {
             sim.check();
             sim.apply_op(&Op::NewLeader);
@@ -405,11 +416,23 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
         sim.swarm.settle();
 
         let in_use = |bits| sim.swarm.allocator.networks.in_use(NetworkId::from_bits(bits));
-        assert_eq!([in_use(1), in_use(2), in_use(3), in_use(4)], [2, 1, 1, 2], "gateways, and a node on the mesh");
+        let [ingress, front, back, six] = [1, 2, 3, 4].map(in_use);
+        assert_eq!(ingress, 2, "the gateway and the node");
+        assert_eq!([front, back, six], [1, 1, 2], "one gateway per IP family");
         assert_eq!(sim.swarm.allocator.ports.in_use(), 0, "in round {round}");
-        // Count the service too.
-        done += tasks.len() + 1;
     }
 
     sim.end();
+}
+
+/// Assigns the tasks to node 1, and then lets the allocator settle.
+fn assign_to_first_node(swarm: &mut Swarm, tasks: &[u128]) {
+    for bits in tasks {
+        let read = swarm.task(*bits).meta.version;
+        let status = TaskStatus { state: TaskState::Assigned, ..TaskStatus::default() };
+        let id = TaskId::from_bits(*bits);
+        let node = NodeId::from_bits(1);
+        swarm.apply(vec![StoreAction::AssignTask { id, read, node, resources: Vec::new(), status }]);
+    }
+    swarm.settle();
 }

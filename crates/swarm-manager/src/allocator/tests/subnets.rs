@@ -116,27 +116,15 @@ fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
 
 #[test]
 fn a_requested_address_is_allocated_or_reported_as_in_use() {
-    fn attached(bits: u128, requested: &[&str]) -> StoreAction {
-        let mut attached = task(bits, &service(9, "none", vec![], &[]));
-        let addresses = requested.iter().map(|text| (*text).to_owned()).collect();
-        let networks = vec![NetworkAttachmentConfig {
-            target: "front".to_owned(),
-            addresses,
-            ..NetworkAttachmentConfig::default()
-        }];
-        let attachment = Some(AttachmentSpec { container_id: format!("c{bits}") });
-        attached.spec = TaskSpec { attachment, networks, ..TaskSpec::default() }.into();
-        attached.node_id = Some(NodeId::from_bits(1));
-        attached.service_id = None;
-        StoreAction::Create(Object::Task(attached.into()))
-    }
-
-    let mut swarm = swarm(vec![config("10.5.0.0/24", "10.5.0.128/25", ""), config("fd05::/64", "", "")], true, 1);
+    let subnets = vec![config("10.5.0.0/24", "10.5.0.128/25", ""), config("fd05::/64", "", "")];
+    let ipv6 = true;
+    let service_tasks = 1;
+    let mut swarm = swarm(subnets, ipv6, service_tasks);
 
     swarm.apply(vec![
-        attached(11, &["10.5.0.9", "fd05::99"]),
-        attached(12, &["10.5.0.9"]),
-        attached(13, &["10.7.0.1"]),
+        attach_container(11, &["10.5.0.9", "fd05::99"]),
+        attach_container(12, &["10.5.0.9"]),
+        attach_container(13, &["10.7.0.1"]),
     ]);
     swarm.settle();
 
@@ -144,9 +132,23 @@ fn a_requested_address_is_allocated_or_reported_as_in_use() {
     assert_eq!(swarm.task(12).status.err, "Address already in use: 10.5.0.9");
     assert_eq!(swarm.task(13).status.err, "address 10.7.0.1 is not on network front");
 
+    // Task 12 gets the address once task 11 has released it.
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(11)))]);
     swarm.settle();
     assert_eq!(addresses(&swarm, 12)[0], "10.5.0.9/24");
+}
+
+/// Creates the task of a standalone container that requests addresses on `front`.
+fn attach_container(bits: u128, requested: &[&str]) -> StoreAction {
+    let mut attached = task(bits, &service(9, "none", vec![], &[]));
+    let addresses = requested.iter().map(|text| (*text).to_owned()).collect();
+    let networks =
+        vec![NetworkAttachmentConfig { target: "front".to_owned(), addresses, ..NetworkAttachmentConfig::default() }];
+    let attachment = Some(AttachmentSpec { container_id: format!("c{bits}") });
+    attached.spec = TaskSpec { attachment, networks, ..TaskSpec::default() }.into();
+    attached.node_id = Some(NodeId::from_bits(1));
+    attached.service_id = None;
+    StoreAction::Create(Object::Task(attached.into()))
 }
 
 #[test]
@@ -189,7 +191,10 @@ fn updating_a_service_reallocates_its_ports_and_virtual_ips() {
     let web = service(1, "web", vec![port(8080)], &["front"]);
     let networks = [network(2, "front"), network(3, "back")].map(|network| Object::Network(network.into()));
     let mut swarm = Swarm::new([mesh(), Object::Service(web.into())].into_iter().chain(networks).collect());
-    assert_eq!(update_web(&mut swarm, |_| {}), ["10.0.0.2/24", "10.0.1.2/24"]);
+
+    // The subnets are 10.0.0.0/24 for `ingress`, 10.0.1.0/24 for `front` and 10.0.2.0/24 for `back`.
+    let vips = update_web(&mut swarm, |_| {});
+    assert_eq!(vips, ["10.0.0.2/24", "10.0.1.2/24"]);
     assert_eq!(published_ports(&swarm), [8080]);
 
     let vips = update_web(&mut swarm, |spec| set_networks(spec, &["back", "front"]));
@@ -198,15 +203,18 @@ fn updating_a_service_reallocates_its_ports_and_virtual_ips() {
     assert_eq!(vips, ["10.0.0.2/24", "10.0.2.2/24"]);
 
     update_web(&mut swarm, |spec| spec.endpoint.as_mut().unwrap().ports = vec![port(0), port(9090)]);
-    assert_eq!(published_ports(&swarm), [30_000, 9090]);
+    assert_eq!(published_ports(&swarm), [30_000, 9090], "port 0 gets the first dynamic port");
+
+    // Without published ports, the service leaves `ingress`.
     let vips = update_web(&mut swarm, |spec| spec.endpoint.as_mut().unwrap().ports.clear());
     assert_eq!(vips, ["10.0.2.2/24"]);
     assert!(published_ports(&swarm).is_empty());
 
+    // DNS round robin needs no virtual IPs.
     let vips = update_web(&mut swarm, |spec| spec.endpoint.as_mut().unwrap().mode = EndpointMode::DnsRoundRobin);
     assert_eq!(vips, [""; 0]);
-    for id in [1, 2, 3] {
-        assert_eq!(swarm.allocator.networks.in_use(NetworkId::from_bits(id)), 1, "the gateway");
+    for network_id in [1, 2, 3] {
+        assert_eq!(swarm.allocator.networks.in_use(NetworkId::from_bits(network_id)), 1, "the gateway");
     }
 }
 

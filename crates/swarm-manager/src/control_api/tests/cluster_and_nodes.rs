@@ -143,6 +143,7 @@ fn demotion_cannot_remove_the_last_manager_or_break_quorum() {
         "rpc error: code = FailedPrecondition desc = attempting to demote the last manager of the swarm"
     );
 
+    // With three managers and `m3` unreachable, demoting `m2` would leave only one of two reachable.
     let mut leader = Leader::of(3, 0);
     let lost = id(&leader, "m3");
     leader.view.managers.get_mut(&lost).unwrap().reachability = Reachability::Unreachable;
@@ -152,6 +153,7 @@ fn demotion_cannot_remove_the_last_manager_or_break_quorum() {
          of quorum"
     );
 
+    // Demoting the unreachable manager first keeps the quorum.
     leader.ask(&demote(&leader, "m3")).unwrap();
     leader.view.managers.remove(&lost);
     leader.ask(&demote(&leader, "m2")).unwrap();
@@ -197,11 +199,14 @@ fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
         leader.refused(&remove("w1", false)),
         format!("rpc error: code = FailedPrecondition desc = node {worker} is not down and can't be removed")
     );
+
+    // A forced removal revokes the node's certificate, and records the expiry that the fixture gave it.
     let certificate_expiry = 2_000_000;
     leader.ask(&remove("w1", true)).unwrap();
     assert_eq!(leader.store.cluster().unwrap().revoked_nodes, [(worker, Timestamp::from_secs(certificate_expiry))]);
     assert_eq!(leader.refused(&remove("w1", true)), "node w1 not found");
 
+    // A node that is down needs no force. Removing it also drops revocations that are no longer needed.
     let status = NodeStatus { state: NodeState::Down, ..NodeStatus::default() };
     let second = id(&leader, "w2");
     leader.apply(vec![StoreAction::SetNodeStatus { id: second, status }]);

@@ -239,68 +239,72 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
     // Use up the default pool, and create networks for a service and for a container.
     leader.ask(&named("pool", config("10.60.0.0/24", "", ""))).unwrap();
     leader.ask(&named("used", config("10.99.0.0/24", "", ""))).unwrap();
-    let open = create("open", |spec| {
+    let create_open = create("open", |spec| {
         let configs = vec![config("10.97.0.0/24", "", "")];
         spec.attachable = true;
         spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
     });
-    leader.ask(&open).unwrap();
+    leader.ask(&create_open).unwrap();
+
     let id = |leader: &Leader, name: &str| leader.store.networks().by_name(name).unwrap().id;
-    let used = id(&leader, "used");
-    let open = id(&leader, "open");
-    let ingress = id(&leader, "ingress");
+    let used_id = id(&leader, "used");
+    let open_id = id(&leader, "open");
+    let ingress_id = id(&leader, "ingress");
 
     let node = leader.store.nodes().iter().next().unwrap().id;
-    let attach = |network: &str| ControlRequest::AttachNetwork {
+    let attach_container = |network: &str| ControlRequest::AttachNetwork {
         node,
         network: network.to_owned(),
         container_id: "c0ffee".to_owned(),
         addresses: Vec::new(),
     };
-    let Ok(ControlResponse::Created { id: ObjectId::Task(attached), .. }) = leader.ask(&attach("open")) else {
+    let Ok(ControlResponse::Created { id: ObjectId::Task(attached), .. }) = leader.ask(&attach_container("open"))
+    else {
         panic!("expected an attachment")
     };
 
-    let web = leader.create(&publishing("web", 82, PublishMode::Ingress));
-    let dns = leader.create(&publishing("dns", 53, PublishMode::Host));
+    let web_id = leader.create(&publishing("web", 82, PublishMode::Ingress));
+    let dns_id = leader.create(&publishing("dns", 53, PublishMode::Host));
     let network_user = leader.create(&on_network("on", "used"));
 
     let service = |spec: ServiceSpec| ControlRequest::CreateService(Box::new(spec));
     let mut no_target_port = publishing("late", 81, PublishMode::Ingress);
     no_target_port.endpoint.as_mut().unwrap().ports[0].target_port = 0;
-    let attached_to = |target: &str| service(on_network("late", target));
+    let service_on = |target: &str| service(on_network("late", target));
     let remove = |name: &str| ControlRequest::RemoveNetwork(name.to_owned());
-    let bad = |ipam| named("n", ipam);
+    let with_gateway = |subnet: &str, gateway: &str| named("n", config(subnet, "", gateway));
+    let with_subnet = |subnet: &str| with_gateway(subnet, "");
+    let with_name = |name: &str| named(name, config("10.98.0.0/24", "", ""));
     let bad_arg = "rpc error: code = InvalidArgument desc = ";
     let failed = "rpc error: code = FailedPrecondition desc = ";
 
     let cases: Vec<(ControlRequest, String)> = vec![
         // Subnets, gateways, pools.
-        (bad(config("x", "", "")), "invalid network config:\ninvalid subnet x: invalid CIDR block notation".into()),
+        (with_subnet("x"), "invalid network config:\ninvalid subnet x: invalid CIDR block notation".into()),
         (
-            bad(config("10.70.0.0/33", "", "")),
+            with_subnet("10.70.0.0/33"),
             "invalid network config:\ninvalid subnet 10.70.0.0/33: invalid CIDR block notation".into(),
         ),
         (
-            bad(config("10.74.0.0/24", "", "10.71.0.1")),
+            with_gateway("10.74.0.0/24", "10.71.0.1"),
             "invalid network config:\ninvalid gateway 10.71.0.1: parent subnet 10.74.0.0/24 doesn't contain this address"
                 .into(),
         ),
         (
-            bad(config("10.78.0.0/24", "", "10.78.0.0")),
+            with_gateway("10.78.0.0/24", "10.78.0.0"),
             "failed to allocate gateway (10.78.0.0): Address already in use".into(),
         ),
         (
-            bad(config("10.99.0.0/25", "", "")),
+            with_subnet("10.99.0.0/25"),
             "invalid pool request: Pool overlaps with other one on this address space".into(),
         ),
         (create("n", |_| {}), "all predefined address pools have been fully subnetted".into()),
         // Names and drivers.
-        (named("used", config("10.98.0.0/24", "", "")), "network with name used already exists".into()),
-        (named("ingress", config("10.98.0.0/24", "", "")), "network with name ingress already exists".into()),
-        (named("a b", config("10.98.0.0/24", "", "")), format!("{bad_arg}name must be valid as a DNS name component")),
+        (with_name("used"), "network with name used already exists".into()),
+        (with_name("ingress"), "network with name ingress already exists".into()),
+        (with_name("a b"), format!("{bad_arg}name must be valid as a DNS name component")),
         (
-            named(&"a".repeat(64), config("10.98.0.0/24", "", "")),
+            with_name(&"a".repeat(64)),
             format!("{bad_arg}name must be 63 characters or fewer"),
         ),
         (
@@ -308,11 +312,11 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
             format!("{bad_arg}error during lookup of plugin weave"),
         ),
         // Networks in use.
-        (remove("used"), format!("{failed}network {used} is in use by service {network_user}")),
-        (remove("open"), format!("{failed}network {open} is in use by task {attached}")),
+        (remove("used"), format!("{failed}network {used_id} is in use by service {network_user}")),
+        (remove("open"), format!("{failed}network {open_id} is in use by task {attached}")),
         (
             remove("ingress"),
-            format!("{failed}ingress network cannot be removed because service {web} depends on it"),
+            format!("{failed}ingress network cannot be removed because service {web_id} depends on it"),
         ),
         (remove("none-such"), "network none-such not found".into()),
         // Invalid ports. Port 65536 isn't tested, because it would be rejected before reaching the control API.
@@ -322,30 +326,33 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         ),
         (
             service(publishing("late", 82, PublishMode::Ingress)),
-            format!("{bad_arg}port '82' is already in use by service 'web' ({web}) as an ingress port"),
+            format!("{bad_arg}port '82' is already in use by service 'web' ({web_id}) as an ingress port"),
         ),
         (
             service(publishing("late", 82, PublishMode::Host)),
-            format!("{bad_arg}port '82' is already in use by service 'web' ({web}) as an ingress port"),
+            format!("{bad_arg}port '82' is already in use by service 'web' ({web_id}) as an ingress port"),
         ),
         (
             service(publishing("late", 53, PublishMode::Ingress)),
-            format!("{bad_arg}port '53' is already in use by service 'dns' ({dns}) as a host-published port"),
+            format!("{bad_arg}port '53' is already in use by service 'dns' ({dns_id}) as a host-published port"),
         ),
         // Services and containers on networks.
-        (attached_to("none-such"), "network none-such not found".into()),
+        (service_on("none-such"), "network none-such not found".into()),
         (
-            attached_to("ingress"),
+            service_on("ingress"),
             format!("{bad_arg}Service cannot be explicitly attached to the ingress network \"ingress\""),
         ),
-        (attach("used"), "rpc error: code = PermissionDenied desc = network used not manually attachable".into()),
-        (attach("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),
+        (
+            attach_container("used"),
+            "rpc error: code = PermissionDenied desc = network used not manually attachable".into(),
+        ),
+        (attach_container("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),
     ];
 
     for (request, message) in cases {
         assert_eq!(leader.refused(&request), message);
     }
-    assert_eq!(leader.store.networks().by_name("ingress").unwrap().id, ingress);
+    assert_eq!(leader.store.networks().by_name("ingress").unwrap().id, ingress_id);
     // Port 0 requests a dynamically assigned port.
     leader.create(&publishing("any", 0, PublishMode::Ingress));
 }

@@ -167,9 +167,12 @@ fn only_labels_of_secrets_and_configs_change() {
     assert_eq!(leader.refused(&update(&|spec| spec.data = SecretBytes(b"other".to_vec()))), refused);
     assert_eq!(leader.refused(&update(&|spec| spec.annotations.name = "t".into())), refused);
 
-    let label = update(&|spec| drop(spec.annotations.labels.insert("a".into(), "b".into())));
-    leader.ask(&label).unwrap();
+    let add_label = update(&|spec| drop(spec.annotations.labels.insert("a".into(), "b".into())));
+    leader.ask(&add_label).unwrap();
     let after = leader.store.secrets().by_name("s").unwrap().clone();
-    assert_eq!((after.spec.data.0.as_slice(), after.spec.annotations.labels.len()), (&b"v"[..], 1));
-    assert_eq!(leader.refused(&label), "rpc error: code = Unknown desc = update out of sequence");
+    assert_eq!(after.spec.data.0, b"v", "an update without data keeps the value");
+    assert_eq!(after.spec.annotations.labels.len(), 1);
+
+    // The same request now carries an outdated version.
+    assert_eq!(leader.refused(&add_label), "rpc error: code = Unknown desc = update out of sequence");
 }

@@ -249,6 +249,7 @@ impl World {
         }
     }
 
+    /// Stands in for the scheduler and the agents: moves each task one step forward. Returns the number of changes.
     fn step_nodes(&mut self) -> usize {
         let mut load = Vec::new();
         for node in self.store.nodes().iter() {

@@ -190,7 +190,7 @@ fn force_and_new_ports_replace_tasks() {
         world.settle();
         world.update("web", edit);
         world.pass(secs(60));
-        assert_eq!(world.show("web").len(), 4);
+        assert_eq!(world.show("web").len(), 4, "two old tasks and their replacements");
         assert_eq!(world.running("web"), 2);
         assert_eq!(world.update_state("web"), Some(UpdateState::Completed));
     }
