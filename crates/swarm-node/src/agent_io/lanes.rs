@@ -46,7 +46,7 @@ impl Lanes {
         Self { runner, report, pacer: Arc::new(Pacer::new()), lanes: BTreeMap::new() }
     }
 
-    /// Queues a command from the agent.
+    /// Queues a command from the agent on its task's lane. The first command spawns the lane's worker.
     pub fn command(&mut self, command: RuntimeCommand) {
         let task = match &command {
             RuntimeCommand::Prepare { task, .. } | RuntimeCommand::Recover { task } => task.id,
@@ -121,7 +121,8 @@ async fn run(
     }
 }
 
-/// Runs one command, and returns the event to report, if any. See [`unless_stopped`] for `commands` and `next`.
+/// Runs one command, and returns the event to report, if any. A command that arrives on `commands` during a prepare or
+/// start is stored in `next`. If it's a stop or remove, it cancels the work, and there is nothing to report.
 async fn execute(
     command: RuntimeCommand,
     runner: &dyn TaskRunner,

@@ -109,6 +109,7 @@ impl Link {
     }
 }
 
+/// Opens a session, then sends the agent's `messages` and passes the manager's to `mailbox` until the connection fails.
 async fn run<M>(
     mut connection: Connection,
     logs: Logs,

@@ -64,26 +64,26 @@ pub(crate) fn parse_root(given: &GivenRoot, now: Timestamp) -> Result<Root, Root
         return Err(RootError::TooLarge);
     }
 
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(given.certificate.as_bytes()).collect();
-    let found = found.map_err(|_| RootError::NoCertificate)?;
-    let [first, extra @ ..] = found.as_slice() else { return Err(RootError::NoCertificate) };
-    let first = check(first, now)?;
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(given.certificate.as_bytes()).collect();
+    let certificates = certificates.map_err(|_| RootError::NoCertificate)?;
+    let [root_der, extra @ ..] = certificates.as_slice() else { return Err(RootError::NoCertificate) };
+    let parsed = check(root_der, now)?;
     for certificate in extra {
         check(certificate, now)?;
     }
 
     let key = match given.key.0.trim() {
         "" => SecretString::default(),
-        text => read_key(text, first.public_key().raw)?,
+        text => read_key(text, parsed.public_key().raw)?,
     };
     if !extra.is_empty() {
         return Err(RootError::SeveralCertificates);
     }
-    if first.validity().not_after.timestamp() < seconds(now) + MIN_EXPIRY {
+    if parsed.validity().not_after.timestamp() < seconds(now) + MIN_EXPIRY {
         return Err(RootError::ExpiresSoon);
     }
 
-    let root = Root { certificate: pem("CERTIFICATE", &found[0]), key };
+    let root = Root { certificate: pem("CERTIFICATE", root_der), key };
     if !root.key.0.is_empty() {
         try_issuing(&root, now)?;
     }
@@ -141,14 +141,15 @@ fn check(der: &[u8], now: Timestamp) -> Result<X509Certificate<'_>, RootError> {
 fn read_key(text: &str, public: &[u8]) -> Result<SecretString, RootError> {
     let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| RootError::MalformedKey)?;
 
-    // PKCS #8 starts with a version and an algorithm identifier, which can be copied from the certificate.
+    // PKCS #8 is a DER sequence of a version, an algorithm identifier and the key. The identifier can be copied from
+    // the public key, where it's the first element.
     let algorithm = elements(public).and_then(|parts| parts.first().copied()).ok_or(RootError::UnsupportedAlgorithm)?;
-    let version_zero: &[u8] = &[2, 1, 0];
-    let wrapped = |key: &[u8]| element(SEQUENCE, &[version_zero, algorithm, &element(OCTET_STRING, &[key])]);
+    let version_zero: &[u8] = &[2, 1, 0]; // INTEGER tag, length 1, value 0
+    let to_pkcs8 = |key: &[u8]| element(SEQUENCE, &[version_zero, algorithm, &element(OCTET_STRING, &[key])]);
     let pkcs8 = match &key {
         PrivateKeyDer::Pkcs8(key) => key.secret_pkcs8_der().to_vec(),
-        PrivateKeyDer::Sec1(key) => wrapped(key.secret_sec1_der()),
-        PrivateKeyDer::Pkcs1(key) => wrapped(key.secret_pkcs1_der()),
+        PrivateKeyDer::Sec1(key) => to_pkcs8(key.secret_sec1_der()),
+        PrivateKeyDer::Pkcs1(key) => to_pkcs8(key.secret_pkcs1_der()),
         _ => return Err(RootError::MalformedKey),
     };
 
@@ -199,8 +200,14 @@ impl Root {
 
     /// Re-signs the certificate `other` with this root CA as its issuer, leaving all other fields unchanged.
     pub fn re_sign(&self, other: &str) -> Result<String, CaError> {
+        // A certificate is a DER sequence of a body, a signature algorithm and a signature. The body's fields start
+        // with the version, serial number, signature algorithm and issuer.
+        const ALGORITHM_FIELD: usize = 2;
+        const ISSUER_FIELD: usize = 3;
+        const MIN_FIELDS: usize = 7;
+
         let failed = CaError::new("re-sign a certificate");
-        let broken = || failed(&"malformed DER");
+        let malformed = || failed(&"malformed DER");
         let key = KeyPair::from_pem(&self.key.0).map_err(|error| failed(&error))?;
         let root = pem_certificate(&self.certificate)?;
         let other = pem_certificate(other)?;
@@ -208,17 +215,15 @@ impl Root {
 
         // Sign a throwaway certificate to get the encoded signature algorithm for this key.
         let sample = CertificateParams::default().self_signed(&key).map_err(|error| failed(&error))?;
-        let sample = elements(sample.der()).ok_or_else(broken)?;
-        // A certificate consists of a body, a signature algorithm and a signature.
-        let algorithm = *sample.get(1).ok_or_else(broken)?;
+        let sample_parts = elements(sample.der()).ok_or_else(malformed)?;
+        let [_body, algorithm, ..] = sample_parts[..] else { return Err(malformed()) };
 
-        let parts = elements(&other).ok_or_else(broken)?;
-        // The certificate's first fields are the version, serial number, signature algorithm and issuer.
-        let mut body =
-            parts.first().and_then(|body| elements(body)).filter(|body| body.len() > 6).ok_or_else(broken)?;
-        body[2] = algorithm;
-        body[3] = root.subject().as_raw();
-        let body = element(SEQUENCE, &body);
+        let parts = elements(&other).ok_or_else(malformed)?;
+        let old_body = *parts.first().ok_or_else(malformed)?;
+        let mut fields = elements(old_body).filter(|fields| fields.len() >= MIN_FIELDS).ok_or_else(malformed)?;
+        fields[ALGORITHM_FIELD] = algorithm;
+        fields[ISSUER_FIELD] = root.subject().as_raw();
+        let body = element(SEQUENCE, &fields);
 
         let signature = key.sign(&body).map_err(|error| failed(&error))?;
         // A DER bit string starts with its number of unused bits.
@@ -236,7 +241,7 @@ mod tests {
 
     const YEAR: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
-    fn root_created(years_ago: i64) -> Root {
+    fn root_aged_years(years_ago: i64) -> Root {
         Root::create(Timestamp::from_nanos(now().as_nanos() - years_ago * YEAR)).unwrap()
     }
 
@@ -246,26 +251,29 @@ mod tests {
 
     #[test]
     fn a_root_that_nodes_could_not_trust_is_refused_with_the_reason() {
-        let root = root_created(0);
-        let intermediate = root_created(0).re_sign(&root.certificate).unwrap();
-        let new = NewKey::create().unwrap();
-        let (request, _) = read_request(&new.request).unwrap();
+        let root = root_aged_years(0);
+        let intermediate = root_aged_years(0).re_sign(&root.certificate).unwrap();
+        let leaf_key = NewKey::create().unwrap();
+        let (request, _) = read_request(&leaf_key.request).unwrap();
         let cluster = ClusterId::from_bits(1);
         let node = NodeId::from_bits(1);
         let leaf = issue_node_certificate(&root, request, cluster, node, NodeRole::Worker, now(), ROOT_EXPIRY).unwrap();
 
+        // A root is valid for 20 years.
+        let expired = root_aged_years(21);
+        let not_yet_valid = root_aged_years(-1);
         for (certificate, key, fragment) in [
             (
-                root_created(21).certificate.as_str(),
+                expired.certificate.as_str(),
                 &root.key,
                 "x509: certificate has expired or is not yet valid: current time",
             ),
-            (&root_created(-1).certificate, &root.key, " is before "),
+            (&not_yet_valid.certificate, &root.key, " is before "),
             (&intermediate, &root.key, "x509: certificate signed by unknown authority"),
-            (&leaf, &new.key, "certificate not a CA"),
+            (&leaf, &leaf_key.key, "certificate not a CA"),
             ("no certificate", &root.key, "invalid root certificates: "),
             (&root.certificate, &SecretString("no key".into()), "malformed private key: "),
-            (&root.certificate, &new.key, "certificate key mismatch"),
+            (&root.certificate, &leaf_key.key, "certificate key mismatch"),
         ] {
             let refused = read(certificate, key).unwrap_err();
             assert!(refused.contains(fragment), "{refused} instead of {fragment}");
@@ -282,7 +290,7 @@ mod tests {
     /// `openssl ecparam -genkey` and CFSSL write keys in SEC 1 format.
     #[test]
     fn a_sec1_key_is_converted() {
-        let root = root_created(0);
+        let root = root_aged_years(0);
         let key = PrivateKeyDer::from_pem_slice(root.key.0.as_bytes()).unwrap();
         let inner = elements(key.secret_der()).unwrap()[2];
         // Skip the tag and length of the octet string.

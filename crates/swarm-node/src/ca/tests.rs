@@ -83,7 +83,8 @@ fn nodes_authenticate_each_other_during_a_rotation() {
     let rotation = new.replacing(old.digest().unwrap(), cross_signed).unwrap();
     let new = Root { certificate: rotation.certificate.clone(), key: rotation.key.clone() };
 
-    // These credentials are the stages that a node goes through during a root CA rotation.
+    // A node goes through three stages: `before` has only the old root, `between` has a certificate from the new root
+    // but still trusts the old one, and `after` trusts only the new root.
     let before = credentials(&old, 1, NodeRole::Manager, now());
     let newcomer = credentials(&new, 2, NodeRole::Manager, now());
     let (certificate, key) = certificate(&new, 2, NodeRole::Manager, now());

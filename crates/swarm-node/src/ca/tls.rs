@@ -34,7 +34,8 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Builds the TLS configurations. Fails if the key doesn't match the certificate.
+    /// Builds the TLS configurations. `certificate` is a PEM chain: the node's certificate, optionally followed by its
+    /// cross-signed issuer. Fails if the key doesn't match the certificate.
     pub fn new(root: &str, certificate: &str, key: &SecretString) -> Result<Self, CaError> {
         let failed = CaError::new("set up TLS with the node's certificate");
         let root_der = pem_certificate(root)?;
@@ -42,15 +43,16 @@ impl Credentials {
         let mut chain = chain.map_err(|error| failed(&error))?;
         let end_entity = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
         let facts = CertificateFacts::read(end_entity)?;
-        let issuer_der = chain.get(1).unwrap_or(&root_der);
-        let (subject, public_key) = subject_and_key(issuer_der)?;
+        let cross_signed_issuer = chain.get(1);
+        let issuer_der = cross_signed_issuer.unwrap_or(&root_der);
+        let (issuer_subject, issuer_public_key) = subject_and_key(issuer_der)?;
         let private_key = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
 
         let mut trusted = roots(root)?;
         // If the chain includes a cross-signed root CA as the issuer of this node's certificate, trust that CA too.
         // While this node was offline, the swarm may have finished rotating to that CA and even started another
         // rotation.
-        if let Some(issuer) = chain.get(1) {
+        if let Some(issuer) = cross_signed_issuer {
             trusted.add(issuer.clone()).map_err(|error| failed(&error))?;
         }
         let roots = Arc::new(trusted);
@@ -64,6 +66,7 @@ impl Credentials {
             .with_client_auth_cert(chain.clone(), private_key()?)
             .map_err(|error| failed(&error))?;
 
+        // The server accepts clients without a certificate, because a joining node doesn't have one yet.
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
             .allow_unauthenticated()
             .build()
@@ -83,8 +86,8 @@ impl Credentials {
 
         let tls_info = NodeTlsInfo {
             trust_root: root.to_owned(),
-            cert_issuer_subject: subject,
-            cert_issuer_public_key: public_key,
+            cert_issuer_subject: issuer_subject,
+            cert_issuer_public_key: issuer_public_key,
         };
         let certificate = certificate.to_owned();
         Ok(Self { certificate, facts, client: Arc::new(client), server: Arc::new(server), tls_info })

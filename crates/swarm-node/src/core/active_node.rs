@@ -240,8 +240,11 @@ impl ActiveNode {
 
         self.identity.raft_id = None;
         self.identity.lock_version = Default::default();
-        // Drop the unlock key, because autolock doesn't apply to workers. The extra write replaces the locked backup.
-        if self.identity.unlock_key.take().is_some() {
+
+        // Drop the unlock key, because autolock doesn't apply to workers. Each write keeps the previous identity file
+        // as a backup, so it takes two writes to get rid of a locked one.
+        let was_locked = self.identity.unlock_key.take().is_some();
+        if was_locked {
             self.store_identity();
         }
         self.store_identity();
@@ -517,9 +520,9 @@ impl ActiveNode {
         let unlock_key = cluster.unlock_key.as_ref().map(|lock| &lock.key);
 
         // While the log is replayed, the cluster object may have an older key than the identity.
-        let relock =
-            unlock_key != self.identity.unlock_key.as_ref() && cluster.meta.version > self.identity.lock_version;
-        if relock {
+        let cluster_is_newer = cluster.meta.version > self.identity.lock_version;
+        let key_changed = unlock_key != self.identity.unlock_key.as_ref();
+        if key_changed && cluster_is_newer {
             self.identity.unlock_key = unlock_key.cloned();
             self.identity.lock_version = cluster.meta.version;
             self.identity.raft.clone_from(&cluster.spec.raft);

@@ -55,7 +55,8 @@ impl ActiveNode {
         }
 
         self.manage();
-        // A new manager that never stored its first snapshot doesn't know the other members, so it asks again.
+        // A new manager that never stored its first snapshot doesn't know the other members, so it asks to
+        // join the Raft group again.
         if self.managing.as_ref().is_some_and(|managing| managing.manager.members().is_empty()) {
             self.drop_manager(now);
             self.group_join.at = Some(now);

@@ -18,11 +18,12 @@ pub(super) async fn certificate_by_token(
     request: Vec<u8>,
     availability: NodeAvailability,
 ) -> Result<Issued, NodeError> {
+    let hops = 0;
     let anonymous = joiner_config(None).map_err(internal)?;
     let mut connection = dial(addr, anonymous).await.map_err(|error| unreachable(&error))?;
-    let root: String = connection.ask(Request::Root, 0).await.map_err(|error| unreachable(&error))??;
-    let found = swarm_manager::ca::token_digest(root_digest(&root).map_err(internal)?);
-    if found != digest {
+    let root: String = connection.ask(Request::Root, hops).await.map_err(|error| unreachable(&error))??;
+    let actual_digest = swarm_manager::ca::token_digest(root_digest(&root).map_err(internal)?);
+    if actual_digest != digest {
         let message = format!("remote CA does not match fingerprint. Expected: {digest}");
         return Err(NodeError::new(NodeErrorKind::InvalidArgument, message));
     }
@@ -32,7 +33,7 @@ pub(super) async fn certificate_by_token(
     let mut connection = dial(addr, trusting).await.map_err(|error| unreachable(&error))?;
     let token = Some(token.clone());
     let request = IssueRequest { request, token, availability, node: None };
-    let response = connection.ask::<Issued>(Request::Issue(Box::new(request)), 0).await;
+    let response = connection.ask::<Issued>(Request::Issue(Box::new(request)), hops).await;
     let mut issued = response.map_err(|error| unreachable(&error))??;
 
     // Trust the root CA certificate that was verified against the join token, not the one in the response.

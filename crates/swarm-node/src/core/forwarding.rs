@@ -182,13 +182,14 @@ struct LeaderLink {
 }
 
 impl LeaderLink {
-    /// Sends a request and passes the answer on. Returns the request if it has to be routed again.
+    /// Sends a request to the leader and passes the answer on. Returns the request if it has to be routed again,
+    /// because the leader changed or couldn't be reached while there is still time to retry.
     async fn forward(self, pending: PendingRequest) -> Option<PendingRequest> {
         let Self { leader, mut current_leader, spare, config } = self;
         let is_deposed = |current: &Option<NodeId>| *current != Some(leader.node_id);
         let hops = pending.hops + 1;
 
-        // A read is safe to repeat, so it may try the idle connection first.
+        // A read is safe to repeat, so it may try the `spare` connection that an earlier read left open.
         let is_read = pending.request.is_read();
         if is_read {
             let answer = tokio::select! {
@@ -201,6 +202,7 @@ impl LeaderLink {
             }
         }
 
+        // Nothing has been changed yet, so the request can still go to another leader.
         let dialed = tokio::select! {
             dialed = dial(&leader.addr, config.clone()) => dialed,
             Ok(_) = current_leader.wait_for(is_deposed) => return Some(pending),

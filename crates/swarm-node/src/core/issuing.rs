@@ -26,8 +26,8 @@ use crate::transport::wire::{IssueRequest, Issued, Request};
 /// An approved request: the contents of the certificate and its signer.
 struct Granted {
     peer: Peer,
-    /// The initial availability. Only set for a new node.
-    availability: Option<NodeAvailability>,
+    /// The initial availability of a new node, or `None` for a renewal.
+    new_node_availability: Option<NodeAvailability>,
     public_key_digest: String,
     signer: Signer,
 }
@@ -225,9 +225,9 @@ fn grant(
     };
 
     let is_new_node = request.token.is_some();
-    let availability = is_new_node.then_some(request.availability);
+    let new_node_availability = is_new_node.then_some(request.availability);
     let peer = Peer { node, role, cluster: cluster.id };
-    Ok((Granted { peer, availability, public_key_digest, signer }, csr, authorities))
+    Ok((Granted { peer, new_node_availability, public_key_digest, signer }, csr, authorities))
 }
 
 /// Verifies that the certificate matches the request and that nodes will accept it. Returns the chain and its expiry
@@ -252,7 +252,7 @@ fn record(
     certificate: String,
     not_after: Timestamp,
 ) -> Result<(Issued, StoreAction), NodeError> {
-    let Granted { peer, availability, public_key_digest, signer } = granted;
+    let Granted { peer, new_node_availability, public_key_digest, signer } = granted;
     let Peer { node, role, .. } = *peer;
     let store = managing.manager.store();
 
@@ -264,9 +264,9 @@ fn record(
         return Err(outdated());
     }
 
-    // Only a new node has an initial availability.
+    // A renewal updates the stored node, and a first certificate creates it.
     let certified = NodeCertificate { role, not_after, public_key_digest: public_key_digest.clone() };
-    let action = match availability {
+    let action = match new_node_availability {
         None => {
             let mut renewed = Node::clone(store.nodes().get(node).ok_or_else(messages::removed_node)?);
             if renewed.role != role {

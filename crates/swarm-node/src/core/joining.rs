@@ -259,26 +259,29 @@ fn write_state_and_start(
 fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -> Result<Identity, NodeError> {
     let Addresses { listen, advertise, data_path } = addresses;
     let now = context.now();
-    let cluster = random_id();
-    let node = random_id();
+    let cluster_id = random_id();
+    let node_id = random_id();
 
     // Create the root CA and this node's certificate.
     let root = Root::create(now).map_err(internal)?;
-    let new = NewKey::create().map_err(internal)?;
-    let (request, public_key_digest) = read_request(&new.request).map_err(internal)?;
+    let node_key = NewKey::create().map_err(internal)?;
+    let (request, public_key_digest) = read_request(&node_key.request).map_err(internal)?;
     let expiry = options.spec.node_cert_expiry;
     let role = NodeRole::Manager;
-    let certificate = issue_node_certificate(&root, request, cluster, node, role, now, expiry).map_err(internal)?;
+    let certificate =
+        issue_node_certificate(&root, request, cluster_id, node_id, role, now, expiry).map_err(internal)?;
 
     // Create the store's first objects.
     let certified = NodeCertificate { role, not_after: now.plus(expiry), public_key_digest };
-    let node_object = new_node(node, role, options.availability, certified);
-    let cluster = new_cluster(cluster, options, &root)?;
+    let node = new_node(node_id, role, options.availability, certified);
+    let cluster = new_cluster(cluster_id, options, &root)?;
     let unlock_key = cluster.unlock_key.as_ref().map(|lock| lock.key.clone());
 
-    let local_peer = ManagerPeer { node_id: node, addr: advertise.to_string() };
-    let mut identity = Identity::new(node, certificate, new.key, root.certificate, listen, advertise, vec![local_peer])
-        .map_err(internal)?;
+    let local_peer = ManagerPeer { node_id, addr: advertise.to_string() };
+    let mut identity =
+        Identity::new(node_id, certificate, node_key.key, root.certificate, listen, advertise, vec![local_peer])
+            .map_err(internal)?;
+    // Raft IDs are random, and 0 isn't a valid one.
     let raft_id = seed().max(1);
     identity.raft_id = Some(raft_id);
     identity.data_path = data_path;
@@ -286,9 +289,8 @@ fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -
     identity.raft.clone_from(&options.spec.raft);
 
     // Start the Raft log with those objects.
-    let config = ManagerConfig { raft_id, node_id: node, raft: options.spec.raft.clone(), seed: seed() };
-    let state =
-        Manager::bootstrap_state(now, &config, advertise.to_string(), cluster, node_object).map_err(internal)?;
+    let config = ManagerConfig { raft_id, node_id, raft: options.spec.raft.clone(), seed: seed() };
+    let state = Manager::bootstrap_state(now, &config, advertise.to_string(), cluster, node).map_err(internal)?;
     RunningManager::write_first_state(context, &identity, &state).map_err(internal)?;
     Ok(identity)
 }

@@ -176,12 +176,11 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
             message += "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ";
             return NodeError::new(NodeErrorKind::Unavailable, message);
         }
-        // The remaining managers would lose quorum: `reachable - 1` wouldn't outnumber `unreachable + 1`.
-        Some((reachable, unreachable)) if reachable <= unreachable + 2 => {
-            let left = reachable.saturating_sub(1);
+        Some((reachable, unreachable)) if leaving_loses_quorum(reachable, unreachable) => {
+            let remaining = reachable.saturating_sub(1);
             let all = reachable + unreachable;
             message += &format!(
-                "Removing this node leaves {left} managers out of {all}. Without a Raft quorum your swarm will be \
+                "Removing this node leaves {remaining} managers out of {all}. Without a Raft quorum your swarm will be \
                  inaccessible. "
             );
         }
@@ -192,6 +191,13 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
     message += "The only way to restore a swarm that has lost consensus is to reinitialize it with \
                 `--force-new-cluster`. Use `--force` to suppress this message.";
     NodeError::new(NodeErrorKind::Unavailable, message)
+}
+
+/// A manager that leaves stays a Raft member, so it counts as unreachable afterward.
+fn leaving_loses_quorum(reachable: usize, unreachable: usize) -> bool {
+    let still_reachable = reachable.saturating_sub(1);
+    let majority = (reachable + unreachable) / 2 + 1;
+    still_reachable < majority
 }
 
 /// Wraps an unexpected failure as an internal error.

@@ -32,9 +32,9 @@ impl ActiveNode {
     /// and returns `None`. The new root CA is then determined in the background, because that may involve external CAs,
     /// and the request is resubmitted afterwards.
     pub(super) fn decide_root(&self, now: Timestamp, mut pending: PendingRequest) -> Option<PendingRequest> {
-        let root_change = self.root_change(&mut pending.request);
-        let Some(root_change) = root_change else { return Some(pending) };
+        let Some(root_change) = self.root_change(&mut pending.request) else { return Some(pending) };
 
+        // The future returns the request to resubmit, or `None` if it has already answered with an error.
         self.dispatch_later(async move {
             let decided = root_change.decide(now).await.and_then(|root| Ok(FreshSecrets { root, ..fresh_secrets()? }));
             let secrets = match decided {
@@ -84,40 +84,42 @@ fn is_same_root(one: &str, other: &str) -> bool {
 impl RootChange {
     /// Returns the rotation to start, or `None` if the root CA stays the same.
     async fn decide(self, now: Timestamp) -> Result<Option<RootRotation>, NodeError> {
-        let given = self.given.as_ref().filter(|given| !given.certificate.trim().is_empty());
-        let has_key = self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty());
-        if has_key && given.is_none() {
+        let given_root = self.given.as_ref().filter(|given| !given.certificate.trim().is_empty());
+        let key_given = self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty());
+        if key_given && given_root.is_none() {
             return Err(invalid("if a signing CA key is provided, the signing CA cert must also be provided"));
         }
 
         // A current root without a key needs an external CA, unless this request supplies that key.
         let current = &self.current;
-        let is_current = given.is_some_and(|given| is_same_root(&given.certificate, &current.certificate));
-        let supplies_current_key = is_current && has_key;
+        let current_is_external = current.key.0.is_empty();
+        let keeps_certificate = given_root.is_some_and(|given| is_same_root(&given.certificate, &current.certificate));
+        let supplies_current_key = keeps_certificate && key_given;
         let mut current_authorities = Vec::new();
-        if current.key.0.is_empty() && !supplies_current_key {
+        if current_is_external && !supplies_current_key {
             current_authorities = self.reachable_authorities(&current.certificate, "current").await?;
         }
 
-        let Some(new) = self.desired_root(given, now).await? else { return Ok(None) };
-        if is_current {
+        let Some(desired) = self.desired_root(given_root, now).await? else { return Ok(None) };
+        if keeps_certificate {
             // The certificate stays the same, so there is nothing to cross-sign.
-            return new.replacing(current.digest.clone(), String::new()).map(Some).map_err(internal);
+            return desired.replacing(current.digest.clone(), String::new()).map(Some).map_err(internal);
         }
-        if current_root(current).public_key().map_err(internal)? == new.public_key().map_err(internal)? {
+
+        if current_root(current).public_key().map_err(internal)? == desired.public_key().map_err(internal)? {
             return Err(invalid("Cannot update to a cert with an identical key"));
         }
-        if current.key.0.is_empty() && new.key.0.is_empty() {
+        if current_is_external && desired.key.0.is_empty() {
             return Err(invalid("rotating from one external CA to a different external CA is not supported"));
         }
 
-        let cross_signed = self.cross_sign(&new, &current_authorities, now).await.map_err(|error| {
+        let cross_signed = self.cross_sign(&desired, &current_authorities, now).await.map_err(|error| {
             warn!("failed to cross-sign the new root certificate: {error}");
             internal(
                 "rpc error: code = Internal desc = unable to generate a cross-signed certificate for root rotation",
             )
         })?;
-        new.replacing(current.digest.clone(), cross_signed).map(Some).map_err(internal)
+        desired.replacing(current.digest.clone(), cross_signed).map(Some).map_err(internal)
     }
 
     /// Returns the root CA that the request asks for, if any. A root without a key must have a reachable external CA.

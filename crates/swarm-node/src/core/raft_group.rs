@@ -119,10 +119,13 @@ impl ActiveNode {
     /// Asks the managers to add this node to the Raft group.
     pub fn join_group(&mut self) {
         self.group_join.at = None;
+
+        // After a failed attempt to join a forced new cluster, restart the manager in its old group instead.
         if std::mem::take(&mut self.group_join.rejoin_old_group) {
             return self.manage();
         }
-        if self.group_join.in_flight || (self.managing.is_some() && !self.has_other_raft_id()) {
+        let is_member = self.managing.is_some() && !self.has_other_raft_id();
+        if self.group_join.in_flight || is_member {
             return;
         }
 
@@ -130,6 +133,7 @@ impl ActiveNode {
         let config = self.credentials.borrow().client.clone();
         let own_id = self.identity.node;
         let managers: Vec<_> = match &self.group_join.new_cluster_addr {
+            // Only the address of the new cluster's manager is known, so the ID is a placeholder.
             Some(addr) => vec![ManagerPeer { node_id: own_id, addr: addr.clone() }],
             None => self.identity.managers.iter().filter(|peer| peer.node_id != own_id).cloned().collect(),
         };
@@ -141,6 +145,7 @@ impl ActiveNode {
         });
     }
 
+    /// Handles the response to this node's request to join the Raft group: starts the manager, or schedules a retry.
     pub fn group_joined(&mut self, now: Timestamp, result: Result<GroupJoined, NodeError>) {
         self.group_join.in_flight = false;
         if self.role() != NodeRole::Manager || self.disk_retry.is_some() {
@@ -149,6 +154,7 @@ impl ActiveNode {
 
         let joined = match result {
             Ok(GroupJoined(joined)) => joined,
+            // The leader can't connect back to this node. Report that to the waiting user instead of retrying.
             Err(error) if self.is_activating() && error.message.contains(messages::PROSPECTIVE_MEMBER) => {
                 return self.fail(format!("manager stopped: can't initialize raft node: {error}"));
             }

@@ -44,11 +44,12 @@ impl ActiveNode {
         // The leader issues its own new certificate. Any other manager sends its request over the network, as a worker
         // does. It can't rely on the usual forwarding to the leader, because a manager that has just been demoted may
         // not forward requests and might not know the leader.
-        let route = self.route(0);
+        let hops = 0;
+        let route = self.route(hops);
         if matches!(route, Ok(Route::Here)) {
             let (reply, answer) = oneshot::channel();
             let local_peer = self.credentials.borrow().facts.peer;
-            self.issue(now, request, Some(local_peer), 0, reply);
+            self.issue(now, request, Some(local_peer), hops, reply);
             self.context.spawn(async move {
                 let issued = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
                 LoopEvent::Renewed(Box::new(issued.map(|issued| Renewed { issued, key })))
@@ -56,6 +57,7 @@ impl ActiveNode {
             return;
         }
 
+        // Ask the leader first if it is known, and then the other managers.
         let config = self.credentials.borrow().client.clone();
         let own_id = self.identity.node;
         let leader = match route {

@@ -40,6 +40,7 @@ impl ActiveNode {
                 self.add_to_group(node.unwrap_or(peer.node), addr, hops, reply);
             }
             (Request::Control(request), Some(_)) => {
+                // After a read, `again` hands the connection back to the listener for another request.
                 let reply = reply_over(connection, request.is_read().then_some(again));
                 self.control(now, request, hops, reply);
             }

@@ -85,7 +85,7 @@ impl Driver {
         let random = SystemRandom::new();
         let mut state = LoopState::default();
         let mut packet = vec![0; 64 << 10];
-        let mut overdue = 0;
+        let mut overdue_batches = 0;
 
         loop {
             self.process_outputs(&random).await;
@@ -94,8 +94,9 @@ impl Driver {
             let wake = self.gossip.poll_timeout().map(|at| self.clock.instant(at));
             // Handle waiting packets before overdue timers, so that a node isn't declared dead while its reply is still
             // unread. Limit how long the timers are postponed, so that a flood of packets can't starve them.
-            overdue = if wake.is_some_and(|at| at <= Instant::now()) { overdue + 1 } else { 0 };
-            if overdue > MAX_OVERDUE_BATCHES {
+            let timer_is_overdue = wake.is_some_and(|at| at <= Instant::now());
+            overdue_batches = if timer_is_overdue { overdue_batches + 1 } else { 0 };
+            if overdue_batches > MAX_OVERDUE_BATCHES {
                 self.gossip.tick(self.clock.now());
                 continue;
             }

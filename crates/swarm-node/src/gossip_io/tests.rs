@@ -140,13 +140,16 @@ async fn a_settled_record_has_reached_all_nodes() {
 
 #[tokio::test]
 async fn a_node_with_the_wrong_key_is_ignored() {
-    let mut nodes = cluster(2, &[key(1, 1)]).await;
-    let mut stranger = Node::start(9, &[key(2, 1)]).await;
+    let cluster_keys = vec![key(1, 1)];
+    let wrong_key = key(2, 1);
+    let mut nodes = cluster(2, &cluster_keys).await;
+    let mut stranger = Node::start(9, &[wrong_key]).await;
     stranger.handle.seeds(nodes.iter().map(|node| node.handle.addr()).collect());
     stranger.handle.publish(record("evil"));
     let addr = stranger.handle.addr();
     nodes[0].handle.seeds(vec![addr]);
 
+    // Wait until each side has received a message that it couldn't decrypt.
     let both_rejected = async {
         while nodes[0].handle.unopened() == 0 || stranger.handle.unopened() == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -157,11 +160,12 @@ async fn a_node_with_the_wrong_key_is_ignored() {
     // Gossip between the other nodes is unaffected.
     nodes[1].handle.publish(record("good"));
     nodes[0].until("the member's record arrives", |node| node.records.len() == 1).await;
-    assert_eq!((nodes[0].peers.len(), stranger.peers.len()), (1, 0));
+    assert_eq!(nodes[0].peers.len(), 1);
+    assert_eq!(stranger.peers.len(), 0);
     assert!(stranger.events.try_recv().is_err());
 
     // With the right key, the node can join.
-    stranger.handle.keys(vec![key(1, 1)]);
+    stranger.handle.keys(cluster_keys);
     stranger.until("it joins", |node| node.peers.len() == 2 && node.records.len() == 1).await;
 }
 

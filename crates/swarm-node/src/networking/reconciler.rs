@@ -137,6 +137,7 @@ impl NetworkReconciler {
             dirty: BTreeSet::new(),
             present: BTreeSet::new(),
             verified: BTreeSet::new(),
+            // No rules are in place. A plain `None` would mean that their state is unknown.
             ingress_rules: Some(None),
             waiting: Vec::new(),
             retry: false,
@@ -400,12 +401,13 @@ impl NetworkReconciler {
         }
     }
 
+    /// Attaches a container to its networks, and stops at the first failure.
     async fn join(&mut self, mut joining: JoiningContainer) -> Result<(), JoinError> {
-        let mut result = Ok(());
         // Collect the networks that the container is attached to, starting with those from earlier joins.
-        let before = self.local.get(&joining.container).into_iter().flat_map(|known| &known.attachments);
-        let mut attached: BTreeSet<NetworkId> = before.map(|(attachment, _)| attachment.network).collect();
+        let earlier_attachments = self.local.get(&joining.container).into_iter().flat_map(|known| &known.attachments);
+        let mut attached: BTreeSet<NetworkId> = earlier_attachments.map(|(attachment, _)| attachment.network).collect();
 
+        let mut result = Ok(());
         for (attachment, interface) in &joining.attachments {
             result = self.attach(&joining, attachment, interface).await;
             if result.is_err() {
@@ -486,15 +488,16 @@ impl NetworkReconciler {
         }
     }
 
+    /// Detaches a container from `network`, or from all of its networks if that is `None`.
     async fn leave(&mut self, container: &str, network: Option<NetworkId>) {
-        let Some(joining) = self.local.get_mut(container) else { return };
+        let Some(local) = self.local.get_mut(container) else { return };
         let leaves = |attachment: &SwarmAttachment| network.is_none_or(|id| attachment.network == id);
-        let left: Vec<_> = joining.attachments.extract_if(.., |(attachment, _)| leaves(attachment)).collect();
-        if joining.attachments.is_empty() {
+        let detached: Vec<_> = local.attachments.extract_if(.., |(attachment, _)| leaves(attachment)).collect();
+        if local.attachments.is_empty() {
             self.local.remove(container);
         }
 
-        for (attachment, _) in left {
+        for (attachment, _) in detached {
             let id = attachment.network;
             if let Some(driver) = &mut self.driver
                 && let Err(error) = driver.detach(&id.to_string(), container).await
@@ -512,6 +515,8 @@ impl NetworkReconciler {
     /// Reconciles all networks that are marked as `dirty`.
     async fn reconcile(&mut self) {
         self.retry = false;
+
+        // Start gossip if an earlier attempt failed.
         if self.gossip.is_none()
             && let Some(facts) = self.facts.clone()
         {
@@ -520,6 +525,7 @@ impl NetworkReconciler {
             self.start_gossip(&facts, seeds).await;
         }
 
+        // For a grace period after a restart, leave the data plane as it is.
         let on_hold = self.hold_until.is_some_and(|until| tokio::time::Instant::now() < until);
         if on_hold {
             self.retry = true;
@@ -550,8 +556,9 @@ impl NetworkReconciler {
 
     /// Reconciles one network's namespace, peers, services and DNS names, or removes the network.
     async fn reconcile_network(&mut self, id: NetworkId) -> Result<(), NetworkError> {
-        // The network only counts as verified again if this pass reaches the end.
-        let is_verified = self.verified.remove(&id);
+        // A verified network's kernel state has already been checked and repaired, so its setup can be skipped. The
+        // network loses that status unless this pass reaches the end.
+        let was_verified = self.verified.remove(&id);
         let Some(network) = self.network(id).filter(|network| plan::is_overlay(network)) else {
             return self.remove_if_unused(id).await;
         };
@@ -569,7 +576,7 @@ impl NetworkReconciler {
             return Ok(());
         }
 
-        if !is_verified {
+        if !was_verified {
             self.ensure(id).await?;
         }
         let Some(driver) = &mut self.driver else { return Ok(()) };
@@ -579,12 +586,13 @@ impl NetworkReconciler {
         // The ingress network has published ports, and the others have DNS names.
         if network.spec.ingress {
             let link = self.gateway.ingress_link().await.map_err(NetworkError::Gateway)?;
-            if !is_verified {
+            if !was_verified {
                 driver.connect_ingress(&key, &link).await?;
             }
             let rules =
                 IngressRules { bridge: link.bridge, to: vec![link.address.address], ports: plan::published(&view) };
-            self.apply_ingress_rules(Some(rules).filter(|rules| !rules.ports.is_empty())).await;
+            let has_ports = !rules.ports.is_empty();
+            self.apply_ingress_rules(has_ports.then_some(rules)).await;
         } else {
             self.dns.update(|names| names.set_network(&key, plan::names(&view, &network.spec.annotations.name)));
         }

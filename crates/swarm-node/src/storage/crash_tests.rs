@@ -18,21 +18,24 @@ fn child_writes_until_killed() {
     let Some(dir) = std::env::var_os(CHILD_DIR) else { return };
     let (log, state, repairs) = open(Path::new(&dir));
     assert!(repairs.iter().all(|repair| !repair.loss), "{repairs:?}");
-    let mut next = state.entries.last().map_or(1, |last| last.index + 1);
+    let mut next_index = state.entries.last().map_or(1, |last| last.index + 1);
 
     let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
     let writer = RaftWriter::start(log, 1, sender).unwrap();
     loop {
-        // Queue a varying number of writes, and wait for the last of them.
-        let writes = 1 + next % 5;
+        // Queue 1 to 5 writes of 1 to 3 entries each.
+        let writes = 1 + next_index % 5;
         for _ in 0..writes {
-            let last = next + next % 3;
-            writer.write(entries(next, last));
-            next = last + 1;
+            let last = next_index + next_index % 3;
+            writer.write(entries(next_index, last));
+            next_index = last + 1;
         }
+
+        // Wait for the last write. A write's number is the index of its last entry.
+        let last_queued = next_index - 1;
         while let Some((_, Written::Through(number))) = results.blocking_recv() {
             writeln!(std::io::stderr(), "acknowledged {number}").unwrap();
-            if number + 1 == next {
+            if number == last_queued {
                 break;
             }
         }

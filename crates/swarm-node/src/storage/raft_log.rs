@@ -54,22 +54,24 @@ impl RaftLog {
         let state = PersistedState { snapshot, entries: replay.matching_entries(), hard_state };
 
         // Continue the last segment if possible. Otherwise, write everything that was recovered to a new one.
-        let next = closed.back().map_or(1, |last| last.number + 1);
-        let is_intact = first_damaged.is_none() && last_valid_len > 0;
-        let (current, highest_in_current) = if is_intact && let Some(last) = closed.pop_back() {
+        let next_number = closed.back().map_or(1, |last| last.number + 1);
+        let last_has_header = last_valid_len > 0;
+        let can_continue = first_damaged.is_none() && last_has_header;
+        let (current, highest_in_current) = if can_continue && let Some(last) = closed.pop_back() {
             (Segment::reopen(dir, last.number, last_valid_len)?, last.highest_index)
         } else {
-            (write_recovered(dir, &key, next, &state)?, state.entries.last().map_or(0, |entry| entry.index))
+            let highest_index = state.entries.last().map_or(0, |entry| entry.index);
+            (write_recovered(dir, &key, next_number, &state)?, highest_index)
         };
         let mut log = Self { dir: dir.to_owned(), key, current, closed, highest_in_current, hard_state, snapshots };
 
-        // Only now is it safe to get rid of damaged files.
+        // The recovered state is safely on disk now, so damaged files can go.
         if let Some(first) = first_damaged {
-            let loss = replay.gap || replay.stopped;
-            log.set_aside_from(first, &state, loss, &mut repairs)?;
-        } else if last_valid_len == 0 && log.closed.pop_back().is_some() {
+            let entries_lost = replay.gap || replay.stopped;
+            log.set_aside_from(first, &state, entries_lost, &mut repairs)?;
+        } else if !last_has_header && let Some(headerless) = log.closed.pop_back() {
             // The segment was created, but not even its header was written.
-            let path = segment::path_of(dir, next - 1);
+            let path = segment::path_of(dir, headerless.number);
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
         Ok((log, state, repairs))
@@ -131,29 +133,30 @@ impl RaftLog {
         if sync { self.current.sync() } else { Ok(()) }
     }
 
-    fn write_snapshot(&mut self, persisted: &PersistedSnapshot, old: u64) -> Result<(), StorageError> {
+    /// Writes a snapshot, and deletes the snapshots and segments that it makes unnecessary.
+    fn write_snapshot(&mut self, persisted: &PersistedSnapshot, old_snapshots: u64) -> Result<(), StorageError> {
         snapshot::write(&self.dir, &self.key, persisted)?;
         if persisted.reset {
             self.current.append(&self.key, &[Record::Reset { index: persisted.index }])?;
             self.current.sync()?;
         }
 
-        // Keep this snapshot and `old` others.
+        // Keep this snapshot and `max_older` others.
         self.snapshots.retain(|index| *index != persisted.index);
         self.snapshots.push_back(persisted.index);
-        let old = usize::try_from(old.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
-        while self.snapshots.len().saturating_sub(1) > old {
+        let max_older = usize::try_from(old_snapshots.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
+        while self.snapshots.len().saturating_sub(1) > max_older {
             if let Some(oldest) = self.snapshots.pop_front() {
                 let path = snapshot::path_of(&self.dir, oldest);
                 fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
             }
         }
 
-        // Delete the segments that aren't needed even if this snapshot turns out to be corrupt.
-        let fallback_index = self.snapshots.iter().rev().nth(1).copied().unwrap_or(persisted.index);
-        let floor = persisted.keep_after.min(fallback_index);
+        // Delete old segments, but keep the entries after the previous snapshot in case this one turns out corrupt.
+        let previous_snapshot = self.snapshots.iter().rev().nth(1).copied().unwrap_or(persisted.index);
+        let delete_through = persisted.keep_after.min(previous_snapshot);
         while let Some(&ClosedSegment { number, highest_index }) = self.closed.front()
-            && highest_index <= floor
+            && highest_index <= delete_through
         {
             let path = segment::path_of(&self.dir, number);
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;

@@ -100,10 +100,11 @@ impl Segment {
             // The header depends on the encrypted payload, so reserve its space and fill it in afterwards.
             bytes.extend_from_slice(&[0; RECORD_HEADER_LEN]);
             key.seal(&label, &content, &mut bytes).map_err(io("encrypt a record for"))?;
-            let length = u32::try_from(bytes.len() - start - RECORD_HEADER_LEN).unwrap_or(u32::MAX).to_le_bytes();
-            let crc = checksum(length, &bytes[start + RECORD_HEADER_LEN..]).to_le_bytes();
-            bytes[start..start + 4].copy_from_slice(&length);
-            bytes[start + 4..start + 8].copy_from_slice(&crc);
+            let (record_header, sealed) = bytes[start..].split_at_mut(RECORD_HEADER_LEN);
+            let length = u32::try_from(sealed.len()).unwrap_or(u32::MAX).to_le_bytes();
+            let (length_field, crc_field) = record_header.split_at_mut(length.len());
+            length_field.copy_from_slice(&length);
+            crc_field.copy_from_slice(&checksum(length, sealed).to_le_bytes());
         }
 
         #[cfg(test)]
@@ -147,9 +148,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
     let mut content = Content { records: Vec::new(), valid_len: 0, damage: None };
 
     if bytes.get(..HEADER_LEN) != Some(&header(number)) {
-        // The format version follows the 8 magic bytes. If the checksum is valid, another version isn't damage.
-        let newer = bytes.len() >= HEADER_LEN && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
-        if newer && has_valid_checksum(&bytes[..HEADER_LEN]) {
+        if has_other_format(&bytes) {
             return Err(StorageError::newer(&path));
         }
         content.damage = Some(if bytes.len() < HEADER_LEN { Damage::TornTail } else { Damage::Corrupt });
@@ -175,6 +174,13 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
 
     content.valid_len = offset as u64;
     Ok(content)
+}
+
+/// Returns whether a segment starts with an intact header of another format version.
+fn has_other_format(bytes: &[u8]) -> bool {
+    let Some(header) = bytes.get(..HEADER_LEN) else { return false };
+    let Some(after_magic) = header.strip_prefix(MAGIC) else { return false };
+    !after_magic.starts_with(&FORMAT.to_le_bytes()) && has_valid_checksum(header)
 }
 
 /// Returns the numbers of the segments in `dir`, in ascending order.

@@ -48,7 +48,7 @@ fn files(dir: &Path, prefix: &str) -> Vec<std::path::PathBuf> {
     found
 }
 
-fn written(dir: &Path) {
+fn write_nine_entries(dir: &Path) {
     let (mut log, ..) = open(dir);
     (1..=9).step_by(3).for_each(|first| log.write(&[entries(first, first + 2)]).unwrap());
 }
@@ -56,7 +56,7 @@ fn written(dir: &Path) {
 #[test]
 fn entries_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_nine_entries(dir.path());
     let (_, state, repairs) = open(dir.path());
     assert_eq!(indexes(&state), (1..=9).collect::<Vec<_>>());
     assert_eq!(state.hard_state, PersistedHardState { term: 1, vote: 1, commit: 9 });
@@ -66,7 +66,7 @@ fn entries_survive_reopening() {
 #[test]
 fn an_entry_replaces_those_at_its_index_and_later() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_nine_entries(dir.path());
     open(dir.path())
         .0
         .write(&[Persist { entries: vec![PersistedEntry { term: 2, ..entry(5) }], ..entries(1, 0) }])
@@ -106,7 +106,7 @@ fn secrets_are_not_readable_on_disk() {
 #[test]
 fn a_wrong_key_is_reported_and_destroys_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_nine_entries(dir.path());
     let other = SealKey::new(&SecretBytes(vec![8; 32])).unwrap();
     let error = RaftLog::open(dir.path(), other).unwrap_err().to_string();
     assert!(error.contains("a different key"), "{error}");
@@ -116,11 +116,12 @@ fn a_wrong_key_is_reported_and_destroys_nothing() {
 #[test]
 fn a_torn_tail_is_cut_off_and_reported_without_loss() {
     let whole = tempfile::tempdir().unwrap();
-    written(whole.path());
+    write_nine_entries(whole.path());
     let before = fs::read(&files(whole.path(), "log-")[0]).unwrap();
     open(whole.path()).0.write(&[entries(10, 10)]).unwrap();
     let after = fs::read(&files(whole.path(), "log-")[0]).unwrap();
 
+    // Cut the segment at every byte inside the write of entry 10.
     for cut in before.len() + 1..after.len() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("log-0000000000000001"), &after[..cut]).unwrap();
@@ -128,6 +129,7 @@ fn a_torn_tail_is_cut_off_and_reported_without_loss() {
         assert!(indexes(&state).starts_with(&[1, 2, 3, 4, 5, 6, 7, 8, 9]), "cut at {cut}");
         assert!(repairs.iter().all(|repair| !repair.loss), "{repairs:?}");
 
+        // The repaired log accepts writes and needs no further repair.
         log.write(&[entries(10, 11)]).unwrap();
         drop(log);
         let (_, state, repairs) = open(dir.path());
@@ -139,7 +141,7 @@ fn a_torn_tail_is_cut_off_and_reported_without_loss() {
 #[test]
 fn a_corrupt_middle_keeps_the_good_prefix_and_the_old_file() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_nine_entries(dir.path());
     let path = &files(dir.path(), "log-")[0];
     let mut bytes = fs::read(path).unwrap();
     let middle = bytes.len() / 2;
@@ -148,7 +150,7 @@ fn a_corrupt_middle_keeps_the_good_prefix_and_the_old_file() {
 
     let (mut log, state, repairs) = open(dir.path());
     let good = state.entries.len();
-    assert!((3..8).contains(&good));
+    assert!((3..8).contains(&good), "about half of the entries precede the flipped bit");
     assert!(repairs[0].loss && repairs[0].what.contains(".corrupt"), "{repairs:?}");
     assert_eq!(fs::read(dir.path().join("log-0000000000000001.corrupt")).unwrap(), bytes);
 
@@ -165,7 +167,7 @@ proptest! {
     fn any_damage_leaves_a_prefix_that_can_be_written_to(offset in 0usize..2000, flip in 1u8.., cut: bool) {
         // The test injects the damage itself, so use tmpfs to avoid waiting for disk syncs.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        written(dir.path());
+        write_nine_entries(dir.path());
         let path = &files(dir.path(), "log-")[0];
         let mut bytes = fs::read(path).unwrap();
         let offset = offset % bytes.len();
@@ -220,7 +222,7 @@ fn a_snapshot_of_an_earlier_version_is_read() {
 #[test]
 fn a_snapshot_from_the_leader_voids_the_log() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_nine_entries(dir.path());
     open(dir.path()).0.write(&[with_snapshot(100, true), entries(101, 102)]).unwrap();
     let (_, state, repairs) = open(dir.path());
     assert_eq!(indexes(&state), [101, 102]);
@@ -231,7 +233,7 @@ fn a_snapshot_from_the_leader_voids_the_log() {
 #[test]
 fn a_leaders_snapshot_wins_when_the_crash_came_before_its_mark_in_the_log() {
     let dir = tempfile::tempdir().unwrap();
-    written(dir.path());
+    write_nine_entries(dir.path());
     snapshot::write(dir.path(), &key(), &PersistedSnapshot { term: 2, ..snapshot(5, true) }).unwrap();
     let (_, state, _) = open(dir.path());
     assert!(state.entries.is_empty());

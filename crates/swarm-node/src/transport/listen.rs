@@ -118,14 +118,15 @@ async fn serve<M>(
     mailbox: mpsc::Sender<M>,
     convert: impl Fn(Incoming) -> M,
 ) {
-    let current = credentials.borrow().clone();
-    let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &current)).await;
+    let handshake_credentials = credentials.borrow().clone();
+    let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &handshake_credentials)).await;
     drop(permit);
 
-    let end = Instant::now() + MAX_REUSE;
+    let reuse_deadline = Instant::now() + MAX_REUSE;
     loop {
         let (peer, Hello { hops, request, .. }, connection) = match received {
             Ok(Ok(Some(allowed))) => allowed,
+            // The request was refused, and the peer has been told.
             Ok(Ok(None)) => return,
             Ok(Err(error)) => return debug!("connection from {addr}: {error}"),
             Err(_) => return debug!("connection from {addr}: timed out waiting for a request"),
@@ -135,11 +136,11 @@ async fn serve<M>(
         let (again, answered) = oneshot::channel();
         let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
         let Ok(connection) = answered.await else { return };
-        received = timeout_at(end, receive_request(connection, peer, addr, &current)).await;
+        received = timeout_at(reuse_deadline, receive_request(connection, peer, addr, &handshake_credentials)).await;
 
         // Stop reusing the connection if it is too old or this node's credentials have changed. After such a
         // change, the root CA that signed the peer's certificate may no longer be trusted.
-        if Instant::now() >= end || !Arc::ptr_eq(&current, &credentials.borrow()) {
+        if Instant::now() >= reuse_deadline || !Arc::ptr_eq(&handshake_credentials, &credentials.borrow()) {
             return;
         }
     }

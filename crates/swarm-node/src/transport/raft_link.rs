@@ -114,6 +114,8 @@ async fn send(
     }
 }
 
+/// Opens a Raft connection from member `loss.from` to `loss.addr`. If the peer later refuses it, `loss` is reported to
+/// `lost` with the refusal.
 async fn connect(
     loss: &Loss,
     credentials: &watch::Receiver<Arc<Credentials>>,

@@ -77,11 +77,13 @@ async fn a_reused_connection_is_authorized_per_request_until_the_credentials_cha
     let connect = async || spare.keep(&addr, &worker, dial(&addr, worker.clone()).await.unwrap());
     let ask = async |request| spare.ask::<u16>(&addr, &worker, request, 0).await;
 
+    // Requests share one connection, but each is authorized separately.
     connect().await;
     let port = ask(Request::Root).await.unwrap().unwrap();
     assert_eq!(ask(Request::Root).await, Some(Ok(port)));
     assert!(ask(control()).await.unwrap().is_err(), "workers cannot send control requests");
 
+    // Once the server's credentials change, it closes the connection instead of answering.
     connect().await;
     ask(Request::Root).await.unwrap().unwrap();
     credentials_sender.send_replace(credentials(&root, 1, NodeRole::Manager));
@@ -150,6 +152,10 @@ async fn garbage_on_the_port_is_ignored() {
 
 #[tokio::test]
 async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
+    const SENDER: u64 = 2;
+    const LIVE_PEER: u64 = 3;
+    const DEAD_PEER: u64 = 9;
+
     let mut server = server().await;
     let (_, watched) = watch::channel(credentials(&server.root, 2, NodeRole::Manager));
     let (lost, mut losses) = mpsc::channel(4);
@@ -158,11 +164,11 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let closed_addr = closed.local_addr().unwrap().to_string();
-    let dead = RaftLink::new(closed_addr, (2, 9), watched.clone(), lost.clone());
+    let dead = RaftLink::new(closed_addr, (SENDER, DEAD_PEER), watched.clone(), lost.clone());
     assert!(dead.send(b"hello".to_vec()));
-    assert_eq!(losses.recv().await.map(|loss| (loss.to, loss.refusal)), Some((9, None)));
+    assert_eq!(losses.recv().await.map(|loss| (loss.to, loss.refusal)), Some((DEAD_PEER, None)));
 
-    let link = RaftLink::new(server.listener.addr.to_string(), (2, 3), watched, lost);
+    let link = RaftLink::new(server.listener.addr.to_string(), (SENDER, LIVE_PEER), watched, lost);
     assert!(link.send(b"hello".to_vec()));
     let (mut sending, mut receiving) = server.incoming.recv().await.unwrap().connection.split();
     assert_eq!(receiving.receive_bytes().await.unwrap().unwrap(), b"hello");
@@ -171,7 +177,7 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
     let answer: Answer<()> = Err(refusal.clone());
     sending.send(&answer).await.unwrap();
     let refused = losses.recv().await.unwrap();
-    assert_eq!((refused.from, refused.to, refused.refusal), (2, 3, Some(refusal)));
+    assert_eq!((refused.from, refused.to, refused.refusal), (SENDER, LIVE_PEER, Some(refusal)));
 }
 
 #[tokio::test]

@@ -149,7 +149,7 @@ fn issuer(root: &Root) -> Issuer<'static, KeyPair> {
 }
 
 /// Signs as CFSSL does, taking the key from the CSR and the names from the other request fields.
-fn sign(root: &Root, request: &Value, mistaken: bool) -> String {
+fn sign(root: &Root, request: &Value, force_manager_role: bool) -> String {
     let mut csr = CertificateSigningRequestParams::from_pem(request["certificate_request"].as_str().unwrap()).unwrap();
     let hosts = request["hosts"].as_array().into_iter().flatten().map(|host| host.as_str().unwrap().to_owned());
     let mut params = CertificateParams::new(hosts.collect::<Vec<_>>()).unwrap();
@@ -162,14 +162,14 @@ fn sign(root: &Root, request: &Value, mistaken: bool) -> String {
         (DnType::CommonName, &subject["CN"]),
     ] {
         let value = value.as_str().unwrap_or_default();
-        let value = if mistaken && kind == DnType::OrganizationalUnitName { "swarm-manager" } else { value };
+        let value = if force_manager_role && kind == DnType::OrganizationalUnitName { "swarm-manager" } else { value };
         if !value.is_empty() {
             params.distinguished_name.push(kind, DnValue::PrintableString(value.try_into().unwrap()));
         }
     }
 
     if request["profile"] == "CA" {
-        assert_eq!(request["extensions"][0]["id"], "2.5.29.19");
+        assert_eq!(request["extensions"][0]["id"], "2.5.29.19", "the OID of the basic constraints");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     }
 

@@ -26,11 +26,13 @@ async fn clock_jumps_keep_live_nodes_ready_and_dead_nodes_are_still_detected() {
     let [manager, worker] = swarm_of_two().await;
     let mut events = manager.handle.subscribe();
 
+    // After each jump, the swarm must still be able to start two more tasks.
     let mut replicas = 0;
-    for (node, by) in [(&manager, HOUR), (&worker, HOUR), (&worker, -2 * HOUR), (&manager, -2 * HOUR)] {
-        node.clock.set(by);
+    for (node, jump) in [(&manager, HOUR), (&worker, HOUR), (&worker, -2 * HOUR), (&manager, -2 * HOUR)] {
+        node.clock.set(jump);
+        let is_first_jump = replicas == 0;
         replicas += 2;
-        if replicas == 2 {
+        if is_first_jump {
             create_service(&manager, replicas).await;
         } else {
             services::scale(&manager, replicas).await;
@@ -38,6 +40,7 @@ async fn clock_jumps_keep_live_nodes_ready_and_dead_nodes_are_still_detected() {
         running(&manager, replicas as usize).await;
     }
 
+    // No node stopped being ready at any point.
     while let Ok(event) = events.try_recv() {
         if let Event::Updated { new: Object::Node(node), .. } = &*event.event {
             assert_eq!(node.status.state, NodeState::Ready, "{:?}", node.status);

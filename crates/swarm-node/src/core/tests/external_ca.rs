@@ -16,17 +16,20 @@ fn signs(authority: &Authority, root: &Root) -> Vec<ExternalCa> {
 async fn an_external_ca_signs_for_a_root_without_a_local_key() {
     let manager = TestNode::start("manager1");
     manager.init().await;
-    let first = manager.cluster().await.root_ca;
+    let original = manager.cluster().await.root_ca;
+
+    // Rotate to a root whose key only the external CA holds. The manager gets an empty key.
     let root = Root::create(now()).unwrap();
-    let authority = Authority::start(&root, &[&first.certificate, &root.certificate]).await;
+    let authority = Authority::start(&root, &[&original.certificate, &root.certificate]).await;
     let external = signs(&authority, &root);
     update_root(&manager, Some((&root.certificate, "")), |spec| spec.external_cas.clone_from(&external)).await.unwrap();
-    assert_eq!(new_root(&manager, &first.certificate).await, root.certificate);
+    assert_eq!(new_root(&manager, &original.certificate).await, root.certificate);
     let trusting = trust(&root.certificate);
     let nodes =
         manager.wait_for_nodes("the manager with the root", |nodes| all_ready(1)(nodes) && trusting(nodes)).await;
     assert!(authority.has_signed_for(&nodes[0].id.to_string()));
 
+    // The external CA also signs for a node that joins.
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let id = worker.join(&manager, &token).await.unwrap();
@@ -43,9 +46,10 @@ async fn an_external_ca_signs_for_a_root_without_a_local_key() {
         assert!(refused.message.contains("failed to sign CSR") && refused.message.contains(fragment), "{refused}");
     }
 
+    // The external CA can't be removed while the root depends on it.
     authority.set(Behavior::Honest);
-    let needed = update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
-    assert!(needed.message.ends_with("external CA corresponding to the current CA certificate"), "{needed}");
+    let refused = update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
+    assert!(refused.message.ends_with("external CA corresponding to the current CA certificate"), "{refused}");
 
     // To replace this root CA, the external CA that holds its key must cross-sign the new root certificate.
     update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
@@ -53,6 +57,7 @@ async fn an_external_ca_signs_for_a_root_without_a_local_key() {
     assert!(authority.has_signed_for("swarm-ca"));
     manager.wait_for_nodes("a root with a key again", |nodes| all_ready(2)(nodes) && trust(&next)(nodes)).await;
 
+    // The manager holds the new root's key, so nodes can join without the external CA.
     update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap();
     drop(authority);
     let token = manager.cluster().await.root_ca.join_tokens.worker;
@@ -65,6 +70,8 @@ async fn an_untrusted_or_unresponsive_external_ca_causes_errors() {
     manager.init().await;
     let before = manager.cluster().await;
     let root = Root::create(now()).unwrap();
+
+    // A CA that is configured for `root`, but whose TLS certificate comes from another root, is refused.
     let untrusted = Root::create(now()).unwrap();
     let authority = Authority::start(&untrusted, &[&before.root_ca.certificate]).await;
     let external = signs(&authority, &root);

@@ -32,15 +32,19 @@ async fn has_stopped(node: &TestNode) -> bool {
     node.handle.swarm_info().await.state == LocalNodeState::Error
 }
 
+/// Fills and frees one manager's disk per seed, and then checks that no acknowledged config was lost.
 async fn survive_full_disks(managers: &[TestNode], seeds: u64) {
     let mut acknowledged = Vec::new();
     for seed in 0..seeds {
         let mut ids = IdSource::from_seed(seed);
         let victim = &managers[seed as usize % managers.len()];
 
-        full_disk::allow(victim.dir.path(), ids.below(12));
+        let writes_until_full = ids.below(12);
+        full_disk::allow(victim.dir.path(), writes_until_full);
         until(&format!("seed {seed}: the manager stops"), async || {
-            acknowledged.extend(write(victim, &mut ids).await);
+            if let Ok(config_name) = write(victim, &mut ids).await {
+                acknowledged.push(config_name);
+            }
             has_stopped(victim).await
         })
         .await;

@@ -19,7 +19,7 @@ async fn unlock_key(manager: &TestNode) -> SecretString {
     }
 }
 
-async fn update(manager: &TestNode, auto_lock: bool, rotate: Rotate) {
+async fn set_autolock(manager: &TestNode, auto_lock: bool, rotate: Rotate) {
     let cluster = manager.cluster().await;
     let spec = Box::new(ClusterSpec { auto_lock_managers: auto_lock, ..cluster.spec });
     let request = ControlRequest::UpdateCluster { version: cluster.meta.version, spec, rotate, fresh: None };
@@ -64,9 +64,11 @@ async fn a_locked_manager_waits_for_its_key_and_then_restores_its_state() {
     let cluster = manager.cluster().await;
     let key = unlock_key(&manager).await;
     assert!(key.0.starts_with("SWMKEY-1-"));
-    assert!(!on_disk(manager.dir.path())[0].contains(PLAINTEXT_KEY));
+    let [identity_file, _backup] = on_disk(manager.dir.path());
+    assert!(!identity_file.contains(PLAINTEXT_KEY));
     assert!(unlock(&manager, &key).await.unwrap_err().message.contains("swarm is not locked"));
 
+    // After a restart, the manager refuses requests until it gets the right key.
     let manager = manager.restart().await;
     let info = manager.handle.swarm_info().await;
     assert_eq!(info.state, LocalNodeState::Locked);
@@ -96,34 +98,37 @@ async fn a_locked_manager_waits_for_its_key_and_then_restores_its_state() {
 #[tokio::test]
 async fn all_managers_apply_enabling_rotating_and_disabling_autolock() {
     let mut managers = three_managers().await;
-    update(&managers[0], true, Rotate::default()).await;
+    set_autolock(&managers[0], true, Rotate::default()).await;
     for manager in &managers {
         wait_for_identity(manager, "locked", is_locked).await;
     }
 
-    let first = unlock_key(&managers[0]).await;
-    let before = on_disk(managers[2].dir.path());
-    update(&managers[0], true, Rotate { unlock_key: true, ..Rotate::default() }).await;
-    wait_for_identity(&managers[2], "locked with the new key", |files| files.iter().all(|file| !before.contains(file)))
-        .await;
-    let second = unlock_key(&managers[0]).await;
-    assert_ne!(first, second);
+    // After a rotation, only the new key unlocks a restarted manager.
+    let old_key = unlock_key(&managers[0]).await;
+    let old_files = on_disk(managers[2].dir.path());
+    set_autolock(&managers[0], true, Rotate { unlock_key: true, ..Rotate::default() }).await;
+    wait_for_identity(&managers[2], "locked with the new key", |files| {
+        files.iter().all(|file| !old_files.contains(file))
+    })
+    .await;
+    let new_key = unlock_key(&managers[0]).await;
+    assert_ne!(old_key, new_key);
 
-    let third = managers.pop().unwrap().restart().await;
-    assert!(unlock(&third, &first).await.unwrap_err().message.contains("invalid key provided"));
-    unlock(&third, &second).await.unwrap();
-    third.wait_for_nodes("three ready managers", all_ready(3)).await;
+    let restarted = managers.pop().unwrap().restart().await;
+    assert!(unlock(&restarted, &old_key).await.unwrap_err().message.contains("invalid key provided"));
+    unlock(&restarted, &new_key).await.unwrap();
+    restarted.wait_for_nodes("three ready managers", all_ready(3)).await;
 
-    update(&managers[0], false, Rotate::default()).await;
-    wait_for_identity(&third, "unencrypted", is_plaintext).await;
-    let third = third.restart().await;
-    third.wait_for_nodes("three ready managers, without a key", all_ready(3)).await;
+    set_autolock(&managers[0], false, Rotate::default()).await;
+    wait_for_identity(&restarted, "unencrypted", is_plaintext).await;
+    let restarted = restarted.restart().await;
+    restarted.wait_for_nodes("three ready managers, without a key", all_ready(3)).await;
 }
 
 #[tokio::test]
 async fn a_demoted_manager_needs_no_key() {
     let mut managers = three_managers().await;
-    update(&managers[0], true, Rotate::default()).await;
+    set_autolock(&managers[0], true, Rotate::default()).await;
     let third = managers.pop().unwrap();
     wait_for_identity(&third, "locked", is_locked).await;
     let id = third.handle.swarm_info().await.node_id.unwrap();
@@ -138,7 +143,7 @@ async fn a_demoted_manager_needs_no_key() {
 async fn a_node_without_its_key_can_still_leave_by_force() {
     let manager = TestNode::start("manager1");
     manager.init().await;
-    update(&manager, true, Rotate::default()).await;
+    set_autolock(&manager, true, Rotate::default()).await;
     wait_for_identity(&manager, "locked", is_locked).await;
     let manager = manager.restart().await;
     assert_eq!(manager.handle.swarm_info().await.state, LocalNodeState::Locked);

@@ -118,26 +118,27 @@ async fn a_worker_is_promoted_and_demoted() {
     manager.wait_for_nodes("two managers", |nodes| reachable(nodes) == 2).await;
     worker.wait_for_nodes("the new manager answering", |nodes| nodes.len() == 2).await;
 
-    let (stolen, _) = Identity::load(&worker.dir.path().join("swarm")).unwrap();
-    let stolen = stolen.unwrap().credentials().unwrap();
-    let send_request = async || {
-        let mut connection = dial(&manager.addr().to_string(), stolen.client.clone()).await.unwrap();
+    // Keep a copy of the node's manager certificate, to try it again after the demotion.
+    let (identity, _) = Identity::load(&worker.dir.path().join("swarm")).unwrap();
+    let manager_credentials = identity.unwrap().credentials().unwrap();
+    let request_as_manager = async || {
+        let mut connection = dial(&manager.addr().to_string(), manager_credentials.client.clone()).await.unwrap();
         connection.ask::<ControlResponse>(Request::Control(Box::new(ControlRequest::GetCluster)), 0).await.unwrap()
     };
-    assert!(send_request().await.is_ok(), "the certificate works while the node is a manager");
+    assert!(request_as_manager().await.is_ok(), "the certificate works while the node is a manager");
 
     change_role(&manager, id, NodeRole::Worker).await.unwrap();
     manager.wait_for_nodes("one manager", |nodes| reachable(nodes) == 1 && all_ready(2)(nodes)).await;
-    let refused = async {
+    let stops_managing = async {
         while worker.nodes().await.is_ok() || worker.handle.swarm_info().await.cluster.is_some() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(TIMEOUT, refused).await.unwrap();
+    timeout(TIMEOUT, stops_managing).await.unwrap();
     assert!(worker.nodes().await.unwrap_err().message.contains("Worker nodes can't be used"));
     assert!(!worker.dir.path().join("swarm/raft").exists());
 
-    let refused = send_request().await.unwrap_err();
+    let refused = request_as_manager().await.unwrap_err();
     assert!(refused.message.contains("certificate of a former manager"), "{refused:?}");
 }
 

@@ -60,10 +60,11 @@ async fn wrong_and_rotated_tokens_are_refused() {
     let malformed = joiner.join(&manager, &SecretString("SWMTKN-1-x".to_owned())).await.unwrap_err();
     assert_eq!(malformed.message, "invalid join token");
 
-    let secret = old.0.rsplit_once('-').unwrap().1;
+    // A token is `SWMTKN-1-<root digest>-<secret>`. This one has the right secret, but another root's digest.
+    let (_, secret) = old.0.rsplit_once('-').unwrap();
     let foreign = SecretString(format!("SWMTKN-1-{}-{secret}", "0".repeat(50)));
-    let foreign = joiner.join(&manager, &foreign).await.unwrap_err();
-    assert!(foreign.message.starts_with("remote CA does not match fingerprint. Expected: "), "{foreign}");
+    let refused = joiner.join(&manager, &foreign).await.unwrap_err();
+    assert!(refused.message.starts_with("remote CA does not match fingerprint. Expected: "), "{refused}");
 
     let rotate = Rotate { worker_token: true, ..Rotate::default() };
     let version = cluster.meta.version;
@@ -100,6 +101,8 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     let manager = TestNode::start("manager1");
     let id = manager.init().await;
     let stopped = manager.stop().await;
+
+    // Cut the identity file and its backup in half.
     let names = ["identity", "identity.previous"].map(|name| stopped.dir.path().join("swarm").join(name));
     let files: Vec<_> = names.into_iter().filter(|file| file.exists()).collect();
     let intact: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
@@ -115,6 +118,7 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     let second_init = broken.handle.swarm_init(init_options()).await.unwrap_err();
     assert!(second_init.message.starts_with("This node is already part of a swarm."), "{second_init}");
 
+    // Restoring the files brings the same node back.
     let stopped = broken.stop().await;
     for (file, intact) in files.iter().zip(&intact) {
         std::fs::write(file, intact).unwrap();
@@ -122,6 +126,7 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     let back = stopped.start();
     assert_eq!(back.wait_for_nodes("the same node", all_ready(1)).await[0].id, id);
 
+    // With corrupt files, the node can also leave the swarm and start over with a new ID.
     let stopped = back.stop().await;
     files.iter().for_each(|file| std::fs::write(file, "{").unwrap());
     let broken = stopped.start();
