@@ -223,6 +223,7 @@ impl TaskController {
         }
     }
 
+    /// Records that the container has started. With a `health_check`, the task stays `STARTING` until it's healthy.
     fn started(&mut self, now: Timestamp, container_id: String, pid: i32, ports: Vec<PortConfig>, health_check: bool) {
         let container = self.container_status();
         container.container_id = container_id;
@@ -232,6 +233,7 @@ impl TaskController {
         match self.container {
             // The container is already being stopped or removed, so ignore the report that it has started.
             Container::Stopping | Container::Removing => {}
+            // The task has already ended, so keep its state. `drive` stops the container.
             _ if self.status.state.is_terminal() => self.container = Container::Up,
             _ if health_check && self.status.state < TaskState::Running => {
                 self.container = Container::Starting;

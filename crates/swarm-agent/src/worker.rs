@@ -56,7 +56,7 @@ impl Worker {
         reporter: &mut Reporter,
         outputs: &mut Vec<Output>,
     ) -> Result<(), OutOfSequence> {
-        let complete = match set.kind {
+        let is_complete_set = match set.kind {
             AssignmentsKind::Complete => true,
             AssignmentsKind::Incremental { applies_to } if Some(applies_to) == self.sequence => false,
             AssignmentsKind::Incremental { applies_to } => {
@@ -64,37 +64,39 @@ impl Worker {
             }
         };
         self.sequence = Some(set.results_in);
-        let first_complete = complete && !self.complete_seen;
-        self.complete_seen |= complete;
+        let is_first_complete_set = is_complete_set && !self.complete_seen;
+        self.complete_seen |= is_complete_set;
 
         // Apply the changes. A complete set also removes everything that it doesn't name.
         let named: BTreeSet<ObjectId> =
-            if complete { set.changes.iter().filter_map(updated_object).collect() } else { BTreeSet::new() };
-        let mut touched = BTreeSet::new();
+            if is_complete_set { set.changes.iter().filter_map(updated_object).collect() } else { BTreeSet::new() };
+        let mut touched_tasks = BTreeSet::new();
         let networks_before = self.networks.clone();
         for change in set.changes {
             match change {
-                AssignmentChange::Update(assignment) => self.update(now, assignment, reporter, outputs, &mut touched),
-                AssignmentChange::Remove(id) => self.remove(id, &mut touched),
+                AssignmentChange::Update(assignment) => {
+                    self.update(now, assignment, reporter, outputs, &mut touched_tasks)
+                }
+                AssignmentChange::Remove(id) => self.remove(id, &mut touched_tasks),
             }
         }
-        if complete {
-            self.keep_only(&named, reporter, &mut touched);
+        if is_complete_set {
+            self.keep_only(&named, reporter, &mut touched_tasks);
         }
 
         // Announce the networks before any runtime command that needs them.
-        if first_complete || self.networks != networks_before {
+        if is_first_complete_set || self.networks != networks_before {
             outputs.push(Output::Networks(self.networks.values().cloned().collect()));
         }
 
-        for task in touched {
+        for task in touched_tasks {
             self.drive(now, task, Change::Assignment, reporter, outputs);
         }
-        if complete {
+        if is_complete_set {
             // Advance every task, because tasks restored from disk may have been waiting for their networks, secrets or
             // configs.
-            let waiting: Vec<TaskId> = self.tasks.keys().copied().collect();
-            for task in waiting {
+            let all_tasks: Vec<TaskId> = self.tasks.keys().copied().collect();
+            for task in all_tasks {
                 self.drive(now, task, Change::None, reporter, outputs);
             }
         }
@@ -192,7 +194,7 @@ impl Worker {
         }
     }
 
-    /// Advances a task, then reports and saves whatever changed.
+    /// Advances a task, then reports and saves whatever changed. `change` is what the caller has already changed.
     fn drive(
         &mut self,
         now: Timestamp,
@@ -202,6 +204,8 @@ impl Worker {
         outputs: &mut Vec<Output>,
     ) {
         let Some(controller) = self.tasks.get_mut(&id) else { return };
+
+        // A missing dependency may still arrive, until the first complete set of assignments has been seen.
         let effects = controller.drive(now, |task| {
             gather(task, &self.networks, &self.secrets, &self.configs)
                 .map_err(|reason| if self.complete_seen { Missing::Never(reason) } else { Missing::NotYet })

@@ -181,27 +181,24 @@ fn network(bits: u128) -> AssignmentChange {
 fn networks_are_emitted_before_their_tasks_and_only_on_change() {
     let mut node = Node::new();
     let mut attached = task(1);
-    let attachment = |bits| NetworkAttachment {
-        network_id: NetworkId::from_bits(bits),
+    attached.networks = vec![NetworkAttachment {
+        network_id: NetworkId::from_bits(9),
         addresses: vec!["10.0.1.3/24".parse().unwrap()],
         aliases: Vec::new(),
-    };
-    attached.networks = vec![attachment(9)];
+    }];
     let changes = vec![network(8), network(9), AssignmentChange::Update(Assignment::Task(Box::new(attached)))];
-    let mut set = |kind, results_in, changes| {
+    let mut assign = |kind, results_in, changes| {
         node.feed(Input::Message(DispatcherMessage::Assignments(Assignments { kind, results_in, changes })))
     };
 
-    let outputs = set(AssignmentsKind::Complete, 1, changes);
+    let outputs = assign(AssignmentsKind::Complete, 1, changes);
     assert_eq!(outputs, ["networks 8 9", "prepare 1 with 0 secrets", "1 preparing [preparing]"]);
-    assert_eq!(
-        set(AssignmentsKind::Incremental { applies_to: 1 }, 2, vec![network(9)]),
-        [""; 0],
-        "the networks didn't change"
-    );
+
+    let outputs = assign(AssignmentsKind::Incremental { applies_to: 1 }, 2, vec![network(9)]);
+    assert!(outputs.is_empty(), "the networks didn't change: {outputs:?}");
 
     let gone = vec![AssignmentChange::Remove(ObjectId::Network(NetworkId::from_bits(8)))];
-    assert_eq!(set(AssignmentsKind::Incremental { applies_to: 2 }, 3, gone), ["networks 9"]);
+    assert_eq!(assign(AssignmentsKind::Incremental { applies_to: 2 }, 3, gone), ["networks 9"]);
 }
 
 #[test]
