@@ -148,10 +148,11 @@ impl<K: IdKind> FromStr for Id<K> {
             return Err(invalid());
         }
 
-        // Parse groups of digits in 64 bits, which is faster than one 128-bit multiplication per digit.
+        // Parse the base-36 digits in groups that fit in 64 bits, which is faster than one 128-bit multiplication per
+        // digit. The short group comes first, so each later group shifts `bits` by exactly `GROUP` digits.
         let mut bits = 0u128;
-        let (first, rest) = text.as_bytes().split_at(ID_DIGITS % GROUP);
-        for group in std::iter::once(first).chain(rest.chunks(GROUP)) {
+        let (short_group, full_groups) = text.as_bytes().split_at(ID_DIGITS % GROUP);
+        for group in std::iter::once(short_group).chain(full_groups.chunks(GROUP)) {
             let mut value = 0u64;
             for byte in group {
                 let digit = match byte {
@@ -161,7 +162,8 @@ impl<K: IdKind> FromStr for Id<K> {
                 };
                 value = value * 36 + u64::from(digit);
             }
-            bits = bits.checked_mul(GROUP_VALUES).and_then(|b| b.checked_add(value.into())).ok_or_else(invalid)?;
+            let shifted = bits.checked_mul(GROUP_VALUES).ok_or_else(invalid)?;
+            bits = shifted.checked_add(value.into()).ok_or_else(invalid)?;
         }
         Ok(Self::from_bits(bits))
     }
