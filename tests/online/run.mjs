@@ -6,11 +6,11 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
+import { tuneCompiler } from "../../crates/lab-web/src/page/online/compiler.js";
 import { Line, serialPort } from "../../crates/lab-web/src/page/online/line.js";
 import { clock, giveTurns } from "../../crates/lab-web/src/page/turns.js";
 
 const TIMEOUT_MINUTES = 30;
-const JIT_MAX_PAGES = 1;
 const [site, chapter] = process.argv.slice(2);
 let output = "";
 
@@ -56,7 +56,7 @@ const emulator = new V86({
 setTimeout(() => fail(`not finished after ${TIMEOUT_MINUTES} minutes`), TIMEOUT_MINUTES * 60_000);
 emulator.add_listener("emulator-loaded", () => {
   globalThis.window = globalThis;
-  emulator.v86.cpu.wm.exports.set_jit_config(JIT_MAX_PAGES, 1);
+  tuneCompiler(emulator.v86.cpu);
   const stir = giveTurns(emulator.v86);
   setInterval(stir, 1000);
 

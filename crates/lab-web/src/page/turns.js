@@ -11,8 +11,11 @@ const NAP = 1000; // milliseconds after which the machine has not run, but slept
 const SPEED = 120000; // instructions in a millisecond of its own time with which a machine keeps up with any chapter's swarm
 const SLOWEST = 0.05; // of its clock
 const SAMPLE = 200; // milliseconds of work without a pause from which its speed is known
+const MAX_LAG = 5000; // milliseconds that a slowed clock may catch up, which is how much too soon a wait can seem to end
 
 let rate = 1; // of the machine's clock to the page's
+let lag = 0; // milliseconds that the machine's clock has yet to catch up
+let caughtUp = 0; // milliseconds that it has caught up in total
 
 // The time for an emulated machine. It stands still whenever the machine does, since the page is hidden or the computer sleeps, and goes
 // slower while the machine has more work than this computer can do for it. Else its nodes would take each other for dead, and their
@@ -22,10 +25,24 @@ export function clock() {
   let time = 0;
   return () => {
     const now = Performance.prototype.now.call(performance);
-    time += now - last > NAP ? 0 : (now - last) * rate;
+    const elapsed = now - last > NAP ? 0 : now - last;
+    time += elapsed * rate;
+    lag = Math.min(MAX_LAG, lag + elapsed * (1 - rate));
     last = now;
-    return time;
+    return time + caughtUp;
   };
+}
+
+/**
+ * Lets a slowed clock catch up while the machine only waits for a timer. The machine can't tell the difference.
+ * @param {number} wait Milliseconds until that timer.
+ * @returns {number} Milliseconds that are left to wait.
+ */
+function catchUp(wait) {
+  const skipped = Math.max(0, Math.min(wait, lag));
+  lag -= skipped;
+  caughtUp += skipped;
+  return wait - skipped;
 }
 
 // Returns a function that sets the clock's rate after each turn: the page's time, and whether the machine has nothing to do.
@@ -65,8 +82,10 @@ export function giveTurns(v86) {
     const dozes = now - stirred > DOZES_AFTER;
     // to compile what a quiet swarm does now and then costs more than to interpret it
     cpu.wm.exports.set_jit_config(COMPILER_OFF, dozes);
+    paused = wait > 0 ? now : paused;
+    lag = dozes ? 0 : lag;
+    wait = catchUp(wait);
     if (wait > 0) {
-      paused = now;
       timer = window.setTimeout(() => v86.yield_callback(turn), Math.ceil(dozes ? Math.max(wait, DOZE) : wait));
     } else {
       soon.port2.postMessage(turn);

@@ -1,7 +1,8 @@
-// Runs v86, and saves and restores it without copying all of its memory. This file, line.js and turns.js use its
-// internals, at the version in book/online/make.
+// Runs v86, and saves and restores it without copying all of its memory. This file, compiler.js, line.js and
+// turns.js use its internals, at the version in book/online/make.
 
 import { clock, giveTurns } from "../turns.js";
+import { tuneCompiler } from "./compiler.js";
 import { download, forget } from "./edition.js";
 import { serialPort } from "./line.js";
 import { MemoryLog, PAGE_BYTES } from "./memory.js";
@@ -9,8 +10,6 @@ import { MemoryLog, PAGE_BYTES } from "./memory.js";
 /** @import { Manifest } from "./edition.js" */
 /** @typedef {{ devices: ArrayBuffer, segments: [number, import("./memory.js").Segment][] }} Snapshot */
 
-/** The compiler's setting for the number of pages that it compiles together. */
-const JIT_MAX_PAGES = 1;
 /** v86 restores these registers to copies that the CPU doesn't use. */
 const DETACHED_REGISTERS = ["last_result", "fpu_status_word", "mxcsr"];
 const ELSEWHERE = "Try another browser, or run the lab on your own machine: see “Installing swarmlab”.";
@@ -140,8 +139,7 @@ export class Emulator {
       restoreState(v86.v86, snapshot.devices);
     }
 
-    // Most code in a lab runs for the first time, and small pieces are compiled sooner.
-    this.#cpu.wm.exports.set_jit_config(JIT_MAX_PAGES, 1);
+    tuneCompiler(this.#cpu);
   }
 
   run() {
