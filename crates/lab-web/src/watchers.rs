@@ -87,6 +87,8 @@ impl Watchers {
 
         let on_screen =
             look.step.as_ref().filter(|_| look.chapter.as_ref() == Some(&lab.id)).and_then(|id| lab.step(id));
+        // The page shows no results for a step that is done.
+        let on_screen = on_screen.filter(|step| active.state(&step.id) != StepState::Done);
         if let Some(step) = on_screen.filter(|step| can_be_solved(active, step)) {
             self.seen.retain(|index| *index != step.number - 1);
             self.seen.push(step.number - 1);
