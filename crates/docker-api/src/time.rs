@@ -25,6 +25,11 @@ impl UnixTime {
 
     /// Creates a time from nanoseconds since the Unix epoch.
     pub fn from_nanos(nanos: i128) -> Self {
+        // Dividing an `i128` is very slow on a 32-bit CPU, such as the online book's.
+        if let Ok(nanos) = i64::try_from(nanos) {
+            return Self { seconds: nanos.div_euclid(1_000_000_000), nanos: nanos.rem_euclid(1_000_000_000) as u32 };
+        }
+
         let seconds = nanos.div_euclid(1_000_000_000);
         Self {
             seconds: seconds.clamp(i64::MIN as i128, i64::MAX as i128) as i64,

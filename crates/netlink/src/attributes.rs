@@ -6,6 +6,8 @@ use std::net::IpAddr;
 /// The size of an attribute's header (length and type), in bytes.
 const HEADER_SIZE: usize = 4;
 const ALIGNMENT: usize = 4;
+/// The bytes reserved after a list's first attribute. A firewall table has hundreds of short lists, which then never grow.
+const SPARE_CAPACITY: usize = 80;
 /// The type flag that marks a nested attribute (`NLA_F_NESTED`).
 const NESTED: u16 = 1 << 15;
 /// The mask that strips the flags from an attribute's type (`NLA_TYPE_MASK`).
@@ -30,9 +32,12 @@ impl Attributes {
     pub fn with(mut self, number: u16, value: &[u8]) -> Self {
         match u16::try_from(HEADER_SIZE + value.len()) {
             Ok(length) => {
-                self.bytes.extend(length.to_ne_bytes());
-                self.bytes.extend(number.to_ne_bytes());
-                self.bytes.extend(value);
+                if self.bytes.is_empty() {
+                    self.bytes = Vec::with_capacity(usize::from(length) + SPARE_CAPACITY);
+                }
+
+                self.bytes.extend_from_slice([length.to_ne_bytes(), number.to_ne_bytes()].as_flattened());
+                self.bytes.extend_from_slice(value);
                 self.bytes.resize(self.bytes.len().next_multiple_of(ALIGNMENT), 0);
             }
             Err(_) => self.too_long = true,

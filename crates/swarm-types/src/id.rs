@@ -13,10 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The number of digits in a printed ID (`36^25 > 2^128`).
 pub const ID_DIGITS: usize = 25;
 
-/// The number of base-36 digits that are converted at a time, so that the conversion can use machine words. Using a
-/// 128-bit division for every digit would be ten times slower.
-const GROUP: usize = if usize::BITS < 64 { 6 } else { 12 };
-const GROUP_VALUES: u128 = 36u128.pow(GROUP as u32);
+/// The number of base-36 digits that are converted at a time. They fit in 32 bits.
+const GROUP: usize = 6;
+const GROUP_VALUES: u64 = 36u64.pow(GROUP as u32);
 
 /// The ID of an object of kind `K`. An ID takes 16 bytes, and IDs sort in the same order as numbers and as text.
 pub struct Id<K> {
@@ -110,10 +109,9 @@ impl<K> Hash for Id<K> {
 impl<K> fmt::Display for Id<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut digits = [b'0'; ID_DIGITS];
-        let mut bits = self.bits;
+        let mut words = [96, 64, 32, 0].map(|shift| (self.bits >> shift) as u32);
         for group in digits.rchunks_mut(GROUP) {
-            let mut rest = (bits % GROUP_VALUES) as usize;
-            bits /= GROUP_VALUES;
+            let mut rest = take_last_group(&mut words) as usize;
             for digit in group.iter_mut().rev() {
                 *digit = b"0123456789abcdefghijklmnopqrstuvwxyz"[rest % 36];
                 rest /= 36;
@@ -121,6 +119,18 @@ impl<K> fmt::Display for Id<K> {
         }
         f.pad(std::str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }
+}
+
+/// Divides a number, most significant word first, by [`GROUP_VALUES`], and returns the remainder. Dividing a `u128` is
+/// very slow on a 32-bit CPU, such as the online book's.
+fn take_last_group(words: &mut [u32; 4]) -> u32 {
+    let mut remainder = 0;
+    for word in words {
+        let dividend = remainder << 32 | u64::from(*word);
+        *word = (dividend / GROUP_VALUES) as u32;
+        remainder = dividend % GROUP_VALUES;
+    }
+    remainder as u32
 }
 
 impl<K> fmt::Debug for Id<K> {
@@ -162,7 +172,7 @@ impl<K: IdKind> FromStr for Id<K> {
                 };
                 value = value * 36 + u64::from(digit);
             }
-            let shifted = bits.checked_mul(GROUP_VALUES).ok_or_else(invalid)?;
+            let shifted = bits.checked_mul(GROUP_VALUES.into()).ok_or_else(invalid)?;
             bits = shifted.checked_add(value.into()).ok_or_else(invalid)?;
         }
         Ok(Self::from_bits(bits))
