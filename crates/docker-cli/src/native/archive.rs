@@ -235,6 +235,7 @@ impl Unpacker<'_> {
         let is_existing_directory = existing.as_ref().is_some_and(fs::Metadata::is_dir);
         let kind = entry.header().entry_type();
         match kind {
+            tar::EntryType::Directory if self.links.contains(&at) => return Err(ArchiveError::ThroughSymlink { path }),
             tar::EntryType::Directory => {
                 // `at.is_dir()` follows symlinks, so a symlink to a directory is accepted too.
                 let leads_to_directory = || is_existing_directory || at.is_dir();
@@ -242,7 +243,9 @@ impl Unpacker<'_> {
                     return Err(ArchiveError::NotADirectory { at, folder: self.folder.to_owned() });
                 }
                 fs::create_dir_all(&at).map_err(failed)?;
-                self.modes.push((at, entry.header().mode().unwrap_or(0o755)));
+                // A later entry could redirect that symlink.
+                let resolved = fs::canonicalize(&at).map_err(failed)?;
+                self.modes.push((resolved, entry.header().mode().unwrap_or(0o755)));
             }
             _ if is_existing_directory => {
                 return Err(ArchiveError::IsADirectory { at, folder: self.folder.to_owned() });
@@ -258,14 +261,16 @@ impl Unpacker<'_> {
             | tar::EntryType::Regular
             | tar::EntryType::Continuous
             | tar::EntryType::GNUSparse => {
-                if kind.is_symlink() {
-                    self.links.insert(at.clone());
-                }
                 let _ = fs::remove_file(&at);
                 entry.unpack(&at).map_err(failed)?;
             }
             // Skip the container's devices and FIFOs.
             _ => {}
+        }
+
+        // Ask the file system, because a hard link to a symlink is a symlink too.
+        if !kind.is_dir() && at.is_symlink() {
+            self.links.insert(at);
         }
         Ok(())
     }
@@ -325,7 +330,7 @@ mod tests {
 
     #[test]
     fn extraction_cannot_escape_the_directory() {
-        use tar::EntryType::{Link, Regular, Symlink};
+        use tar::EntryType::{Directory, Link, Regular, Symlink};
         let dir = tempfile::tempdir().unwrap();
         let inside = dir.path().join("in");
         let outside = dir.path().join("out");
@@ -335,11 +340,13 @@ mod tests {
 
         let link_target = outside.to_str().unwrap();
         // Each case is an archive. An entry has a path, a type, and its content or link target.
-        let cases: [&[(&str, tar::EntryType, &str)]; 4] = [
+        let cases: [&[(&str, tar::EntryType, &str)]; 6] = [
             &[("../out/new", Regular, "x")],
             &[("l", Symlink, link_target), ("l/new", Regular, "x")],
             &[("l", Symlink, link_target), ("h", Link, "l/secret")],
             &[("h", Link, "../out/secret")],
+            &[("l", Symlink, link_target), ("h", Link, "l"), ("h/new", Regular, "x")],
+            &[("l", Symlink, link_target), ("l", Directory, "")],
         ];
         for case in cases {
             assert!(unpack_all(archive(case).as_slice(), &inside, &Renamed::default()).is_err(), "{case:?}");
