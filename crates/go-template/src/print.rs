@@ -67,6 +67,17 @@ fn float(f: f64) -> String {
     format!("{f}")
 }
 
+/// Rounds to `count` significant digits, and prints no trailing zeros, as `%.3g` does.
+fn significant_digits(number: f64, count: usize) -> String {
+    let rounded: f64 = format!("{number:.*e}", count - 1).parse().unwrap_or(number);
+    let plain_range = 1e-4..10f64.powf(count as f64);
+    if rounded == 0.0 || plain_range.contains(&rounded.abs()) {
+        format!("{rounded}")
+    } else {
+        go_exponent(&format!("{rounded:e}"))
+    }
+}
+
 /// Gives an exponent a sign and at least two digits, so that `1.5e3` becomes `1.5e+03`.
 fn go_exponent(text: &str) -> String {
     let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
@@ -234,6 +245,7 @@ impl Spec {
         let precision = self.precision.unwrap_or(6);
         match verb {
             'g' if self.precision.is_none() => float(number),
+            'g' => significant_digits(number, precision.max(1)),
             'e' => go_exponent(&format!("{number:.precision$e}")),
             'E' => go_exponent(&format!("{number:.precision$e}")).to_uppercase(),
             _ => format!("{number:.precision$}"),
