@@ -274,7 +274,7 @@ pub(super) fn check_ports_free(
     }
 
     for service in store.services().iter().filter(|service| Some(service.id) != own_id) {
-        for port in ports(&service.spec) {
+        for port in ports(&service.spec).chain(assigned_ports(service)) {
             let Some(want) = wanted.get(&(port.published_port, port.protocol)) else { continue };
             let what = match (port.publish_mode, want.publish_mode) {
                 (PublishMode::Host, PublishMode::Host) => continue,
@@ -288,6 +288,16 @@ pub(super) fn check_ports_free(
         }
     }
     Ok(())
+}
+
+/// Returns the ports whose numbers the allocator chose for a service.
+fn assigned_ports(service: &Service) -> impl Iterator<Item = &PortConfig> {
+    let requested = service.spec.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
+    let dynamic = requested.filter(|port| port.published_port == 0);
+    let dynamic: Vec<_> = dynamic.map(|port| (port.target_port, port.protocol)).collect();
+
+    let allocated = service.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
+    allocated.filter(move |port| dynamic.contains(&(port.target_port, port.protocol)))
 }
 
 /// Returns the spec's published ports, except those whose numbers are assigned dynamically.

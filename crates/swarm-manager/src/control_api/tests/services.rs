@@ -158,6 +158,23 @@ fn names_stay_unique_when_two_requests_race() {
 }
 
 #[test]
+fn a_dynamically_assigned_port_is_taken() {
+    let mut leader = Leader::of(1, 0).with_ingress();
+    let any = leader.create(&publishing("any", 0, PublishMode::Ingress));
+    let fixed = publishing("fixed", 30_000, PublishMode::Ingress);
+
+    // Assign the port, as the allocator would.
+    let mut service = Service::clone(leader.store.services().get(any).unwrap());
+    let mut ports = service.spec.endpoint.clone().unwrap().ports;
+    ports[0].published_port = 30_000;
+    service.endpoint = Some(ServiceEndpoint { ports, ..ServiceEndpoint::default() });
+    leader.apply(vec![crate::store::StoreAction::Update(Object::Service(service.into()))]);
+
+    let refusal = leader.refused(&create(fixed));
+    assert!(refusal.contains("port '30000' is already in use by service 'any'"), "{refusal}");
+}
+
+#[test]
 fn published_ports_belong_to_one_service() {
     let mut leader = Leader::of(1, 0).with_ingress();
     let web = leader.create(&publishing("web", 80, PublishMode::Ingress));
