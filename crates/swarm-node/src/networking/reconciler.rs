@@ -263,14 +263,12 @@ impl NetworkReconciler {
             driver.set_secrets(in_use(&facts.keys, ENCRYPTION));
         }
 
-        let seeds = facts.managers.iter().filter(|ip| **ip != facts.address);
-        let seeds = seeds.map(|ip| SocketAddr::new(*ip, GOSSIP_PORT)).collect();
         match &self.gossip {
             Some(gossip) => {
                 gossip.keys(facts.keys.clone());
-                gossip.seeds(seeds);
+                gossip.seeds(seeds(&facts));
             }
-            None => self.start_gossip(&facts, seeds).await,
+            None => self.start_gossip(&facts).await,
         }
 
         // Reconcile the networks of both the old and the new configuration.
@@ -307,7 +305,7 @@ impl NetworkReconciler {
         }
     }
 
-    async fn start_gossip(&mut self, facts: &NetworkFacts, seeds: Vec<SocketAddr>) {
+    async fn start_gossip(&mut self, facts: &NetworkFacts) {
         let me = NetworkPeer {
             id: facts.node,
             name: facts.name.clone(),
@@ -322,7 +320,7 @@ impl NetworkReconciler {
         };
         match GossipHandle::start(me, wildcard, GOSSIP_PORT, facts.keys.clone()).await {
             Ok((gossip, events)) => {
-                gossip.seeds(seeds);
+                gossip.seeds(seeds(facts));
                 for record in self.records.values().flat_map(BTreeMap::values) {
                     gossip.publish(record.clone());
                 }
@@ -521,11 +519,10 @@ impl NetworkReconciler {
             && let Some(facts) = self.facts.clone()
         {
             self.retry = true;
-            let seeds = facts.managers.iter().map(|ip| SocketAddr::new(*ip, GOSSIP_PORT)).collect();
-            self.start_gossip(&facts, seeds).await;
+            self.start_gossip(&facts).await;
         }
 
-        // For a grace period after a restart, leave the data plane as it is.
+        // Skip reconciling for a grace period after a restart.
         let on_hold = self.hold_until.is_some_and(|until| tokio::time::Instant::now() < until);
         if on_hold {
             self.retry = true;
@@ -711,4 +708,10 @@ fn withdraw(gossip: &Option<GossipHandle>, records: &mut Records, me: NodeId, ne
     if known && let Some(gossip) = gossip {
         gossip.withdraw(network, id.to_owned());
     }
+}
+
+/// Returns the gossip addresses of the managers, other than this node.
+fn seeds(facts: &NetworkFacts) -> Vec<SocketAddr> {
+    let others = facts.managers.iter().filter(|ip| **ip != facts.address);
+    others.map(|ip| SocketAddr::new(*ip, GOSSIP_PORT)).collect()
 }

@@ -297,7 +297,7 @@ fn read_snapshots(
             None => {
                 let path = snapshot::path_of(dir, *index);
                 let corrupt_path = set_aside(&path)?;
-                let what = format!("corrupt, moved to {}; using an older snapshot", corrupt_path.display());
+                let what = format!("corrupt, moved to {}", corrupt_path.display());
                 repairs.push(Repair { path, loss: newest.is_none(), what });
             }
         }
