@@ -254,7 +254,8 @@ fn send_requests(to: SocketAddr, times: usize) -> io::Result<()> {
 }
 
 fn serve(listener: &TcpListener, stop: &AtomicBool) -> io::Result<()> {
-    let mut page = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", RESPONSE_SIZE - 43).into_bytes();
+    const HEADER_SIZE: usize = 40;
+    let mut page = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", RESPONSE_SIZE - HEADER_SIZE).into_bytes();
     page.resize(RESPONSE_SIZE, b'.');
     let timeout = PollTimeout::from(10u8);
 

@@ -352,10 +352,10 @@ fn containers_cannot_create_namespaces_by_default() {
             assert_ne!(run("", command).code, Some(0), "{command}");
         }
 
-        // These x86-64 system calls fail with EPERM regardless of their arguments. The script then exits with 7.
-        let mount = "165, 0, 0, 0, 0, 0";
-        let keyctl = "250, 0, 0";
-        let bpf = "321, 0, 0, 0";
+        // These system calls fail with EPERM regardless of their arguments. The script then exits with 7.
+        let mount = format!("{}, 0, 0, 0, 0, 0", nix::libc::SYS_mount);
+        let keyctl = format!("{}, 0, 0", nix::libc::SYS_keyctl);
+        let bpf = format!("{}, 0, 0, 0", nix::libc::SYS_bpf);
         for call in [mount, keyctl, bpf] {
             let refused = run("", &format!("perl -e 'exit(syscall({call}) == -1 && $!{{EPERM}} ? 7 : 0)'"));
             assert_eq!(refused.code, Some(7), "{call}: {refused:?}");

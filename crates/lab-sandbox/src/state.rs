@@ -459,6 +459,7 @@ mod tests {
 
         // Starting over discards even the disks that were kept.
         let (_, lock) = create(base, &starting_over).unwrap();
+        fs::write(&note, "mine").unwrap();
         fs::write(dir.join(KEPT), "").unwrap();
         drop(lock);
         let (_, lock) = create(base, &starting_over).unwrap();

@@ -358,7 +358,7 @@ mod tests {
                 6 => emulator.print(
                     format!("\x1b[{};{}r\x1b[{}S", random_below(9), random_below(20), random_below(30)).as_bytes(),
                 ),
-                part => emulator.print(parts[(part + random_below(7)) as usize % parts.len()].as_bytes()),
+                _ => emulator.print(parts[random_below(parts.len() as u64) as usize].as_bytes()),
             }
             let _ = emulator.selected();
             drawn(&emulator, 20, 5);

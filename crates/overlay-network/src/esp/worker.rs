@@ -201,7 +201,7 @@ impl Worker {
         let with_header = packet.start - VNET_HEADER_SIZE..packet.end;
 
         // Kernels differ in the UDP offset that they expect in the virtio-net header of a coalesced packet. Try each
-        // correction to that offset, and permanently discard those that the kernel rejects.
+        // correction to that offset, and discard those that the kernel rejects.
         while let Some(correction) = self.corrections.first() {
             let vnet_header = offload.vnet_header(ip_header_size, *correction, &buffer[datagram_start..packet.end]);
             buffer[with_header.start..packet.start].copy_from_slice(&vnet_header);

@@ -162,7 +162,7 @@ fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
 
             // Open and close a connection. Flushing must not count or delete its conntrack entry, because a new
             // connection may reuse the port.
-            net.containers[0].ask(target(v4, 0)).unwrap();
+            net.containers[0].connect(target(v4, 0)).unwrap().close().unwrap();
             net.balancer.overlay(&rules(vec![service(0, &[2])]));
             assert!(connection.echoes().unwrap());
 

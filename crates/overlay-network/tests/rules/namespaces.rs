@@ -253,6 +253,12 @@ impl Connection {
         Ok(Self { stream, server, seen })
     }
 
+    /// Closes the connection, and waits until the server has closed its side.
+    pub fn close(mut self) -> std::io::Result<()> {
+        self.stream.shutdown(std::net::Shutdown::Write)?;
+        self.stream.read_to_end(&mut Vec::new()).map(drop)
+    }
+
     /// Returns whether the server still echoes data.
     pub fn echoes(&mut self) -> std::io::Result<bool> {
         self.stream.write_all(b"still there?")?;

@@ -40,7 +40,8 @@ fn tar_entry(name: &str, text: &str) -> (String, String) {
 
 pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: Lab) -> Lab {
     // Copy a file in before the start, and overwrite it after the container has printed it.
-    let id = lab.create(sh("cat /srv/in; mkdir /srv/d; echo out > /srv/d/f; read never")).await;
+    let script = "cat /srv/in; mkdir /srv/d; echo out > /srv/d/f; until grep -q meanwhile /srv/in; do sleep 0.05; done";
+    let id = lab.create(sh(script)).await;
     put(&lab, &id, "/srv", Tar::default().file("in", "before").end()).await.unwrap();
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "before").await;
