@@ -264,19 +264,8 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
     let placeholders: Vec<(String, &String)> =
         values.iter().filter(|(_, value)| value.len() > 2).map(|(name, value)| (format!("@{name}@"), value)).collect();
 
-    // Pair each text with the id of its exercise. Attached files belong to none, so their id is empty.
-    let mut texts = Vec::new();
-    for (exercise, commands) in submission.sheet.iter().flat_map(|sheet| &sheet.answers) {
-        texts.extend(commands.iter().map(|command| (exercise.as_str(), command.line.as_str())));
-    }
-    for (_, content) in submission.files.iter() {
-        if let Ok(text) = core::str::from_utf8(content) {
-            texts.push(("", text));
-        }
-    }
-
     let mut features = Vec::new();
-    for (exercise, text) in texts {
+    for (exercise, text) in texts_by_exercise(submission) {
         let mut generic = text.to_owned();
         for (placeholder, value) in &placeholders {
             generic = generic.replace(value.as_str(), placeholder);
@@ -294,6 +283,20 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
         }
     }
     features
+}
+
+/// Pairs each command and text file with the id of its exercise. Files belong to none, so their id is empty.
+fn texts_by_exercise(submission: &Submission) -> Vec<(&str, &str)> {
+    let mut texts = Vec::new();
+    for (exercise, commands) in submission.sheet.iter().flat_map(|sheet| &sheet.answers) {
+        texts.extend(commands.iter().map(|command| (exercise.as_str(), command.line.as_str())));
+    }
+    for (_, content) in submission.files.iter() {
+        if let Ok(text) = core::str::from_utf8(content) {
+            texts.push(("", text));
+        }
+    }
+    texts
 }
 
 /// Returns the lines and words of the assignment's own instructions, solutions, hints and demos.

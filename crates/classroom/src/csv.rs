@@ -30,19 +30,7 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
     // The parser accepts an unclosed quote, so append the sentinel line `END` to detect one.
     let input = unpad_quotes(text, separator) + END;
     let mut rows = parse(&input, separator);
-
-    // Normally the sentinel is the last row, and is dropped here. An unclosed quote swallows it into a cell.
-    let mut found = Vec::new();
-    if let Some(mut last_row) = rows.pop()
-        && let Some((last_cell, earlier_cells)) = last_row.cells.split_last_mut()
-        && let Some(without_sentinel) = last_cell.strip_suffix(END)
-    {
-        let line_breaks: usize = earlier_cells.iter().map(|cell| cell.matches('\n').count()).sum();
-        let line = last_row.line + line_breaks;
-        found.push(Diagnostic::new(file, line, "this `\"` is never closed", "a closing `\"` at the end of the cell"));
-        *last_cell = without_sentinel.to_owned();
-        rows.push(last_row);
-    }
+    let found = Vec::from_iter(remove_sentinel(file, &mut rows));
 
     for cell in rows.iter_mut().flat_map(|row| &mut row.cells) {
         *cell = cell.trim().to_owned();
@@ -50,6 +38,20 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
     let declaration_rows = usize::from(declared.is_some());
     let rows = rows.into_iter().skip(declaration_rows);
     (rows.filter(|row| row.cells.iter().any(|cell| !cell.is_empty())).collect(), found)
+}
+
+/// Removes [`END`], which is normally the last row. If an unclosed quote has swallowed it into a cell, reports that quote.
+fn remove_sentinel(file: &str, rows: &mut Vec<Row>) -> Option<Diagnostic> {
+    let mut last_row = rows.pop()?;
+    let (last_cell, earlier_cells) = last_row.cells.split_last_mut()?;
+    let without_sentinel = last_cell.strip_suffix(END)?;
+
+    // The row is the file's own, so it goes back.
+    *last_cell = without_sentinel.to_owned();
+    let line_breaks: usize = earlier_cells.iter().map(|cell| cell.matches('\n').count()).sum();
+    let line = last_row.line + line_breaks;
+    rows.push(last_row);
+    Some(Diagnostic::new(file, line, "this `\"` is never closed", "a closing `\"` at the end of the cell"))
 }
 
 fn parse(input: &str, separator: u8) -> Vec<Row> {

@@ -141,24 +141,17 @@ pub fn fits<'a>(
 
     // A match of n bits occurs by chance once in 2^n. Another student's values must beat the submitter's own, and
     // beat 7 bits to reach one in 256.
-    let mut best_bits = matching_bits(own_values).max(7);
+    let bits_to_beat = matching_bits(own_values).max(7);
     let perfect_bits = bits(choices, relevant.iter().copied());
-    if best_bits >= perfect_bits {
+    if bits_to_beat >= perfect_bits {
         // Stop early, because no other student's values can match better than the submitter's own.
         return Vec::new();
     }
 
-    let mut matching_students = Vec::new();
-    for (student, values) in others {
-        let their_bits = matching_bits(values);
-        if their_bits > best_bits {
-            best_bits = their_bits;
-            matching_students = vec![student.as_str()];
-        } else if their_bits == best_bits && !matching_students.is_empty() {
-            matching_students.push(student);
-        }
-    }
-    matching_students
+    let scores = others.into_iter().map(|(student, values)| (student.as_str(), matching_bits(values)));
+    let better: Vec<_> = scores.filter(|(_, score)| *score > bits_to_beat).collect();
+    let best_score = better.iter().map(|(_, score)| *score).max().unwrap_or(bits_to_beat);
+    better.into_iter().filter(|(_, score)| *score == best_score).map(|(student, _)| student).collect()
 }
 
 /// Returns how unlikely it is to hit the values of all these placeholders by chance, in bits.

@@ -198,11 +198,19 @@ fn a_copied_book_exercise_can_use_placeholders() {
         mailer.step().task
     );
     assert_eq!(mailer.before().len(), 0);
+}
 
-    // A copied exercise includes its prerequisites.
+#[test]
+fn a_copied_exercise_includes_its_prerequisites() {
+    let book = class::book();
     let again = copy(&book[0], "use-again", "again").unwrap();
     let chapter = std::str::from_utf8(again.get("exercises/again/chapter.md").unwrap()).unwrap();
     assert!(chapter.contains("{step=create}") && !chapter.contains("{step=short-lived}"), "{chapter}");
+}
+
+#[test]
+fn copying_a_misspelled_exercise_suggests_the_right_one() {
+    let book = class::book();
     assert!(copy(&book[0], "use-agian", "again").unwrap_err()[0].to_string().contains("did you mean `use-again`"));
 }
 
@@ -250,7 +258,9 @@ fn sheet_problems_are_reported_with_their_line() {
 
     // One sheet has a misspelled exercise, curly quotes and a second block for the same exercise.
     let (sheet, message) = read(
-        "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
+        "```console {step=opne}\nmanager1$ a\n```\n\
+         ```console {step=open}\nmanager1$ b “x”\n```\n\
+         ```console {step=open}\n$ c\n```\n",
     );
     assert_eq!(
         message,

@@ -31,7 +31,11 @@ fn a_class_has_a_grade_for_everybody() {
             ("<img src=x>", points("0"))
         ]
     );
+}
 
+#[test]
+fn the_json_of_a_class_round_trips_and_is_reproducible() {
+    let class = made_up();
     assert_eq!(serde_json::from_str::<ClassGrades>(&class.json()).unwrap(), class);
     assert_eq!(made_up().json(), class.json());
 }
@@ -61,6 +65,12 @@ fn a_student_report_has_the_task_the_results_and_further_reading() {
     // A riddle reveals no expected value, so the line after it is already the count of hidden checks.
     let riddle = text.split("Who answers at port").nth(1).unwrap();
     assert!(riddle.lines().nth(1).unwrap().starts_with("- 0 of 1"), "{riddle}");
+}
+
+#[test]
+fn a_student_report_explains_why_there_is_no_score() {
+    let assignment = class::assignment();
+    let class = made_up();
 
     let trouble = student::markdown(&assignment, &class::edition("cy"), &of(&class, "cy"));
     assert!(trouble.contains("not your fault") && trouble.contains("Your answer will be graded again"), "{trouble}");
@@ -174,7 +184,11 @@ fn tables_have_a_row_for_each_student_and_no_formula() {
     assert_eq!(bob.cells[..6], ["bob", "Bob Ng", "bob@example.org", "2.48", "10", "2.48 of 10 points"]);
     assert_eq!(cy.cells[points_column], "", "Cy has no points after an infrastructure error");
     assert_eq!(eve.cells[email_column], "'=1+1@example.org", "Eve's email address must not become a formula");
+}
 
+#[test]
+fn the_nbgrader_table_shows_the_late_penalty_and_omits_students_without_a_score() {
+    let class = made_up();
     let nbgrader = table::nbgrader(&class::assignment(), &class);
     let (rows, _) = classroom::csv::read("grades.csv", &nbgrader);
     assert_eq!(rows[0].cells, table::NBGRADER);

@@ -100,20 +100,43 @@ fn a_workbook_is_read_from_the_sheet_that_has_the_students() {
     assert_eq!(read(&workbook(&[&students, &notes, &section])), "20260001=김하늘; 7=김하늘");
 }
 
+/// Reads a German worksheet. Each student is a participant number, a name, an email address and a group.
+fn german_worksheet(students: &[(u32, &str, &str, &str)]) -> Gradebook {
+    let mut text =
+        "ID,Vollständiger Name,E-Mail-Adresse,Status,Gruppe,Bewertung,Bestwertung,Bewertung kann geändert werden,\
+         Zuletzt geändert (Abgabe),Zuletzt geändert (Bewertung),Feedback als Kommentar\n"
+            .to_owned();
+    for (number, name, email, group) in students {
+        text += &format!("Teilnehmer/in{number},{name},{email},,{group},,\"10,00\",Ja,-,-,\n");
+    }
+    Gradebook::read("w.csv", text.as_bytes(), &RosterFormat::default()).unwrap()
+}
+
 #[test]
 fn moodles_worksheet_is_recognized_in_any_language() {
-    let text = "ID,Vollständiger Name,E-Mail-Adresse,Status,Gruppe,Bewertung,Bestwertung,Bewertung kann geändert werden,\
-                Zuletzt geändert (Abgabe),Zuletzt geändert (Bewertung),Feedback als Kommentar\n\
-                Teilnehmer/in7,Ada Quill,a@x,,Team A,,\"10,00\",Ja,-,-,\nTeilnehmer/in8,Bob Ng,b@x,,Team A,,\"10,00\",Ja,-,-,\n\
-                Teilnehmer/in9,Cy Reed,c@x,,Team B,,\"10,00\",Ja,-,-,\n";
-    let book = Gradebook::read("w.csv", text.as_bytes(), &RosterFormat::default()).unwrap();
-    let columns = book.moodle().unwrap();
+    let book = german_worksheet(&[
+        (7, "Ada Quill", "a@x", "Team A"),
+        (8, "Bob Ng", "b@x", "Team A"),
+        (9, "Cy Reed", "c@x", "Team B"),
+    ]);
     assert_eq!(book.system(), Some(System::Moodle));
-    assert_eq!(columns.grade, Some(5), "Bewertung");
-    assert_eq!(columns.submitted, 8, "Zuletzt geändert (Abgabe)");
-    assert_eq!(columns.feedback, Some(10), "Feedback als Kommentar");
 
+    let columns = book.moodle().unwrap();
+    assert_eq!(book.header[columns.grade.unwrap()], "Bewertung");
+    assert_eq!(book.header[columns.submitted], "Zuletzt geändert (Abgabe)");
+    assert_eq!(book.header[columns.feedback.unwrap()], "Feedback als Kommentar");
+}
+
+#[test]
+fn moodles_folders_are_identified_by_participant_number_or_group() {
+    let book = german_worksheet(&[
+        (7, "Ada Quill", "a@x", "Team A"),
+        (8, "Bob Ng", "b@x", "Team A"),
+        (9, "Cy Reed", "c@x", "Team B"),
+    ]);
     let mut directory = Directory::new(Roster::read("r.csv", b"id,email\ncy,c@x\nbob,b@x\nada,a@x\n").0);
+
+    // These are positions in the roster.
     let cy = 0;
     let bob = 1;
     let ada = 2;
@@ -128,7 +151,10 @@ fn moodles_worksheet_is_recognized_in_any_language() {
 
 #[test]
 fn a_student_is_found_by_anything_that_the_roster_has() {
-    let text = "Student ID,Username,Name,Email\n100001,aq,Ada Quill,ada.q@x.edu\n100002,aq2,Ada Quill,q2@x.edu\n100003,jg,Jürgen Groß,j@x.edu\n";
+    let text = "Student ID,Username,Name,Email\n\
+                100001,aq,Ada Quill,ada.q@x.edu\n\
+                100002,aq2,Ada Quill,q2@x.edu\n\
+                100003,jg,Jürgen Groß,j@x.edu\n";
     let book = Gradebook::read("r.csv", text.as_bytes(), &RosterFormat::default()).unwrap();
     let mut directory = Directory::new(book.roster());
     directory.link(&book);

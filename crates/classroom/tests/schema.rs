@@ -48,23 +48,10 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str, errors: &mut V
         return;
     }
 
-    // Check the value itself.
-    let kind = match value {
-        Value::Null => "null",
-        Value::Bool(_) => "boolean",
-        Value::Number(number) if number.is_f64() => "number",
-        Value::Number(_) => "integer",
-        Value::String(_) => "string",
-        Value::Array(_) => "array",
-        Value::Object(_) => "object",
-    };
-    let kinds: Vec<&str> = match &schema["type"] {
-        Value::Array(all) => all.iter().filter_map(Value::as_str).collect(),
-        one => one.as_str().into_iter().collect(),
-    };
-    let fits = kinds.is_empty() || kinds.contains(&kind) || (kind == "integer" && kinds.contains(&"number"));
-    let listed = schema["enum"].as_array().is_none_or(|all| all.contains(value));
-    if !fits || !listed || schema.get("const").is_some_and(|only| only != value) {
+    let is_in_enum = schema["enum"].as_array().is_none_or(|all| all.contains(value));
+    let equals_const = schema.get("const").is_none_or(|only| only == value);
+    let is_allowed = has_allowed_type(schema, value) && is_in_enum && equals_const;
+    if !is_allowed {
         errors.push(format!("{path}: {value}"));
     }
 
@@ -82,6 +69,24 @@ fn check(schema: &Value, root: &Value, value: &Value, path: &str, errors: &mut V
             }
         }
     }
+}
+
+/// Returns whether `value` has one of the schema's types, or the schema names none.
+fn has_allowed_type(schema: &Value, value: &Value) -> bool {
+    let kind = match value {
+        Value::Null => "null",
+        Value::Bool(_) => "boolean",
+        Value::Number(number) if number.is_f64() => "number",
+        Value::Number(_) => "integer",
+        Value::String(_) => "string",
+        Value::Array(_) => "array",
+        Value::Object(_) => "object",
+    };
+    let kinds: Vec<&str> = match &schema["type"] {
+        Value::Array(all) => all.iter().filter_map(Value::as_str).collect(),
+        one => one.as_str().into_iter().collect(),
+    };
+    kinds.is_empty() || kinds.contains(&kind) || (kind == "integer" && kinds.contains(&"number"))
 }
 
 fn is_valid(schema: &Value, root: &Value, value: &Value) -> bool {

@@ -75,15 +75,12 @@ impl Assignment {
         let source = custom_source.or_else(|| self.chapters.source(&exercise.lab.id));
         let step = source.and_then(|source| step_table(&source, &exercise.step)).unwrap_or_default();
 
-        let settings: Table = self.toml.parse().unwrap_or_default();
-        let position = self.exercises().position(|id| id == exercise.id).unwrap_or_default();
-        let hidden = settings.get("exercise").and_then(|tables| tables.get(position)?.get("hidden"));
         let weights: Vec<String> = exercise.checks.iter().map(|check| check.weight.to_string()).collect();
 
         let mut parts = demanded_parts(edition, exercise);
         parts.insert("points".into(), exercise.points.to_string());
         parts.insert("weights".into(), weights.join(", "));
-        parts.insert("hidden checks".into(), hidden.map(entries).unwrap_or_default());
+        parts.insert("hidden checks".into(), self.describe_hidden_checks(exercise));
 
         // The step's other keys become parts too, except for its id, points, prerequisites and example answers.
         for (key, value) in &step {
@@ -96,6 +93,14 @@ impl Assignment {
             parts.insert(name.into(), entries(value));
         }
         parts
+    }
+
+    /// Describes the `[[exercise.hidden]]` tables of an exercise.
+    fn describe_hidden_checks(&self, exercise: &Exercise) -> String {
+        let settings: Table = self.toml.parse().unwrap_or_default();
+        let position = self.exercises().position(|id| id == exercise.id).unwrap_or_default();
+        let hidden = settings.get("exercise").and_then(|tables| tables.get(position)?.get("hidden"));
+        hidden.map(entries).unwrap_or_default()
     }
 }
 

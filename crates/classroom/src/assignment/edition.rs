@@ -14,6 +14,9 @@ use super::{Assignment, Edition, Exercise, Plan, Weighed};
 use crate::variant::{Values, fill, fill_toml};
 use crate::{Files, Points, limits};
 
+/// The default weights of the checks, by lab id and then by step id.
+type LabWeights = BTreeMap<String, BTreeMap<String, Vec<u32>>>;
+
 impl Assignment {
     /// Returns this student's version of the assignment, with the placeholders filled in.
     ///
@@ -27,18 +30,7 @@ impl Assignment {
     pub(super) fn edition_with(&self, student: &str, values: Values) -> Result<Edition, Vec<Diagnostic>> {
         let mut found = Vec::new();
 
-        // The teacher's own labs are parsed for each student, because they may have placeholders.
-        let mut labs = self.labs.clone();
-        let mut lab_weights = self.lab_weights.clone();
-        for (id, source) in &self.custom_labs {
-            let source = self.filled(source, &values);
-            lab_weights.insert(id.clone(), source.weights());
-            match source.parse(self.handed_out) {
-                Ok(lab) => drop(labs.insert(id.clone(), Arc::new(lab))),
-                Err(diagnostics) => found.extend(diagnostics),
-            }
-        }
-
+        let (labs, lab_weights) = self.labs_with(&values, &mut found);
         let mut hidden_by_exercise = self.hidden(&values, &labs, &mut found);
         let mut exercises = Vec::new();
         for plan in &self.plans {
@@ -69,10 +61,30 @@ impl Assignment {
             return Err(found);
         }
 
-        let own = self.fixtures.iter().map(|(lab, files)| (lab.clone(), filled_files(files, &values)));
-        let of_book = self.labs.keys().filter_map(|lab| Some((lab.clone(), self.chapters.fixtures(lab)?)));
-        let fixtures = own.chain(of_book).collect();
+        let fixtures = self.fixtures_with(&values);
         Ok(Edition { student: student.to_owned(), values, exercises, fixtures })
+    }
+
+    /// Returns all labs by id, and their weights. The teacher's own labs are parsed here, because they may have placeholders.
+    fn labs_with(&self, values: &Values, found: &mut Vec<Diagnostic>) -> (BTreeMap<String, Arc<Lab>>, LabWeights) {
+        let mut labs = self.labs.clone();
+        let mut lab_weights = self.lab_weights.clone();
+        for (id, source) in &self.custom_labs {
+            let source = self.filled(source, values);
+            lab_weights.insert(id.clone(), source.weights());
+            match source.parse(self.handed_out) {
+                Ok(lab) => drop(labs.insert(id.clone(), Arc::new(lab))),
+                Err(diagnostics) => found.extend(diagnostics),
+            }
+        }
+        (labs, lab_weights)
+    }
+
+    /// Returns the fixtures by lab id, with `values` filled into the teacher's own.
+    fn fixtures_with(&self, values: &Values) -> BTreeMap<String, Files> {
+        let own = self.fixtures.iter().map(|(lab, files)| (lab.clone(), filled_files(files, values)));
+        let of_book = self.labs.keys().filter_map(|lab| Some((lab.clone(), self.chapters.fixtures(lab)?)));
+        own.chain(of_book).collect()
     }
 
     /// Gives an exercise's checks the weights that the teacher listed, or else the lab's `defaults`.

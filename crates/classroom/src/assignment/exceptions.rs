@@ -117,17 +117,7 @@ impl Assignment {
         for named in adjusted.chain(exceptions.owners.values_mut().flatten()) {
             resolve(named, directory, &mut errors);
         }
-        for (name, (due, line)) in std::mem::take(&mut exceptions.extensions) {
-            let mut named = (name, line);
-            resolve(&mut named, directory, &mut errors);
-            let (id, _) = named;
-
-            // A student who is listed under two names was granted both dates, so the later one counts.
-            let is_latest = exceptions.extensions.get(&id).is_none_or(|(other_due, _)| other_due.at < due.at);
-            if is_latest {
-                exceptions.extensions.insert(id, (due, line));
-            }
-        }
+        resolve_extensions(&mut exceptions.extensions, directory, &mut errors);
 
         for (number, group) in exceptions.groups.iter_mut().enumerate() {
             for named in group {
@@ -176,6 +166,25 @@ impl Assignment {
         let Some(mut due) = self.due_of(student).filter(|due| due.at < at).cloned() else { return };
         due.at = at;
         self.exceptions.extensions.insert(student.to_owned(), (due, 0));
+    }
+}
+
+/// Files each extension under its student's id instead of the name that the teacher wrote.
+fn resolve_extensions(
+    deadlines: &mut BTreeMap<String, (Due, usize)>,
+    directory: &Directory,
+    errors: &mut Vec<Diagnostic>,
+) {
+    for (name, (due, line)) in std::mem::take(deadlines) {
+        let mut named = (name, line);
+        resolve(&mut named, directory, errors);
+        let (id, _) = named;
+
+        // A student who is listed under two names was granted both dates, so the later one counts.
+        let is_latest = deadlines.get(&id).is_none_or(|(other_due, _)| other_due.at < due.at);
+        if is_latest {
+            deadlines.insert(id, (due, line));
+        }
     }
 }
 

@@ -58,21 +58,8 @@ impl Gradebook {
         let mut book =
             Self { file: file.into(), notes: table.notes, guessed_encoding: table.guessed, ..Self::default() };
 
-        // Without a recognized header, the first of the widest rows is the best one to show.
-        let start = find_header(&table.rows, format).map(|(at, _)| at).or_else(|| widest_row(&table.rows));
-        let from_header = start.and_then(|at| table.rows.get(at..)).unwrap_or_default();
-        let Some((header, rows)) = from_header.split_first() else { return Ok(book) };
-        if header.cells.len() > limits::ROSTER_COLUMNS {
-            return Err(Diagnostic::new(
-                file,
-                header.line,
-                "too many columns",
-                format!("at most {}", limits::ROSTER_COLUMNS),
-            ));
-        }
-        if rows.len().saturating_mul(header.cells.len()) > limits::ROSTER_CELLS {
-            return Err(table::too_large(file));
-        }
+        let Some((header, rows)) = split_at_header(&table.rows, format) else { return Ok(book) };
+        check_size(file, header, rows)?;
 
         book.columns = Columns::read(&header.cells, rows, format).map_err(|what| {
             let found = format!("{what}; its columns are `{}`", text::cut(&header.cells.join("`, `"), 400));
@@ -82,22 +69,28 @@ impl Gradebook {
         })?;
         book.header.clone_from(&header.cells);
 
-        let mut line_of_id = BTreeMap::new();
-        for row in rows.iter().filter(|row| row.cells != header.cells) {
-            if book.students.len().max(book.notes.len()) >= limits::STUDENTS {
-                let found = format!("more than {} students", limits::STUDENTS);
-                return Err(Diagnostic::new(file, row.line, found, "a smaller roster; split the class into groups"));
-            }
-            if let Err(note) = book.add(row, &mut line_of_id) {
-                book.notes.push(note);
-            }
-        }
+        book.add_rows(file, header, rows)?;
 
         // Bad rows are only noted, unless there is no good one.
         match book.notes.first() {
             Some(note) if book.students.is_empty() => Err(note.clone()),
             _ => Ok(book),
         }
+    }
+
+    /// Adds the students in `rows`, and a note for each bad row. Repetitions of the header are skipped.
+    fn add_rows(&mut self, file: &str, header: &Row, rows: &[Row]) -> Result<(), Diagnostic> {
+        let mut line_of_id = BTreeMap::new();
+        for row in rows.iter().filter(|row| row.cells != header.cells) {
+            if self.students.len().max(self.notes.len()) >= limits::STUDENTS {
+                let found = format!("more than {} students", limits::STUDENTS);
+                return Err(Diagnostic::new(file, row.line, found, "a smaller roster; split the class into groups"));
+            }
+            if let Err(note) = self.add(row, &mut line_of_id) {
+                self.notes.push(note);
+            }
+        }
+        Ok(())
     }
 
     /// Adds a row, unless it isn't a real student's. `lines` has the line of each id so far.
@@ -193,6 +186,27 @@ impl Gradebook {
     pub fn roster(&self) -> Roster {
         Roster { students: self.students.iter().map(|row| row.student.clone()).collect() }
     }
+}
+
+/// Returns the header and the rows below it. If no header is recognized, the first of the widest rows stands in for it.
+fn split_at_header<'r>(rows: &'r [Row], format: &RosterFormat) -> Option<(&'r Row, &'r [Row])> {
+    let start = find_header(rows, format).map(|(at, _)| at).or_else(|| widest_row(rows))?;
+    rows.get(start..)?.split_first()
+}
+
+fn check_size(file: &str, header: &Row, rows: &[Row]) -> Result<(), Diagnostic> {
+    if header.cells.len() > limits::ROSTER_COLUMNS {
+        return Err(Diagnostic::new(
+            file,
+            header.line,
+            "too many columns",
+            format!("at most {}", limits::ROSTER_COLUMNS),
+        ));
+    }
+    if rows.len().saturating_mul(header.cells.len()) > limits::ROSTER_CELLS {
+        return Err(table::too_large(file));
+    }
+    Ok(())
 }
 
 /// Returns the first row near the top that has the most filled cells.

@@ -56,24 +56,19 @@ fn reasons(old: &Grade, new: &Grade, old_remarks: &[String], new_remarks: &[Stri
 /// Describes each exercise that was added or removed, or whose points changed.
 fn changed_exercises(old: &Grade, new: &Grade) -> Vec<String> {
     let mut why = Vec::new();
-    for exercise in &new.exercises {
-        match old.exercises.iter().find(|other| other.id == exercise.id) {
-            None => why.push(format!("`{}` is a new exercise", exercise.id)),
-            Some(other) if (other.points, other.most) == (exercise.points, exercise.most) => {}
-            Some(other) => {
-                let text = |points: Option<Points>| points.map_or("none".to_owned(), |points| points.to_string());
-                why.push(format!(
-                    "`{}` {} -> {}{}",
-                    exercise.id,
-                    text(other.points),
-                    text(exercise.points),
-                    cause(other, exercise)
-                ));
-            }
+    for after in &new.exercises {
+        let id = &after.id;
+        let Some(before) = old.exercises.iter().find(|before| before.id == *id) else {
+            why.push(format!("`{id}` is a new exercise"));
+            continue;
+        };
+        if before.points != after.points || before.most != after.most {
+            let text = |points: Option<Points>| points.map_or("none".to_owned(), |points| points.to_string());
+            why.push(format!("`{id}` {} -> {}{}", text(before.points), text(after.points), cause(before, after)));
         }
     }
 
-    let removed = old.exercises.iter().filter(|old| new.exercises.iter().all(|other| other.id != old.id));
+    let removed = old.exercises.iter().filter(|before| new.exercises.iter().all(|after| after.id != before.id));
     why.extend(removed.map(|exercise| format!("`{}` was removed", exercise.id)));
     why
 }

@@ -26,7 +26,7 @@ use crate::alike::Alike;
 use crate::assignment::{Assignment, Edition, Keep};
 use crate::grade::{End, Grade, Standing};
 use crate::submission::Submission;
-use crate::{Points, Roster};
+use crate::{Points, Roster, Student};
 
 pub use questions::Decisions;
 pub use results::Results;
@@ -114,8 +114,7 @@ impl ClassGrades {
         let mut notes = Vec::new();
         let mut last_refused: BTreeMap<&str, &Submission> = BTreeMap::new();
         for submission in submissions {
-            let graded = by_student.get(&submission.student.id);
-            if graded.is_none() {
+            if !by_student.contains_key(&submission.student.id) {
                 last_refused.insert(&submission.student.id, submission);
             } else if !submission.counts {
                 notes.extend(submission.notes.iter().cloned());
@@ -123,21 +122,15 @@ impl ClassGrades {
         }
 
         let mut stuck = Vec::new();
-        for (student, grades) in &mut by_student {
-            grades.sort_by_key(|grade| grade.attempt);
-            stuck.extend(stuck_in(student, grades));
+        for (student, attempts) in &mut by_student {
+            attempts.sort_by_key(|grade| grade.attempt);
+            stuck.extend(stuck_in(student, attempts));
         }
 
         let mut grades = Vec::new();
-        let mut seen: BTreeSet<&str> = BTreeSet::new();
-        // Students who aren't in the roster come last.
-        for student in roster.students.iter().chain(submissions.iter().map(|submission| &submission.student)) {
-            if !seen.insert(&student.id) {
-                continue;
-            }
-            let last = last_refused.get(student.id.as_str());
-            grades.push(match (by_student.remove(&student.id), last) {
-                (Some(grades), _) => select_grade(assignment.keep, grades),
+        for student in all_students(roster, submissions) {
+            grades.push(match (by_student.remove(&student.id), last_refused.get(student.id.as_str())) {
+                (Some(attempts), _) => select_grade(assignment.keep, attempts),
                 (None, Some(submission)) => assignment.refused(edition, submission),
                 (None, None) => assignment.missing(edition, student),
             });
@@ -157,6 +150,13 @@ impl ClassGrades {
     pub fn of(&self, student: &str) -> Option<&Grade> {
         self.grades.iter().find(|grade| grade.student.id == student)
     }
+}
+
+/// Returns each student once: those in the roster, and then any others who submitted.
+fn all_students<'a>(roster: &'a Roster, submissions: &'a [Submission]) -> impl Iterator<Item = &'a Student> {
+    let submitters = submissions.iter().map(|submission| &submission.student);
+    let mut seen: BTreeSet<&str> = BTreeSet::new();
+    roster.students.iter().chain(submitters).filter(move |&student| seen.insert(student.id.as_str()))
 }
 
 impl About {

@@ -9,7 +9,7 @@ use super::results::{Results, list};
 use crate::assignment::{Assignment, Edition, Exercise};
 use crate::course::{Gradebook, Label, State};
 use crate::grade::{Grade, Standing};
-use crate::submission::Intake;
+use crate::submission::{Intake, Origin, Submission};
 
 /// The worksheet's dates have no seconds.
 const DATE_PRECISION: SignedDuration = SignedDuration::from_mins(1);
@@ -114,22 +114,8 @@ impl Results {
         let mut doubts = Vec::new();
         for grade in self.class.grades.iter().filter(|grade| grade.standing == Standing::Graded) {
             let Some(own_attempts) = attempts.get(grade.student.id.as_str()) else { continue };
-            let Some((graded, origin)) =
-                own_attempts.iter().find(|(submission, _)| submission.attempt == grade.attempt)
-            else {
-                continue;
-            };
-            let has_later_unreadable = own_attempts
-                .iter()
-                .any(|(submission, _)| submission.sheet.is_none() && submission.submitted > graded.submitted);
-            let fallback_reason = has_later_unreadable.then_some("a later submission can't be read");
-
-            for (exercise, result) in edition.exercises.iter().zip(&grade.exercises) {
-                if result.status == Status::Fail
-                    && let Some(why) = origin.slips.of(&exercise.id).or(fallback_reason)
-                {
-                    doubts.push((grade.student.id.clone(), exercise, why));
-                }
+            for (exercise, why) in doubtful_failures(edition, grade, own_attempts) {
+                doubts.push((grade.student.id.clone(), exercise, why));
             }
         }
 
@@ -175,6 +161,33 @@ impl Results {
             "the repository of {student} couldn't be fetched ({why}). Fetch again, or set the points with an [[adjustment]]"
         ));
     }
+}
+
+/// Returns the failed exercises of `grade` whose real answer may not have run, each with the reason. `attempts` are all
+/// the submissions of its student.
+fn doubtful_failures<'a>(
+    edition: &'a Edition,
+    grade: &Grade,
+    attempts: &[(&Submission, &'a Origin)],
+) -> Vec<(&'a Exercise, &'a str)> {
+    let Some(&(graded, origin)) = attempts.iter().find(|(submission, _)| submission.attempt == grade.attempt) else {
+        return Vec::new();
+    };
+    let has_later_unreadable =
+        attempts.iter().any(|(other, _)| other.sheet.is_none() && other.submitted > graded.submitted);
+
+    let mut failures = Vec::new();
+    for (exercise, result) in edition.exercises.iter().zip(&grade.exercises) {
+        if result.status != Status::Fail {
+            continue;
+        }
+        if let Some(slip) = origin.slips.of(&exercise.id) {
+            failures.push((exercise, slip));
+        } else if has_later_unreadable {
+            failures.push((exercise, "a later submission can't be read"));
+        }
+    }
+    failures
 }
 
 impl Finding {

@@ -56,14 +56,18 @@ impl Results {
                 "{fact}, so their grades are withheld. {remedy}, or set their points with an [[adjustment]]"
             ));
             for id in students {
-                self.withheld.insert(id.to_owned());
-                let remark =
-                    "The points are provisional, because the sheet may be for another release, edition or variant.";
-                let remarks = self.remarks.entry(id.to_owned()).or_default();
-                if !remarks.iter().any(|other| other == remark) {
-                    remarks.push(remark.to_owned());
-                }
+                self.withhold_as_provisional(id);
             }
+        }
+    }
+
+    /// Withholds a student's grade, and tells them why, once.
+    fn withhold_as_provisional(&mut self, id: &str) {
+        self.withheld.insert(id.to_owned());
+        let remark = "The points are provisional, because the sheet may be for another release, edition or variant.";
+        let remarks = self.remarks.entry(id.to_owned()).or_default();
+        if !remarks.iter().any(|other| other == remark) {
+            remarks.push(remark.to_owned());
         }
     }
 }

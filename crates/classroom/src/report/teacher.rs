@@ -88,6 +88,20 @@ fn html_with(class: &ClassGrades, extra: Markup) -> String {
 
 fn facts(class: &ClassGrades) -> Markup {
     let handed_in = class.grades.iter().filter(|grade| !grade.submission.is_empty()).count();
+
+    html! {
+        ul.facts {
+            li { b { (handed_in) } " of " (class.grades.len()) " handed in" }
+            @if let Some((average, median)) = average_and_median(class) {
+                li { b { (average) } " of " (class.assignment.most) " points on average" }
+                li { "half have " b { (median) } " or more" }
+            }
+        }
+    }
+}
+
+/// Returns the average and the median of the graded students' points, or `None` if no student is graded.
+fn average_and_median(class: &ClassGrades) -> Option<(Points, Points)> {
     let mut points: Vec<u32> = class
         .grades
         .iter()
@@ -96,20 +110,12 @@ fn facts(class: &ClassGrades) -> Markup {
         .map(Points::in_hundredths)
         .collect();
     points.sort_unstable();
+    let median = *points.get(points.len() / 2)?;
+
     let sum: u64 = points.iter().copied().map(u64::from).sum();
     let count = points.len() as u64;
-
-    html! {
-        ul.facts {
-            li { b { (handed_in) } " of " (class.grades.len()) " handed in" }
-            @if let Some(median) = points.get(points.len() / 2) {
-                @let rounded_mean = (sum + count / 2) / count;
-                @let average = Points::hundredths(u32::try_from(rounded_mean).unwrap_or(u32::MAX));
-                li { b { (average) } " of " (class.assignment.most) " points on average" }
-                li { "half have " b { (Points::hundredths(*median)) } " or more" }
-            }
-        }
-    }
+    let rounded_average = u32::try_from((sum + count / 2) / count).unwrap_or(u32::MAX);
+    Some((Points::hundredths(rounded_average), Points::hundredths(median)))
 }
 
 /// Each student's row number and grade, by id.

@@ -254,6 +254,16 @@ impl Intake {
             files.push(record);
         }
 
+        Ok(Self::from_attempts(assignment, directory, attempts, files))
+    }
+
+    /// Drops the doubtful, blank and duplicate attempts, and decides which of the others count.
+    fn from_attempts(
+        assignment: &Assignment,
+        directory: &Directory,
+        mut attempts: Vec<(Submission, Origin)>,
+        mut files: Vec<FileRecord>,
+    ) -> Self {
         // From here on, the order of the uploads can't matter.
         attempts.sort_by(|(_, one), (_, other)| files[one.file].path.cmp(&files[other.file].path));
         drop_doubtful(&mut attempts, &mut files);
@@ -268,7 +278,7 @@ impl Intake {
         settle_attempts(assignment, &mut attempts, &mut files);
 
         let (submissions, origins) = attempts.into_iter().unzip();
-        Ok(Self { submissions, origins, files })
+        Self { submissions, origins, files }
     }
 }
 
@@ -552,27 +562,33 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
     let mut readable: Vec<&mut Submission> = attempts.filter(|attempt| attempt.sheet.is_some()).collect();
     for (at, submission) in readable.iter_mut().enumerate() {
         submission.attempt = u32::try_from(at + 1).unwrap_or(u32::MAX);
-        let late = assignment.lateness_of(&submission.student.id, submission.submitted);
-        let max_attempts = assignment.attempts.unwrap_or(u32::MAX);
-        let is_after_closing = late.as_ref().is_some_and(|late| late.closed);
-        submission.counts = submission.attempt <= max_attempts && !is_after_closing;
-        if submission.counts {
-            continue;
+        let refusal = why_refused(assignment, submission);
+        submission.counts = refusal.is_none();
+        if let Some(why) = refusal {
+            submission.notes.push(Diagnostic::new(&submission.name, 1, why, NOT_GRADED));
         }
-
-        let what = match late {
-            Some(late) if late.closed => format!("submitted {} late, after submissions had closed", late.shown()),
-            _ => format!("this is attempt {}, but the assignment allows only {max_attempts}", submission.attempt),
-        };
-        submission.notes.push(Diagnostic::new(&submission.name, 1, what, NOT_GRADED));
     }
 
     if assignment.keep == Keep::Last {
-        let last = readable.iter().rposition(|submission| submission.counts);
-        for (at, submission) in readable.iter_mut().enumerate() {
-            submission.counts &= Some(at) == last;
+        let accepted_newest_first = readable.into_iter().rev().filter(|submission| submission.counts);
+        for superseded in accepted_newest_first.skip(1) {
+            superseded.counts = false;
         }
     }
+}
+
+/// Says why a numbered attempt isn't accepted, if it came too late or exceeds the limit.
+fn why_refused(assignment: &Assignment, submission: &Submission) -> Option<String> {
+    if let Some(late) = assignment.lateness_of(&submission.student.id, submission.submitted)
+        && late.closed
+    {
+        return Some(format!("submitted {} late, after submissions had closed", late.shown()));
+    }
+
+    let max_attempts = assignment.attempts?;
+    let attempt = submission.attempt;
+    (attempt > max_attempts)
+        .then(|| format!("this is attempt {attempt}, but the assignment allows only {max_attempts}"))
 }
 
 const NOT_GRADED: &str = "a submission within the deadline and the attempt limit; this submission is not graded";

@@ -184,24 +184,28 @@ impl Submission {
     fn drop_unusable_sheet(&mut self, files: &Files, assignment: &Assignment) {
         let Some(sheet) = &self.sheet else { return };
 
-        // A sheet for another assignment answers different questions, and one without any block wasn't understood.
-        let has_blocks = !sheet.answers.is_empty();
-        let mut is_usable = has_blocks && sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id);
-
-        // A blank sheet earns a zero only if nothing suggests that the answers are elsewhere.
-        if has_blocks && sheet.is_blank() {
-            let elsewhere =
-                files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content));
-            if let Some((path, _)) = elsewhere {
-                let found =
-                    format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
-                self.notes.push(Diagnostic::new(&self.sheet_path, 1, found, "the commands in the sheet's code blocks"));
-            }
-            is_usable &= self.notes.is_empty();
+        let has_no_blocks = sheet.answers.is_empty();
+        let has_only_blank_blocks = !has_no_blocks && sheet.is_blank();
+        let is_for_other_assignment = sheet.assignment.as_ref().is_some_and(|id| *id != assignment.id);
+        if has_only_blank_blocks {
+            self.note_answers_elsewhere(files);
         }
 
-        if !is_usable {
+        // A blank sheet earns a zero only if no note suggests that the answers are elsewhere.
+        let may_have_lost_answers = has_only_blank_blocks && !self.notes.is_empty();
+        if has_no_blocks || is_for_other_assignment || may_have_lost_answers {
             self.sheet = None;
+        }
+    }
+
+    /// Reports the first file that may hold the answers that a blank sheet lacks.
+    fn note_answers_elsewhere(&mut self, files: &Files) {
+        let elsewhere =
+            files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content));
+        if let Some((path, _)) = elsewhere {
+            let found =
+                format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
+            self.notes.push(Diagnostic::new(&self.sheet_path, 1, found, "the commands in the sheet's code blocks"));
         }
     }
 }

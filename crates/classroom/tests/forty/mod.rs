@@ -121,20 +121,28 @@ pub fn parcel(student: &Student, assignment: &Assignment) -> Option<RawSubmissio
         files.add("", path, variant::fill(text, &values).into_bytes()).unwrap();
     }
 
-    // Package or damage the files as the fixture says.
-    let all =
-        |files: &Files| files.iter().map(|(path, content)| (path.to_owned(), Entry::File(content.to_vec()))).collect();
-    let (end, content) = match student.form.as_str() {
+    let (extension, content) = package(student, text, &files)?;
+    let submitted = student.submitted.as_deref().unwrap_or("2026-10-05T12:00:00Z");
+    Some(RawSubmission { name: format!("{}{extension}", student.id), submitted: due::moment(submitted), content })
+}
+
+/// Packages or damages a student's work as the fixture says, and returns its file extension and content. `text` is the
+/// sheet, and `files` has the sheet and its attachments.
+fn package(student: &Student, text: String, files: &Files) -> Option<(&'static str, Content)> {
+    Some(match student.form.as_str() {
         "" => (".md", Content::File(text.into_bytes())),
-        "zip" => (".zip", Content::File(archive::pack("forty", &files))),
-        "folder" => ("", Content::Folder(all(&files))),
+        "zip" => (".zip", Content::File(archive::pack("forty", files))),
+        "folder" => {
+            let entries = files.iter().map(|(path, content)| (path.to_owned(), Entry::File(content.to_vec())));
+            ("", Content::Folder(entries.collect()))
+        }
         "bare" => (".md", Content::File(text.replace("manager1$ ", "").into_bytes())),
         "utf-16" => {
             let units = format!("\u{feff}{}", text.replace('\n', "\r\n"));
             (".md", Content::File(units.encode_utf16().flat_map(u16::to_le_bytes).collect()))
         }
         "half a zip" => {
-            let whole = archive::pack("forty", &files);
+            let whole = archive::pack("forty", files);
             (".zip", Content::File(whole[..whole.len() / 2].to_vec()))
         }
         "link" => ("", Content::Folder(vec![("sheet.md".into(), Entry::Link)])),
@@ -146,10 +154,7 @@ pub fn parcel(student: &Student, assignment: &Assignment) -> Option<RawSubmissio
         }
         "nothing" => return None,
         other => panic!("{}: as = {other:?}", student.id),
-    };
-
-    let submitted = student.submitted.as_deref().unwrap_or("2026-10-05T12:00:00Z");
-    Some(RawSubmission { name: format!("{}{end}", student.id), submitted: due::moment(submitted), content })
+    })
 }
 
 /// Fills in an answer and splits it into commands, keeping backslash continuations together.

@@ -47,6 +47,14 @@ impl Found {
     fn end(&self) -> usize {
         self.line_index + self.text.split('\n').count()
     }
+
+    /// Returns its first line after the node's prompt, and each further line after `> `.
+    fn standard_lines(&self) -> impl Iterator<Item = String> {
+        self.text.split('\n').enumerate().map(move |(index, line)| match index {
+            0 => format!("{}$ {line}", self.node),
+            _ => format!("> {line}"),
+        })
+    }
 }
 
 /// Whether a line without a prompt may be the output of a command above it.
@@ -77,25 +85,28 @@ impl Block<'_> {
         let notes_before = notes.len();
         let commands = self.commands(notes);
         let nothing_reported = notes.len() == notes_before;
-        let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
-        if commands.is_empty()
-            && nothing_reported
-            && let Some(line_index) = self.lines.iter().position(is_filled)
-        {
-            self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
+        if commands.is_empty() && nothing_reported {
+            self.note_text_without_command(notes);
         }
-
         self.collect_lines_below(&commands, below);
 
         // Write each command on its original lines, and leave all other lines empty.
         let mut out = vec![String::new(); self.lines.len()];
-        for Found { line_index, node, text } in commands {
-            let own_lines = out.iter_mut().skip(line_index);
-            for (line, (number, part)) in own_lines.zip(text.split('\n').enumerate()) {
-                *line = if number == 0 { format!("{node}$ {part}") } else { format!("> {part}") };
+        for command in commands {
+            let own_lines = out.iter_mut().skip(command.line_index);
+            for (line, standard) in own_lines.zip(command.standard_lines()) {
+                *line = standard;
             }
         }
         out
+    }
+
+    /// Reports the first line that has text but no prompt, in a block that has no command.
+    fn note_text_without_command(&self, notes: &mut Vec<Diagnostic>) {
+        let is_text = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
+        if let Some(line_index) = self.lines.iter().position(is_text) {
+            self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
+        }
     }
 
     /// Adds the text between each command and the next to `below`. Lines with a prompt become blank.

@@ -176,22 +176,12 @@ impl Sheet {
 
         // Rewrite each block in the standard form, in place, so that line numbers stay the same.
         visit_blocks(path, text, edition, |_, block| {
-            // Line numbers start at 1, and indexes at 0.
             let fence_line = block.first_line - 1;
-            let fence_index = fence_line - 1;
-            let fence = lines.get(fence_index).and_then(|fence| fence.split_once('}'));
-            if fence.is_some_and(|(_, after_attributes)| !after_attributes.trim().is_empty()) {
-                let what = "the extra text on this code block's opening line is not run as a command";
-                found.push(Diagnostic::new(
-                    path,
-                    fence_line,
-                    what,
-                    "commands only on the lines below the opening line",
-                ));
-            }
+            found.extend(note_text_after_fence(path, &lines, fence_line));
 
             let normalized = block.normalize(&mut below, &mut found);
-            for (line, normal) in lines.iter_mut().skip(fence_index + 1).zip(normalized) {
+            let below_fence = lines.iter_mut().skip(fence_line);
+            for (line, normal) in below_fence.zip(normalized) {
                 *line = normal;
             }
         });
@@ -239,6 +229,16 @@ impl Sheet {
         let lines = self.answers.values().flatten().map(|command| command.line.as_str());
         lines.collect::<Vec<_>>().join("\n")
     }
+}
+
+/// Reports any text after the `{step=...}` of the opening fence on the 1-based `fence_line`.
+fn note_text_after_fence(path: &str, lines: &[String], fence_line: usize) -> Option<Diagnostic> {
+    let (_, after_attributes) = lines.get(fence_line - 1)?.split_once('}')?;
+    if after_attributes.trim().is_empty() {
+        return None;
+    }
+    let what = "the extra text on this code block's opening line is not run as a command";
+    Some(Diagnostic::new(path, fence_line, what, "commands only on the lines below the opening line"))
 }
 
 /// Returns the diagnostic for a sheet in which no answer block was found.

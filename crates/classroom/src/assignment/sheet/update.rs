@@ -29,14 +29,13 @@ pub fn update(
     let (text, _) = close_fences("", text);
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let blocks = locate_blocks(&text, edition);
-    let (old, _) = Sheet::read_answers("", &text, edition);
+    let (old_answers, _) = Sheet::read_answers("", &text, edition);
 
     // Work backwards, so that the line ranges of earlier blocks stay valid.
     for (at, block) in blocks.iter().enumerate().rev() {
         let id = &block.exercise;
         let Some(typed) = answers.get(id) else { continue };
-        let before = old.iter().filter(|answer| answer.step == *id).flat_map(|answer| &answer.commands);
-        let before: Vec<Typed> = before.map(Typed::from).collect();
+        let before = commands_of(&old_answers, id);
         if let Some(body) = new_body(&blocks, at, &lines, &before, typed) {
             let opening_fence = block.lines.start - 1;
             let closing_fence = block.lines.end;
@@ -59,6 +58,12 @@ pub fn update(
         set_head(&mut lines, "hints", &line);
     }
     lines.join("\n") + "\n"
+}
+
+/// Returns the commands of all blocks that answer `exercise`.
+fn commands_of(answers: &[lab::Answer], exercise: &str) -> Vec<Typed> {
+    let own_answers = answers.iter().filter(|answer| answer.step == exercise);
+    own_answers.flat_map(|answer| &answer.commands).map(Typed::from).collect()
 }
 
 fn locate_blocks(text: &str, edition: &Edition) -> Vec<Located> {
