@@ -50,17 +50,14 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
 /// Parses the commands of an answer block whose opening fence is on `fence_line`. Any command output in the block is
 /// ignored.
 fn console(default_node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
-    // Also accept a `$` prompt without a node name, as in `$ docker ps`, because many web pages write commands that
-    // way.
-    let parse_prompt = |line| prompt(line).or_else(|| Some((default_node, line.strip_prefix("$ ")?.trim_end())));
-    let has_prompts = lines.iter().any(|(_, line)| parse_prompt(line).is_some());
+    let has_prompts = lines.iter().any(|(_, line)| lenient_prompt(line, default_node).is_some());
 
     let mut commands: Vec<ConsoleCommand> = Vec::new();
     let mut index = 0;
     while let Some((offset, line)) = lines.get(index) {
         let source_line = fence_line + 1 + index;
         index += 1;
-        let (node, first) = match parse_prompt(line) {
+        let (node, first) = match lenient_prompt(line, default_node) {
             Some(parts) => parts,
             // If the block uses prompts, a line without one is output.
             None if has_prompts => continue,
@@ -68,15 +65,9 @@ fn console(default_node: &str, fence_line: usize, lines: &[(usize, &str)], sink:
         };
 
         let mut command = first.to_owned();
-        while let Some((_, next)) = lines.get(index) {
-            let is_unfinished = command.ends_with('\\') || in_here_document(&command);
-            // A line with a prompt always starts a new command, even inside a here-document. Otherwise, one missing
-            // delimiter would swallow all later commands.
-            let more = match continuation(next) {
-                Some(more) => more,
-                None if is_unfinished && parse_prompt(next).is_none() => next,
-                None => break,
-            };
+        while let Some((_, next)) = lines.get(index)
+            && let Some(more) = continuation_of(&command, next)
+        {
             command.push('\n');
             command.push_str(more);
             index += 1;
@@ -103,6 +94,25 @@ fn console(default_node: &str, fence_line: usize, lines: &[(usize, &str)], sink:
         commands.push(ConsoleCommand { node: node.to_owned(), line: command, source_line, recording });
     }
     commands
+}
+
+/// Splits a line into its node and command. Also accepts a `$` without a node name, as in `$ docker ps`, because many web
+/// pages write commands that way.
+fn lenient_prompt<'a>(line: &'a str, default_node: &'a str) -> Option<(&'a str, &'a str)> {
+    prompt(line).or_else(|| Some((default_node, line.strip_prefix("$ ")?.trim_end())))
+}
+
+/// Returns the text that `line` adds to `command`, or `None` if it doesn't continue the command.
+fn continuation_of<'l>(command: &str, line: &'l str) -> Option<&'l str> {
+    if let Some(marked) = continuation(line) {
+        return Some(marked);
+    }
+
+    // A line with a prompt always starts a new command, even inside a here-document. Otherwise, one missing delimiter
+    // would swallow all later commands.
+    let has_prompt = lenient_prompt(line, "").is_some();
+    let is_unfinished = command.ends_with('\\') || in_here_document(command);
+    (is_unfinished && !has_prompt).then_some(line)
 }
 
 /// Returns whether `command` ends inside a here-document, such as `cat > stack.yml <<EOF` with no `EOF` line yet.

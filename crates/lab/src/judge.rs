@@ -94,20 +94,13 @@ impl CheckResult {
 
 /// Evaluates a check against one observation.
 pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
-    let mut observed = None;
-    let (status, seen) = match seen_value(check, observation) {
+    let (status, seen, observed) = match seen_value(check, observation) {
         Seen::Value(value) => {
-            let passes = match conditions(check) {
-                Some(predicate) => predicate.test(value.as_ref()),
-                // Without conditions, a file must exist, and any other probe only has to succeed.
-                None if matches!(check.probe(), Probe::File { .. }) => value.is_some(),
-                None => true,
-            };
-            observed = value;
-            (if passes { Status::Pass } else { Status::Fail }, describe_seen(check, observed.as_ref()))
+            let status = if accepts(check, value.as_ref()) { Status::Pass } else { Status::Fail };
+            (status, describe_seen(check, value.as_ref()), value)
         }
-        Seen::Other(text) => (Status::Fail, text),
-        Seen::Trouble(text) => (Status::Error, text),
+        Seen::Other(text) => (Status::Fail, text, None),
+        Seen::Trouble(text) => (Status::Error, text, None),
     };
 
     CheckResult {
@@ -115,6 +108,15 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
         expected: describe_expected(check, observed.as_ref()),
         seen: truncate(&seen),
         asked: describe_request(check),
+    }
+}
+
+fn accepts(check: &Check, value: Option<&Value>) -> bool {
+    match conditions(check) {
+        Some(predicate) => predicate.test(value),
+        // Without conditions, a file must exist, and any other probe only has to succeed.
+        None if matches!(check.probe(), Probe::File { .. }) => value.is_some(),
+        None => true,
     }
 }
 

@@ -99,27 +99,29 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         sink.report(line, format!("`slug = \"{}\"`", cut(slug)), ID_EXPECTED);
     }
 
-    let cluster = match top.table("cluster", &mut sink) {
-        Some(table) => cluster(&table, &mut sink),
-        None => {
-            if !top.has("cluster") {
-                top.missing("cluster", "`[cluster]` with `managers`, `workers` and `swarm`", &mut sink);
-            }
-            // Continue with the default cluster, so that the errors in the steps are reported too.
-            ClusterNeeds {
-                managers: 1,
-                workers: 0,
-                swarm: true,
-                election_timeout: None,
-                heartbeat: None,
-                metrics: false,
-                node: BTreeMap::new(),
-            }
-        }
-    };
-
+    let cluster = required_cluster(&top, &mut sink);
     let steps = steps(&top, &cluster.nodes(), handed_out, &mut sink);
     Some(LabFile { title: top.text("title", &mut sink).unwrap_or_default(), slug, cluster, steps })
+}
+
+/// Reads `[cluster]`. If it is missing or isn't a table, returns the default, so that errors in the steps are reported too.
+fn required_cluster(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> ClusterNeeds {
+    if let Some(table) = top.table("cluster", sink) {
+        return cluster(&table, sink);
+    }
+
+    if !top.has("cluster") {
+        top.missing("cluster", "`[cluster]` with `managers`, `workers` and `swarm`", sink);
+    }
+    ClusterNeeds {
+        managers: 1,
+        workers: 0,
+        swarm: true,
+        election_timeout: None,
+        heartbeat: None,
+        metrics: false,
+        node: BTreeMap::new(),
+    }
 }
 
 fn steps(top: &Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut Sink<'_>) -> Vec<StepFile> {

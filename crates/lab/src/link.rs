@@ -94,47 +94,8 @@ fn build_step(
     previous: Option<&Step>,
     found: &mut Vec<Diagnostic>,
 ) -> Option<Step> {
+    let (commands, task) = commands_and_task(chapter_path, lab_path, block.body, block.line, &config, found)?;
     let id = config.id;
-    let (commands, task) = match (block.body, config.kind) {
-        (Body::Console(console), StepKind::Demo) => {
-            let exits = config.exits.unwrap_or_default();
-            if exits.len() > 1 && exits.len() != console.len() {
-                let text = format!(
-                    "`exit` of [[step]] `{id}` lists {} exit codes, but the number of commands is {}",
-                    exits.len(),
-                    console.len()
-                );
-                found.push(Diagnostic::new(
-                    lab_path,
-                    config.line,
-                    text,
-                    "a single exit code for the last command, or one exit code per command",
-                ));
-            }
-            (demo_commands(console, &exits), String::new())
-        }
-        (Body::Exercise(task), StepKind::Exercise) => (Vec::new(), task),
-        (Body::Console(_), StepKind::Exercise) => {
-            let text = format!("`{id}` is an exercise in lab.toml, but a `console` block in the chapter");
-            found.push(Diagnostic::new(
-                chapter_path,
-                block.line,
-                text,
-                format!("```exercise {{step={id}}} with the instructions in Markdown"),
-            ));
-            return None;
-        }
-        (Body::Exercise(_), StepKind::Demo) => {
-            let text = format!("`{id}` is a demo step in {lab_path}, but an `exercise` block in the chapter");
-            found.push(Diagnostic::new(
-                chapter_path,
-                block.line,
-                text,
-                "`kind = \"exercise\"` in lab.toml, or a `console` block in the chapter",
-            ));
-            return None;
-        }
-    };
 
     for check in config.given.iter_mut().chain(&mut config.checks).filter(|check| check.node.is_empty()) {
         check.node = config.node.clone().unwrap_or_else(|| default_node(check, &commands).to_owned());
@@ -164,6 +125,59 @@ fn build_step(
         skip: config.skip,
         id,
     })
+}
+
+/// Returns a demo's commands or an exercise's task, and leaves the other empty. Returns `None` if the chapter and
+/// `lab.toml` disagree about the kind of step.
+fn commands_and_task(
+    chapter_path: &str,
+    lab_path: &str,
+    body: Body,
+    block_line: usize,
+    config: &StepFile,
+    found: &mut Vec<Diagnostic>,
+) -> Option<(Vec<Command>, String)> {
+    let id = &config.id;
+    match (body, config.kind) {
+        (Body::Console(console), StepKind::Demo) => {
+            let exits = config.exits.as_deref().unwrap_or_default();
+            if exits.len() > 1 && exits.len() != console.len() {
+                let text = format!(
+                    "`exit` of [[step]] `{id}` lists {} exit codes, but the number of commands is {}",
+                    exits.len(),
+                    console.len()
+                );
+                found.push(Diagnostic::new(
+                    lab_path,
+                    config.line,
+                    text,
+                    "a single exit code for the last command, or one exit code per command",
+                ));
+            }
+            Some((demo_commands(console, exits), String::new()))
+        }
+        (Body::Exercise(task), StepKind::Exercise) => Some((Vec::new(), task)),
+        (Body::Console(_), StepKind::Exercise) => {
+            let text = format!("`{id}` is an exercise in lab.toml, but a `console` block in the chapter");
+            found.push(Diagnostic::new(
+                chapter_path,
+                block_line,
+                text,
+                format!("```exercise {{step={id}}} with the instructions in Markdown"),
+            ));
+            None
+        }
+        (Body::Exercise(_), StepKind::Demo) => {
+            let text = format!("`{id}` is a demo step in {lab_path}, but an `exercise` block in the chapter");
+            found.push(Diagnostic::new(
+                chapter_path,
+                block_line,
+                text,
+                "`kind = \"exercise\"` in lab.toml, or a `console` block in the chapter",
+            ));
+            None
+        }
+    }
 }
 
 /// Gives a demo's commands their expected exit codes. A single code applies to the last command.

@@ -85,28 +85,23 @@ fn listed_noun(path: &str) -> Option<&'static str> {
 /// Describes the expected value, or returns `None` if the check isn't a recognised list check.
 pub fn wanted(check: &Check) -> Option<String> {
     let ListExpectation { noun, count, shape } = ListExpectation::from_check(check)?;
-    if let Shape::AnyInState(state) = shape
-        && count.is_none()
-    {
-        return Some(format!("at least 1 {state} {noun}"));
-    }
-
-    let noun = match shape {
-        Shape::AllInState(state) => format!("{state} {noun}"),
-        _ => noun.to_owned(),
-    };
-    let phrase = match count.map(Predicate::words).as_deref() {
-        None if matches!(shape, Shape::AllInState(_)) => format!("only {}", plural(&noun)),
-        None => plural(&noun),
-        Some("0") => format!("no {}", plural(&noun)),
-        Some(number) => amount(number, &noun),
-    };
-
     Some(match shape {
-        Shape::Nodes(number) => format!("{phrase} on {} different nodes", number.words()),
-        Shape::AnyInState(state) => format!("{phrase}, at least 1 of them {state}"),
-        _ => phrase,
+        Shape::CountOnly => with_count(count, noun),
+        Shape::AllInState(state) if count.is_none() => format!("only {}", plural(&format!("{state} {noun}"))),
+        Shape::AllInState(state) => with_count(count, &format!("{state} {noun}")),
+        Shape::AnyInState(state) if count.is_none() => format!("at least 1 {state} {noun}"),
+        Shape::AnyInState(state) => format!("{}, at least 1 of them {state}", with_count(count, noun)),
+        Shape::Nodes(number) => format!("{} on {} different nodes", with_count(count, noun), number.words()),
     })
+}
+
+/// Returns a phrase such as `tasks`, `no tasks` or `at least 2 tasks`.
+fn with_count(expected: Option<&Predicate>, noun: &str) -> String {
+    match expected.map(Predicate::words).as_deref() {
+        None => plural(noun),
+        Some("0") => format!("no {}", plural(noun)),
+        Some(number) => amount(number, noun),
+    }
 }
 
 /// Describes the observed value, or returns `None` if the check isn't a recognised list check.

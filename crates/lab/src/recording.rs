@@ -243,16 +243,18 @@ fn time(text: &str) -> Option<(usize, &'static str)> {
         len += 1 + prefix_len(fraction, |b| b.is_ascii_digit());
     }
 
-    let zone = rest(len);
-    for known in [" +0000 UTC", " +0000 utc", "Z"] {
-        if zone.starts_with(known) {
-            return Some((len + known.len(), "<time>"));
-        }
+    Some((len + zone_len(rest(len)), "<time>"))
+}
+
+/// Returns the length of the time zone at the start of `text`, or 0 if there is none.
+fn zone_len(text: &str) -> usize {
+    if let Some(utc) = [" +0000 UTC", " +0000 utc", "Z"].into_iter().find(|utc| text.starts_with(*utc)) {
+        return utc.len();
     }
-    let offset_len = "+hh:mm".len();
-    let has_offset =
-        zone.len() >= offset_len && zone.starts_with(['+', '-']) && zone.as_bytes().get("+hh".len()) == Some(&b':');
-    Some((len + if has_offset { offset_len } else { 0 }, "<time>"))
+    match text.as_bytes() {
+        [b'+' | b'-', _, _, b':', _, _, ..] => "+hh:mm".len(),
+        _ => 0,
+    }
 }
 
 /// Matches Docker's human-readable durations, such as `3 seconds`, `About a minute ago` or `Less than a second`.

@@ -98,7 +98,7 @@ fn new_recording(recorded: &str, observed: &str) -> String {
 /// Puts the `changed` recordings into the chapter, and makes its ids consistent.
 ///
 /// `ids` has (old, new) pairs: an id in the chapter, and the one that this run printed in its place.
-fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> String {
+fn apply(chapter: &str, changed: Vec<(Range<usize>, String)>, ids: Ids) -> String {
     const FULL_ID_LEN: usize = 25;
 
     // Drop the pairs of short ids, because replacing a short id could alter part of some other text. `substitute` still
@@ -116,14 +116,20 @@ fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> S
         *new = substitute(new, &new_to_old);
     }
 
+    let with_new_recordings = splice(chapter, changed, &new_to_old);
+    substitute(&with_new_recordings, &replaced)
+}
+
+/// Replaces each range of the chapter with its text, in which the ids of `new_to_old` get their old values.
+fn splice(chapter: &str, mut changed: Vec<(Range<usize>, String)>, new_to_old: &[(String, String)]) -> String {
     changed.sort_by_key(|(range, _)| range.start);
     let mut out = String::with_capacity(chapter.len());
     let mut offset = 0;
     for (range, text) in changed {
         out.push_str(chapter.get(offset..range.start).unwrap_or_default());
-        out.push_str(&substitute(&text, &new_to_old));
+        out.push_str(&substitute(&text, new_to_old));
         offset = range.end;
     }
     out.push_str(chapter.get(offset..).unwrap_or_default());
-    substitute(&out, &replaced)
+    out
 }

@@ -278,13 +278,16 @@ fn outputs_of_many_runs_are_judged_as_a_distribution() {
     assert_eq!(judge(&check, &runs(8)).status, Status::Fail);
     assert_eq!(judge(&check, &runs(10)).status, Status::Fail);
 
-    let mut broken = vec![ran("a"), Ran { exit: 3, stderr: "gone".into(), ..ran("") }];
-    let seen = judge(&check, &Observation::Output(broken.clone()));
-    assert_eq!((seen.status, seen.seen.as_str()), (Status::Fail, "exit code 3 instead of 0: gone"));
-    // Without the failed run, there are too few outputs to judge.
-    broken.pop();
-    assert_eq!(judge(&check, &Observation::Output(broken)).status, Status::Error);
+    let failed_run = Ran { exit: 3, stderr: "gone".into(), ..ran("") };
+    let failed = judge(&check, &Observation::Output(vec![ran("a"), failed_run]));
+    assert_eq!((failed.status, failed.seen.as_str()), (Status::Fail, "exit code 3 instead of 0: gone"));
 
+    let too_few_runs = Observation::Output(vec![ran("a")]);
+    assert_eq!(judge(&check, &too_few_runs).status, Status::Error);
+}
+
+#[test]
+fn a_command_check_must_run_at_least_once() {
     assert!(
         with_check("kind = \"command\"\nrun = \"cat x\"\ntimes = 0\nwords = \"w\"").unwrap_err().contains("`times`")
     );
@@ -302,7 +305,11 @@ fn dns_records_are_sorted_and_an_unknown_name_has_none() {
     assert_eq!(none.asked, "manager1: DNS A tasks.web in container client");
     assert_eq!(judge(&check, &Observation::Records(Err("no answer".into()))).status, Status::Fail);
     assert_eq!(judge(&check, &Observation::Missing("no container".into())).status, Status::Fail);
+}
 
+#[test]
+fn a_dns_check_needs_a_container_and_a_name_that_suits_its_record() {
+    let dns = |more: &str| with_check(&format!("kind = \"dns\"\nwords = \"w\"\n{more}"));
     for (more, result) in [
         ("name = \"web\"", "no `container`"),
         ("container = \"c\"", "no `name`"),
