@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use classroom::assignment::{Assignment, Change, FROZEN, Provenance};
+use classroom::assignment::{Assignment, Book, Change, FROZEN, Provenance};
 use classroom::submission::stamp_of;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
@@ -63,13 +63,7 @@ impl Revision {
             }
             (Adopt::Nothing, _) => previous.clone(),
             (Adopt::Edits, _) => tasks.draft(previous.chapters()).map_err(|error| with_update_advice(&tasks, error))?,
-            (Adopt::Book, _) => {
-                // Forgetting `--labs` must not replace the teacher's own chapters with built-in ones.
-                let mut kept = previous.chapters().clone();
-                let has_only_built_in_book = content.folder().is_none();
-                kept.chapters.retain(|_, chapter| has_only_built_in_book && chapter.provenance == Provenance::Own);
-                tasks.draft(&kept)?
-            }
+            (Adopt::Book, _) => tasks.draft(&chapters_to_keep(&previous, content))?,
         };
 
         // Tasks that were handed out are superseded, so that their sheets stay valid.
@@ -84,6 +78,15 @@ impl Revision {
         }
         Ok(Self { class: Class::with(dir, next)?, basis, replaced })
     }
+}
+
+/// Returns the chapters that adopting today's book leaves as they are. Forgetting `--labs` must not replace the teacher's
+/// own chapters with built-in ones.
+fn chapters_to_keep(previous: &Assignment, content: &Content) -> Book {
+    let mut kept = previous.chapters().clone();
+    let has_only_built_in_book = content.folder().is_none();
+    kept.chapters.retain(|_, chapter| has_only_built_in_book && chapter.provenance == Provenance::Own);
+    kept
 }
 
 /// Writes the frozen copy.

@@ -118,12 +118,9 @@ impl Autograder<'_> {
             ("run_autograder", include_str!("ci/run_autograder")),
         ])?;
 
-        let extra = self.extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice()));
-        let assignment_files = self.assignment.iter().chain(extra);
-        let prefixed: Vec<(String, &[u8])> =
-            assignment_files.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
+        let assignment_folder = self.assignment_folder();
         let mut verbatim: Vec<(&str, &[u8])> =
-            prefixed.iter().map(|(path, content)| (path.as_str(), *content)).collect();
+            assignment_folder.iter().map(|(path, content)| (path.as_str(), *content)).collect();
         verbatim.push(("swarmlab", &self.program));
 
         let zip = out.join("autograder.zip");
@@ -134,6 +131,12 @@ impl Autograder<'_> {
                      its setup fails and names the alternative",
             zip.display()
         ))
+    }
+
+    /// Returns the assignment's files and the extra files, with paths under `assignment/`.
+    fn assignment_folder(&self) -> Vec<(String, &[u8])> {
+        let extra = self.extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice()));
+        self.assignment.iter().chain(extra).map(|(path, content)| (format!("assignment/{path}"), content)).collect()
     }
 
     /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.

@@ -3,6 +3,7 @@
 
 use classroom::Files;
 use classroom::assignment::Exercise;
+use classroom::grade::{End, Ran, Replay};
 use lab::report::CheckReport;
 use lab::{Example, Status, count};
 
@@ -92,27 +93,43 @@ fn difference(first: &[CheckReport], second: &[CheckReport]) -> Option<String> {
 
 /// Grades one example answer once.
 pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
-    let Trial { exercise, fixtures, example } = trial;
-    let mut exercise = (*exercise).clone();
+    let example = &trial.example;
+    let mut exercise = trial.exercise.clone();
     if matches!(example.kind, lab::ExampleKind::Mutant { .. }) {
-        let steps = &mut std::sync::Arc::make_mut(&mut exercise.lab).steps;
-        for step in steps.iter_mut().filter(|step| step.id == exercise.step) {
-            step.timeout = step.timeout.min(MUTANT_TIMEOUT);
-        }
+        cap_timeout(&mut exercise, MUTANT_TIMEOUT);
     }
 
-    let answer = Answer { exercise: &exercise, fixtures: *fixtures, commands: &example.commands, files: &Files::new() };
-    let replay = replayer.replay(&answer).0.replay;
-    let objection = match replay.trouble {
-        Some(why) => Some(format!("the answer couldn't be graded: {why}")),
-        None if replay.checks.iter().all(|check| check.status == Status::Skip) => None,
-        None => example.objection(&replay.checks),
-    };
+    let answer =
+        Answer { exercise: &exercise, fixtures: trial.fixtures, commands: &example.commands, files: &Files::new() };
+    let (replayed, _timing) = replayer.replay(&answer);
+    let Replay { commands, checks, trouble, .. } = replayed.replay;
 
-    let failed = replay.commands.iter().filter(|ran| ran.end != classroom::grade::End::Exit(0));
-    let last_line = |output: &str| output.trim().lines().last().unwrap_or_default().to_owned();
-    let refusals = failed.map(|ran| format!("{}$ {}: {}", ran.node, ran.command, last_line(&ran.output))).collect();
-    Outcome { exercise: exercise.id, example: example.clone(), checks: replay.checks, objection, refusals }
+    let objection = match trouble {
+        Some(why) => Some(format!("the answer couldn't be graded: {why}")),
+        None if checks.iter().all(|check| check.status == Status::Skip) => None,
+        None => example.objection(&checks),
+    };
+    Outcome { exercise: exercise.id, example: example.clone(), checks, objection, refusals: failed_commands(&commands) }
+}
+
+/// Limits the timeout of the exercise's step. Other exercises that share its lab aren't affected.
+fn cap_timeout(exercise: &mut Exercise, limit: std::time::Duration) {
+    let own_lab = std::sync::Arc::make_mut(&mut exercise.lab);
+    for step in &mut own_lab.steps {
+        if step.id == exercise.step {
+            step.timeout = step.timeout.min(limit);
+        }
+    }
+}
+
+/// Returns each command that failed, with the last line of its output.
+fn failed_commands(commands: &[Ran]) -> Vec<String> {
+    let mut failed = Vec::new();
+    for ran in commands.iter().filter(|ran| ran.end != End::Exit(0)) {
+        let last_line = ran.output.trim().lines().last().unwrap_or_default();
+        failed.push(format!("{}$ {}: {last_line}", ran.node, ran.command));
+    }
+    failed
 }
 
 /// Formats an outcome for `verify`: its verdict, and the hint that a learner would see for each failing check.

@@ -49,17 +49,8 @@ impl<'a> Feedback<'a> {
 
         // A report for a group or an anonymous participant has the name of Moodle's folder instead of the student's.
         if is_group {
-            // Moodle would deliver the default group's report to everyone who has no group.
-            let is_in_default_group = row.is_some_and(|row| row.group.is_none());
-            if is_in_default_group || self.is_adjusted(id) {
-                return;
-            }
-            if let Some(moodle_label) = moodle_label {
-                self.add_for(
-                    &moodle_label,
-                    grade,
-                    &["Your own grade in Moodle includes any extension or adjustment.".into()],
-                );
+            if let Some(moodle_label) = &moodle_label {
+                self.add_for_group(moodle_label, grade, row);
             }
         } else if self.worksheet.is_some_and(Gradebook::is_anonymous)
             && let Some(moodle_label) = &moodle_label
@@ -71,6 +62,16 @@ impl<'a> Feedback<'a> {
             let number = number_in_download.or_else(|| row?.number.clone());
             self.files.extend(feedback_file(grade, number.as_deref(), is_own_upload, markdown, page));
         }
+    }
+
+    /// Adds a student's report for their whole group, unless it would reach students who must not see it.
+    fn add_for_group(&mut self, label: &Label, grade: &Grade, row: Option<&Enrolled>) {
+        // Moodle would deliver the default group's report to everyone who has no group.
+        let is_in_default_group = row.is_some_and(|row| row.group.is_none());
+        if is_in_default_group || self.is_adjusted(&grade.student.id) {
+            return;
+        }
+        self.add_for(label, grade, &["Your own grade in Moodle includes any extension or adjustment.".into()]);
     }
 
     /// Returns whether a student's points are personal, so that their group must not see them.

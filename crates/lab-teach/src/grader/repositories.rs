@@ -209,21 +209,25 @@ fn files_named_in_sheet(git: &Git<'_>) -> Result<Vec<String>, FetchError> {
 
     let listing = git.run(&["ls-tree", "-r", "-z", "--name-only", "HEAD"])?;
     let files = listing.split_terminator('\0').map(|path| (path, path.rsplit('/').next().unwrap_or(path)));
-    let Some((path, _)) = files.clone().find(|(_, name)| name.eq_ignore_ascii_case(sheet::FILE)) else {
+    let Some((sheet_path, _)) = files.clone().find(|(_, name)| name.eq_ignore_ascii_case(sheet::FILE)) else {
         return Ok(Vec::new());
     };
 
     // A sheet that can't be read is reported when it's graded.
-    let object = format!("HEAD:{path}");
-    let bytes = git.run(&["cat-file", "-s", &object]).ok().and_then(|size| size.trim().parse::<usize>().ok());
-    if bytes.is_none_or(|bytes| bytes > classroom::limits::TEXT_BYTES) {
-        return Ok(Vec::new());
-    }
-
-    let text = git.run(&["cat-file", "-p", &object])?;
+    let Some(text) = newest_text(git, sheet_path)? else { return Ok(Vec::new()) };
     let words: BTreeSet<&str> = text.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)).collect();
     let named = files.filter(|(_, name)| words.contains(name)).take(MAX_FILES);
     Ok(named.map(|(path, _)| format!(":(literal){path}")).collect())
+}
+
+/// Returns the text of a file in the newest commit, or `None` if its size is unknown or too large.
+fn newest_text(git: &Git<'_>, path: &str) -> Result<Option<String>, FetchError> {
+    let object = format!("HEAD:{path}");
+    let size = git.run(&["cat-file", "-s", &object]).ok().and_then(|output| output.trim().parse::<usize>().ok());
+    if size.is_none_or(|bytes| bytes > classroom::limits::TEXT_BYTES) {
+        return Ok(None);
+    }
+    git.run(&["cat-file", "-p", &object]).map(Some)
 }
 
 struct Git<'a> {

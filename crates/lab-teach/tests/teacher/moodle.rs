@@ -18,7 +18,8 @@ fn extensions_overrides_and_a_tutors_grade_count() {
         let results = course.grade("download.zip");
         assert_eq!(course.uploaded(), "100,80.00,100,70,100,100,,0");
         assert!(results.questions.is_empty() && results.warnings.concat().contains("(80.00; swarmlab gives 100)"));
-        assert!(!course.unzip("grades/feedback.zip").keys().any(|path| path.contains("_16_")));
+        let bobs_participant_number = "_16_";
+        assert!(!course.unzip("grades/feedback.zip").keys().any(|path| path.contains(bobs_participant_number)));
     }
 
     course.decisions.overwrite = true;

@@ -14,26 +14,14 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
     let unlinked =
         class.gradebooks.iter().rposition(|(book, links)| book.is_anonymous() && links.iter().all(Option::is_none));
     let Some(worksheet) = unlinked else { return };
-    let is_for_groups = class.gradebooks[worksheet].0.has_group_submissions();
+    let (book, _) = &class.gradebooks[worksheet];
+    let is_for_groups = book.has_group_submissions();
+    let signed_uploads = find_authors(uploads, class, is_for_groups);
 
     // Collect the numbers of the participants whose sheets name each student.
     let mut numbers_by_student: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
-    let mut signed_uploads = Vec::new();
-    for upload in uploads {
-        let label = upload.name.split('/').next().and_then(Label::parse);
-        let authors = authors(upload, class);
-        let (Some(label), Some(&student)) = (label, authors.first()) else { continue };
-
-        // Any of the partners may be the anonymous uploader. If one has an exception, such as an extension, their
-        // reports differ, so the teacher must say who it is.
-        let has_exceptions = |at: &usize| class.assignment.has_exceptions_for(&class.roster.students[*at].id);
-        if authors.len() > 1 && authors.iter().any(has_exceptions) && !is_for_groups {
-            upload.is_contested = true;
-            continue;
-        }
-
-        numbers_by_student.entry(student).or_default().insert(label.number.clone());
-        signed_uploads.push((upload, label, student));
+    for (_, label, student) in &signed_uploads {
+        numbers_by_student.entry(*student).or_default().insert(label.number.clone());
     }
 
     // Link the uploads for which participant and student match one to one.
@@ -59,6 +47,31 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
             }
         }
     }
+}
+
+/// Returns the uploads that name a student, each with Moodle's label and that student's position in the roster.
+fn find_authors<'u>(
+    uploads: &'u mut [Pending],
+    class: &Class,
+    is_for_groups: bool,
+) -> Vec<(&'u mut Pending, Label, usize)> {
+    let mut signed_uploads = Vec::new();
+    for upload in uploads {
+        let label = upload.name.split('/').next().and_then(Label::parse);
+        let authors = authors(upload, class);
+        let (Some(label), Some(&student)) = (label, authors.first()) else { continue };
+
+        // Any of the partners may be the anonymous uploader. If one has an exception, such as an extension, their
+        // reports differ, so the teacher must say who it is.
+        let has_exceptions = |at: &usize| class.assignment.has_exceptions_for(&class.roster.students[*at].id);
+        if authors.len() > 1 && authors.iter().any(has_exceptions) && !is_for_groups {
+            upload.is_contested = true;
+            continue;
+        }
+
+        signed_uploads.push((upload, label, student));
+    }
+    signed_uploads
 }
 
 /// Returns the students who may have uploaded this, by their position in the roster.
