@@ -376,12 +376,7 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Some(cluster) => {
-            // While the cluster can still be queried, record the objects that the learner created. A later rebuild asks
-            // for confirmation before discarding them.
-            if let Ok(active) = ActiveLab::open(None) {
-                let objects = user_objects::of_lab(&active.lab, &active.progress_file);
-                ProgressFile::edit(|progress_file| progress_file.record_user_objects(&chapter, objects))?;
-            }
+            remember_user_objects(&chapter)?;
             cluster.halt()?;
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
         }
@@ -402,4 +397,14 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
         progress_file.clone()
     })?;
     Ok((progress_file, message))
+}
+
+/// Records the objects that the learner created, while the cluster can still be queried. A later rebuild asks for
+/// confirmation before discarding them.
+fn remember_user_objects(chapter: &str) -> Result<(), CliError> {
+    if let Ok(active) = ActiveLab::open(None) {
+        let objects = user_objects::of_lab(&active.lab, &active.progress_file);
+        ProgressFile::edit(|progress_file| progress_file.record_user_objects(chapter, objects))?;
+    }
+    Ok(())
 }

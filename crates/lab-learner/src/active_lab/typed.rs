@@ -97,28 +97,34 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    #[test]
-    fn commands_match_by_their_first_words() {
+    /// Returns a lab whose first step, `look`, runs `docker node ls`.
+    fn sample_lab() -> Lab {
         let chapter = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
         let text = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
-        let lab = lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap();
-        // This step's command is `docker node ls`.
-        let look = lab.step("look").unwrap();
-        let typed = |history: &str, state: StepState| {
-            match_history(&lab, &|_| state, look, &mut |_| history.to_owned()) > Typed::No
-        };
-        assert!(typed("docker info\ndocker node ls -q\n", StepState::Open));
-        assert!(!typed("docker node inspect self\n", StepState::Open));
+        lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap()
+    }
 
-        // If a completed step has the same command, the learner has to run it a second time.
-        let mut repeating_lab = lab.clone();
-        repeating_lab.steps.insert(0, look.clone());
-        repeating_lab.steps[1].number = 2;
-        let typed_again = |history: &str| {
-            match_history(&repeating_lab, &|_| StepState::Done, &repeating_lab.steps[1], &mut |_| history.to_owned())
-                > Typed::No
-        };
-        assert!(!typed_again("docker node ls\n"), "that run counts for the earlier step");
-        assert!(typed_again("docker node ls\ndocker ps\ndocker node ls\n"));
+    fn is_typed(lab: &Lab, step: &Step, earlier_steps: StepState, history: &str) -> bool {
+        match_history(lab, &|_| earlier_steps, step, &mut |_| history.to_owned()) > Typed::No
+    }
+
+    #[test]
+    fn commands_match_by_their_first_words() {
+        let lab = sample_lab();
+        let node_ls = lab.step("look").unwrap();
+        assert!(is_typed(&lab, node_ls, StepState::Open, "docker info\ndocker node ls -q\n"));
+        assert!(!is_typed(&lab, node_ls, StepState::Open, "docker node inspect self\n"));
+    }
+
+    #[test]
+    fn the_command_of_a_completed_step_has_to_be_run_again() {
+        let mut lab = sample_lab();
+        let node_ls = lab.step("look").unwrap().clone();
+        lab.steps.insert(0, node_ls);
+        lab.steps[1].number = 2;
+
+        let repeated = &lab.steps[1];
+        assert!(!is_typed(&lab, repeated, StepState::Done, "docker node ls\n"), "that run counts for the earlier step");
+        assert!(is_typed(&lab, repeated, StepState::Done, "docker node ls\ndocker ps\ndocker node ls\n"));
     }
 }

@@ -23,10 +23,7 @@ pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
 
     match std::str::from_utf8(content).ok().filter(|text| fits_here_document(text)) {
         Some(text) => {
-            let mut delimiter = "EOF".to_owned();
-            while text.lines().any(|line| line.trim() == delimiter) {
-                delimiter.push('_');
-            }
+            let delimiter = unused_delimiter(text);
             for (index, chunk) in whole_lines(text).iter().enumerate() {
                 commands.push(format!("cat {} {file} <<'{delimiter}'\n{chunk}{delimiter}", redirect(index)));
             }
@@ -43,6 +40,15 @@ pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
         commands.push(format!("chmod +x {file}"));
     }
     commands
+}
+
+/// Returns a here-document delimiter that isn't a line of `text`.
+fn unused_delimiter(text: &str) -> String {
+    let mut delimiter = "EOF".to_owned();
+    while text.lines().any(|line| line.trim() == delimiter) {
+        delimiter.push('_');
+    }
+    delimiter
 }
 
 /// Returns a command that prints `content`.

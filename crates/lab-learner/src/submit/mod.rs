@@ -54,28 +54,24 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     let edition = &homework.class.any;
 
     let path = options.handout.join(sheet::FILE);
-    let text = read_sheet(&path)?;
-    sheet::check_format(&path.to_string_lossy(), &text).map_err(CliError::other)?;
-    let (existing, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
-    let student = identify_student(options, &homework, &existing)?;
+    let old_text = read_sheet(&path)?;
+    sheet::check_format(&path.to_string_lossy(), &old_text).map_err(CliError::other)?;
+    let (old_sheet, _) = Sheet::read(sheet::FILE, &old_text, assignment, edition);
+    let student = identify_student(options, &homework, &old_sheet)?;
 
     // Choose each exercise's answer from the sheet and the recorded attempts.
     let notes = latest_notes(&options.handout)?;
     let progress_file = ProgressFile::load()?;
-    let work: Vec<Work<'_>> = assignment.exercises().map(|id| work_on(id, &existing, &notes)).collect();
+    let work: Vec<Work<'_>> = assignment.exercises().map(|id| work_on(id, &old_sheet, &notes)).collect();
     let picked = picked_attempts(options, &homework)?;
     let choices = choose(options, &homework, &progress_file, &work, &picked)?;
 
-    // Write the answers into the sheet. A sheet that is empty or belongs to another assignment is replaced.
-    let hints = hints(&homework, &progress_file, &existing);
-    let is_ours = !existing.answers.is_empty() && existing.assignment.as_ref().is_none_or(|id| *id == assignment.id);
-    let base = if is_ours { text.clone() } else { sheet::write(assignment, edition, None, &BTreeMap::new(), &hints) };
-    let updated = sheet::update(&base, edition, &student, &changed_answers(&choices), &hints);
-    write_sheet(&options.handout, &text, &updated)?;
+    // Write the answers into the sheet, and read it back as the grader will.
+    let new_text = text_with_answers(&homework, &progress_file, &old_text, &old_sheet, &student, &choices);
+    write_sheet(&options.handout, &old_text, &new_text)?;
+    let (new_sheet, diagnostics) = Sheet::read(sheet::FILE, &new_text, assignment, edition);
+    store_receipts(&options.handout, &new_sheet, &choices, &work, &picked)?;
 
-    // Read it back, as the grader will.
-    let (written, diagnostics) = Sheet::read(sheet::FILE, &updated, assignment, edition);
-    store_receipts(&options.handout, &written, &choices, &work, &picked)?;
     let warnings = warnings(&diagnostics, &notes);
     print_summary(&homework, &progress_file, &choices, &work, &warnings);
 
@@ -89,6 +85,29 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     let answers = choices.iter().zip(&work).map(|(choice, work)| report::Answer::of(choice, work)).collect();
     let report = report::Report { file: &file, answers, warnings: &warnings };
     std::fs::write(report_path, serde_json::json!(report).to_string()).map_err(CliError::io("cannot write the report"))
+}
+
+/// Returns the sheet's text with the chosen answers. `old_sheet` is parsed from `old_text`. If it has no answer blocks or
+/// belongs to another assignment, the answers go into a blank sheet instead.
+fn text_with_answers(
+    homework: &Homework,
+    progress_file: &ProgressFile,
+    old_text: &str,
+    old_sheet: &Sheet,
+    student: &str,
+    choices: &[Choice<'_>],
+) -> String {
+    let assignment = &homework.class.assignment;
+    let edition = &homework.class.any;
+    let hint_counts = hints(homework, progress_file, old_sheet);
+    let answers = changed_answers(choices);
+
+    let is_for_other_assignment = old_sheet.assignment.as_ref().is_some_and(|id| *id != assignment.id);
+    if old_sheet.answers.is_empty() || is_for_other_assignment {
+        let blank_text = sheet::write(assignment, edition, None, &BTreeMap::new(), &hint_counts);
+        return sheet::update(&blank_text, edition, student, &answers, &hint_counts);
+    }
+    sheet::update(old_text, edition, student, &answers, &hint_counts)
 }
 
 fn open_handout(dir: &Path) -> Result<Homework, CliError> {

@@ -227,19 +227,11 @@ impl Notes {
             return false;
         };
 
-        // Exit code 2 means that the node runs release 0.1.0, which has no `swarmlab journal` subcommand. Read the
-        // node's shell history instead.
-        let lacks_journal = result.exit_code == 2;
-        let was_reading_history = self.seen.contains_key(node);
-        if cursor.is_none() && (lacks_journal || was_reading_history) {
+        if cursor.is_none() && self.needs_history(node, &result) {
             self.read_history(cluster, node);
         }
 
-        // The output is a header and then one event per line. An incomplete last line is left for the next call.
-        let mut lines = result.stdout.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
-        let Some(Header { id, size }) = lines.next().and_then(|line| serde_json::from_slice(line).ok()) else {
-            return false;
-        };
+        let Some((Header { id, size }, event_lines)) = split_journal(&result.stdout) else { return false };
         if cursor.is_some_and(|cursor| cursor.id != id || cursor.offset > size) {
             // The nodes were replaced, for example by `swarmlab reset`. The next call reads their journals from the
             // start.
@@ -247,22 +239,31 @@ impl Notes {
             return false;
         }
 
-        // Once a journal is over its limit, the cursor stops advancing.
-        let mut end = offset;
-        if offset < MAX_JOURNAL {
-            for line in lines {
-                end += line.len() as u64;
-                // A power cut can leave a truncated event.
-                if let Ok(event) = serde_json::from_slice(line) {
-                    self.apply(exercise, node, event);
-                }
-            }
-        }
-
+        let consumed = if offset < MAX_JOURNAL { self.apply_lines(exercise, node, event_lines) } else { 0 };
+        let end = offset + consumed;
         self.seen.remove(node);
         self.journals.insert(node.to_owned(), Cursor { id, offset: end });
-        let has_advanced = end > offset;
-        has_advanced && end < size
+        consumed > 0 && end < size
+    }
+
+    /// Returns whether a node's commands are in its shell history, because it runs or ran release 0.1.0. That release has
+    /// no `swarmlab journal`, so reading the journal exits with code 2.
+    fn needs_history(&self, node: &str, journal_read: &ExecResult) -> bool {
+        let was_reading_history = self.seen.contains_key(node);
+        journal_read.exit_code == 2 || was_reading_history
+    }
+
+    /// Applies the event on each line, and returns the number of bytes consumed.
+    fn apply_lines<'l>(&mut self, exercise: &str, node: &str, lines: impl Iterator<Item = &'l [u8]>) -> u64 {
+        let mut consumed = 0;
+        for line in lines {
+            consumed += line.len() as u64;
+            // A power cut can leave a truncated event.
+            if let Ok(event) = serde_json::from_slice(line) {
+                self.apply(exercise, node, event);
+            }
+        }
+        consumed
     }
 
     /// Returns the nodes whose journals have exceeded the size limit.
@@ -315,6 +316,14 @@ impl Notes {
         }
         self.seen.insert(node.to_owned(), seen + text.lines().count());
     }
+}
+
+/// Splits the output of `swarmlab journal read` into its header and its events' lines. An incomplete last line is left
+/// for the next read.
+fn split_journal(output: &[u8]) -> Option<(Header, impl Iterator<Item = &[u8]>)> {
+    let mut lines = output.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
+    let header = serde_json::from_slice(lines.next()?).ok()?;
+    Some((header, lines))
 }
 
 /// Runs a command on a node. Returns `None` if the node has gone down.
