@@ -108,17 +108,24 @@ fn print_outcome(active: &ActiveLab, step: &Step, outcome: &Outcome, down_nodes:
         Outcome::NoSwarm => say!("\n{}", step::no_swarm_message(&shown_step)),
         Outcome::Failed => {
             say!("\nNot yet. Run `swarmlab hint {number}` for help.");
-            let progress = active.progress();
-            // Step numbers start at 1, so this searches the steps after this one.
-            let next = active.lab.steps.iter().skip(step.number).find(|next| !progress.is_optional(next));
-            if let Some(next) = next.filter(|_| step.kind == StepKind::Demo) {
-                say!("If you've already moved on, run `swarmlab check {}` to check the next step.", next.number);
-            }
+            suggest_step_after_demo(active, step);
         }
         Outcome::CannotRun if down_nodes.is_empty() => {
             say!("\nThe checks couldn't run, which isn't your fault. Run `swarmlab doctor` to diagnose this machine.")
         }
         Outcome::CannotRun => say!("\nThe checks can't run right now."),
+    }
+}
+
+/// Tells a learner whose demo fails how to check the next required step instead.
+fn suggest_step_after_demo(active: &ActiveLab, step: &Step) {
+    let progress = active.progress();
+    // Step numbers start at 1, so this searches the steps after this one.
+    let next = active.lab.steps.iter().skip(step.number).find(|next| !progress.is_optional(next));
+    if step.kind == StepKind::Demo
+        && let Some(next) = next
+    {
+        say!("If you've already moved on, run `swarmlab check {}` to check the next step.", next.number);
     }
 }
 

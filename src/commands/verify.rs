@@ -70,30 +70,15 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let mut graded_any_answer = false;
     for (source, lab) in labs {
         let lab = Arc::new(lab);
-        let mut problems = 0;
-        if !only_answers {
-            problems += prove_checks(&content, &lab, &*engine)?;
-        }
-        if !only_checks {
-            // `prove_checks` prints the lab's heading, unless it was skipped.
-            let with_heading = only_answers;
-            match grade_answers(args, &content, &source, &lab, &*engine, with_heading)? {
-                Some(unexpected) => {
-                    problems += unexpected;
-                    graded_any_answer = true;
-                }
-                // No answer was selected and nothing else ran, so this lab gets no summary.
-                None if only_answers => continue,
-                None => {}
-            }
-        }
+        let check_problems = if only_answers { None } else { Some(prove_checks(&content, &lab, &*engine)?) };
 
-        match problems {
-            0 if only_answers => say!("every example answer passes or fails as expected\n"),
-            0 => say!("every check fails before its step and passes after it\n"),
-            n => say!("{} found\n", report::count(n, "problem")),
-        }
-        total_problems += problems;
+        // `prove_checks` prints the lab's heading, unless it was skipped.
+        let with_heading = check_problems.is_none();
+        let answer_problems =
+            if only_checks { None } else { grade_answers(args, &content, &source, &lab, &*engine, with_heading)? };
+
+        graded_any_answer |= answer_problems.is_some();
+        total_problems += print_summary(check_problems, answer_problems);
     }
 
     if is_filtered && !graded_any_answer {
@@ -102,6 +87,19 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         )));
     }
     Ok(if total_problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Prints a lab's verdict, and returns its number of problems. A count is `None` if that part didn't run.
+fn print_summary(check_problems: Option<usize>, answer_problems: Option<usize>) -> usize {
+    let problems = check_problems.unwrap_or(0) + answer_problems.unwrap_or(0);
+    if problems > 0 {
+        say!("{} found\n", report::count(problems, "problem"));
+    } else if check_problems.is_some() {
+        say!("every check fails before its step and passes after it\n");
+    } else if answer_problems.is_some() {
+        say!("every example answer passes or fails as expected\n");
+    }
+    problems
 }
 
 /// Verifies that each check fails before its step and passes after it, prints the results as a table, and returns the
