@@ -57,13 +57,7 @@ impl Engine {
 
         // The container's settings override the image's, and the requested changes override both.
         let container_settings = record.settings(&inspect);
-        let mut config = draft.settings.config();
-        for key in SETTINGS {
-            if let Some(value) = container_settings.get(key).filter(|value| !value.is_null()) {
-                config[key] = value.clone();
-            }
-        }
-        draft.settings = Settings::new(config);
+        draft.settings = merge_settings(&draft.settings, &container_settings);
         apply_changes(&mut draft.settings, &naming.changes)?;
 
         let import = runtime.images().begin_import()?;
@@ -75,8 +69,7 @@ impl Engine {
         }
         let (import, layer) = layer?;
 
-        let words = container_settings["Cmd"].as_array().map_or(&[][..], Vec::as_slice);
-        let created_by = words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
+        let created_by = command_line(&container_settings);
         draft.author.clone_from(&naming.author);
         draft.step(now(), &created_by, &naming.comment, layer.map(|layer| layer.diff_id), None);
         let image = self.store_image(import, &draft, naming.name.as_ref())?;
@@ -118,4 +111,19 @@ impl Engine {
         }
         Ok(id)
     }
+}
+
+fn merge_settings(image_settings: &Settings, container_settings: &Value) -> Settings {
+    let mut config = image_settings.config();
+    for key in SETTINGS {
+        if let Some(value) = container_settings.get(key).filter(|value| !value.is_null()) {
+            config[key] = value.clone();
+        }
+    }
+    Settings::new(config)
+}
+
+fn command_line(settings: &Value) -> String {
+    let Some(words) = settings["Cmd"].as_array() else { return String::new() };
+    words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
 }

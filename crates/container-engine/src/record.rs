@@ -111,14 +111,7 @@ impl Record {
         let hostname = config.hostname.clone().unwrap_or_else(|| inspect.id.short().to_owned());
         settings["Hostname"] = json!(hostname);
 
-        // First list the environment variables from the client, including those without a value. Then list the image's
-        // variables.
-        let name_of = |variable: &String| variable.split('=').next().unwrap_or_default().to_owned();
-        let container_env = &config.env;
-        let is_overridden = |variable: &String| container_env.iter().any(|own| name_of(own) == name_of(variable));
-        let image_env = inspect.env.iter().filter(|variable| !is_overridden(variable));
-        settings["Env"] = json!(container_env.iter().chain(image_env).collect::<Vec<_>>());
-
+        settings["Env"] = json!(environment(inspect));
         settings["User"] = json!(inspect.user);
         let has_default_dir = inspect.working_dir == "/" && config.working_dir.is_none();
         settings["WorkingDir"] = json!(if has_default_dir { "" } else { &inspect.working_dir });
@@ -142,6 +135,15 @@ impl Record {
             None => vec![Attachment::to(&self.network)],
         }
     }
+}
+
+/// Lists the variables from the client, including those without a value, and then the image's remaining variables.
+fn environment(inspect: &Inspect) -> Vec<&String> {
+    let name_of = |variable: &String| variable.split('=').next().unwrap_or_default().to_owned();
+    let from_client = &inspect.config.env;
+    let client_names: Vec<String> = from_client.iter().map(name_of).collect();
+    let from_image = inspect.env.iter().filter(|variable| !client_names.contains(&name_of(variable)));
+    from_client.iter().chain(from_image).collect()
 }
 
 /// Serializes a health check in the image configuration format. Unset fields are omitted, so that their defaults apply.

@@ -48,14 +48,18 @@ impl Engine {
                         lost,
                         "missed some container events; checking every container to see whether it has exited"
                     );
-                    for container in self.inner.runtime.list() {
-                        let has_exited = container.state.status == Status::Exited;
-                        if has_exited && self.entry(&container.id).is_ok_and(|entry| !entry.is_restarting()) {
-                            tokio::spawn(self.clone().handle_exit(container.id, container.state.exit_code));
-                        }
-                    }
+                    self.handle_missed_exits();
                 }
                 Err(RecvError::Closed) => return,
+            }
+        }
+    }
+
+    fn handle_missed_exits(&self) {
+        for container in self.inner.runtime.list() {
+            let has_exited = container.state.status == Status::Exited;
+            if has_exited && self.entry(&container.id).is_ok_and(|entry| !entry.is_restarting()) {
+                tokio::spawn(self.clone().handle_exit(container.id, container.state.exit_code));
             }
         }
     }

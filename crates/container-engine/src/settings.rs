@@ -70,13 +70,10 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
                 limits.max_size = size.filter(|size| *size >= MIN_LOG_BYTES).ok_or_else(invalid_value)?;
             }
             "max-file" => limits.max_files = value.parse().ok().filter(|files| *files > 0).ok_or_else(invalid_value)?,
-            "mode" if ["blocking", "non-blocking"].contains(&value.as_str()) => {}
-            "mode" => return Err(invalid(format!("logger: logging mode not supported: {value}"))),
-            "max-buffer-size" if options.get("mode").is_some_and(|mode| mode == "non-blocking") => {
-                bytes(value).ok_or_else(invalid_value)?;
-            }
+            "mode" => check_log_mode(value)?,
             "max-buffer-size" => {
-                return Err(invalid("logger: max-buffer-size option is only supported with 'mode=non-blocking'"));
+                require_non_blocking(options)?;
+                bytes(value).ok_or_else(invalid_value)?;
             }
             // These options don't affect the log limits. They control compression and the per-line attributes that
             // `docker logs --details` shows.
@@ -85,6 +82,20 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
         }
     }
     Ok(limits)
+}
+
+fn check_log_mode(mode: &str) -> Result<()> {
+    match mode {
+        "blocking" | "non-blocking" => Ok(()),
+        _ => Err(invalid(format!("logger: logging mode not supported: {mode}"))),
+    }
+}
+
+fn require_non_blocking(options: &BTreeMap<String, String>) -> Result<()> {
+    match options.get("mode").map(String::as_str) {
+        Some("non-blocking") => Ok(()),
+        _ => Err(invalid("logger: max-buffer-size option is only supported with 'mode=non-blocking'")),
+    }
 }
 
 /// Strips `cache-` from an option of a driver that sends the log elsewhere. Such a driver keeps a local copy of the

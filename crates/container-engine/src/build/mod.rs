@@ -164,20 +164,21 @@ fn truncate_to_target(file: &mut Dockerfile, target: &str) -> Result<()> {
         return Ok(());
     }
 
-    let mut stage_number = 0;
-    let mut in_target_stage = false;
+    let mut stage_names = Vec::new();
+    let mut stage_starts = Vec::new();
     for (index, step) in file.steps.iter().enumerate() {
-        let Command::From { name, .. } = &step.command else { continue };
-        if in_target_stage {
-            file.steps.truncate(index);
-            break;
+        if let Command::From { name, .. } = &step.command {
+            stage_names.push(name.as_deref());
+            stage_starts.push(index);
         }
-        in_target_stage = name.as_deref() == Some(target) || stage_number.to_string() == target;
-        stage_number += 1;
     }
 
-    if !in_target_stage {
+    let is_target = |stage: &usize| stage_names[*stage] == Some(target) || stage.to_string() == target;
+    let Some(target_stage) = (0..stage_names.len()).find(is_target) else {
         return Err(Error::new(Kind::InvalidArgument, format!("failed to reach build target {target} in Dockerfile")));
+    };
+    if let Some(&next_stage_start) = stage_starts.get(target_stage + 1) {
+        file.steps.truncate(next_stage_start);
     }
     Ok(())
 }

@@ -165,18 +165,7 @@ impl Build {
         let variable = |name: &str| draft.settings.variable(name).or_else(|| arguments.get(name).cloned());
         let expand = |text: &String| dockerfile::expand_word(text, self.file.escape, &variable);
 
-        let mode = match step.chmod.as_str() {
-            "" => None,
-            text => match u32::from_str_radix(&expand(&step.chmod)?, 8) {
-                Ok(mode) if mode <= 0o7777 => Some(mode),
-                _ => {
-                    return Err(format!(
-                        "invalid chmod parameter: '{text}'. it should be octal string and between 0 and 07777"
-                    )
-                    .into());
-                }
-            },
-        };
+        let mode = if step.chmod.is_empty() { None } else { Some(parse_chmod(&expand(&step.chmod)?, &step.chmod)?) };
 
         let sources: Vec<String> = step.sources.iter().map(expand).collect::<Result<_, _>>()?;
         if let Some(remote) = sources.iter().find(|source| source.contains("://") || source.starts_with("git@")) {
@@ -312,6 +301,18 @@ impl Build {
             if !self.request.quiet {
                 self.line(json!({ "stream": text })).await?;
             }
+        }
+    }
+}
+
+/// Parses the value of `--chmod`. An error quotes it as `written`, before its variables were expanded.
+fn parse_chmod(expanded: &str, written: &str) -> Done<u32> {
+    match u32::from_str_radix(expanded, 8) {
+        Ok(mode) if mode <= 0o7777 => Ok(mode),
+        _ => {
+            let why =
+                format!("invalid chmod parameter: '{written}'. it should be octal string and between 0 and 07777");
+            Err(why.into())
         }
     }
 }

@@ -11,16 +11,10 @@ impl Engine {
     pub(in super::super) async fn adopt_endpoints(&self) {
         let mut live = self.inner.runtime.list();
         live.retain(|container| matches!(container.state.status, Status::Running | Status::SetUp));
-        let running: Vec<&ContainerId> = live.iter().map(|container| &container.id).collect();
-        for (id, entry) in self.inner.runtime.all_metadata() {
-            if !running.contains(&&id) {
-                let mut record = entry.record();
-                record.endpoints.clear();
-                record.published.clear();
-            }
-        }
+        let live_ids: Vec<&ContainerId> = live.iter().map(|container| &container.id).collect();
+        self.forget_endpoints_except(&live_ids);
 
-        self.adopt_leases(&running).await;
+        self.adopt_leases(&live_ids).await;
         for inspect in &live {
             let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
             if let Ok(entry) = self.entry(&inspect.id)
@@ -33,6 +27,16 @@ impl Engine {
         let driver = self.inner.networks.driver.lock().await;
         if let Ok(driver) = &*driver {
             self.inner.networks.apply_rules(driver).await;
+        }
+    }
+
+    fn forget_endpoints_except(&self, live_ids: &[&ContainerId]) {
+        for (id, entry) in self.inner.runtime.all_metadata() {
+            if !live_ids.contains(&&id) {
+                let mut record = entry.record();
+                record.endpoints.clear();
+                record.published.clear();
+            }
         }
     }
 

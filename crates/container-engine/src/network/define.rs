@@ -116,16 +116,16 @@ impl Definition {
         }
 
         // No two networks may share addresses or a bridge.
+        let overlaps_wanted = |taken: Cidr| wanted.iter().any(|config| config.subnet.overlaps(taken));
         for other in others {
-            let Some(known) = &other.bridge else { continue };
-            let mut pools = known.pools.iter().map(|pool| pool.subnet);
-            if pools.any(|taken| wanted.iter().any(|given| given.subnet.overlaps(taken))) {
+            let Some(other_bridge) = &other.bridge else { continue };
+            if other_bridge.pools.iter().any(|pool| overlaps_wanted(pool.subnet)) {
                 return Err(forbidden("invalid pool request: Pool overlaps with other one on this address space"));
             }
-            if known.bridge == bridge.bridge {
+            if other_bridge.bridge == bridge.bridge {
                 return Err(forbidden(format!(
                     "cannot create network {} ({}): conflicts with network {} ({}): networks have same bridge name",
-                    network.id, bridge.bridge, other.id, known.bridge
+                    network.id, bridge.bridge, other.id, other_bridge.bridge
                 )));
             }
         }
@@ -313,42 +313,18 @@ impl Options<'_> {
 
     /// Validates the options and applies them to a bridge.
     fn apply(&self, bridge: &mut BridgeNetwork) -> Result<()> {
-        for unsupported in
-            ["bridge.gateway_mode_ipv4", "bridge.gateway_mode_ipv6", "bridge.inhibit_ipv4", "container_iface_prefix"]
-        {
-            let is_default = self.get(unsupported).is_none_or(|value| ["", "nat", "false"].contains(&value));
-            if !is_default {
-                return Err(invalid(format!("network option {PREFIX}{unsupported} is not supported by this engine")));
-            }
-        }
+        self.check_supported()?;
 
         bridge.icc = self.boolean("bridge.enable_icc", true)?;
         bridge.masquerade = self.boolean("bridge.enable_ip_masquerade", true)?;
 
         if let Some(name) = self.get("bridge.name").filter(|name| !name.is_empty()) {
-            let is_valid = name.len() <= MAX_INTERFACE_NAME_LEN
-                && !name.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control())
-                && name != "."
-                && name != "..";
-            if !is_valid {
-                return Err(invalid(format!(
-                    "invalid bridge name {name:?}: use at most {MAX_INTERFACE_NAME_LEN} characters, without spaces or slashes"
-                )));
-            }
+            check_bridge_name(name)?;
             bridge.bridge = name.to_owned();
         }
 
-        if let Some(mtu) = self.get("driver.mtu").filter(|mtu| !mtu.is_empty()) {
-            let number: i64 = mtu.parse().map_err(|_| {
-                Self::invalid_option("driver.mtu", mtu, &format!("strconv.Atoi: parsing {mtu:?}: invalid syntax"))
-            })?;
-            // Docker treats an MTU of 0 as the default MTU. The accepted range is the one that the kernel allows for
-            // IPv4 links.
-            match u32::try_from(number) {
-                Ok(0) => {}
-                Ok(number) if (68..=65535).contains(&number) => bridge.mtu = number,
-                _ => return Err(invalid(format!("invalid MTU number: {mtu}"))),
-            }
+        if let Some(mtu) = self.mtu()? {
+            bridge.mtu = mtu;
         }
 
         if let Some(ip) = self.get("bridge.host_binding_ipv4").filter(|ip| !ip.is_empty())
@@ -358,6 +334,46 @@ impl Options<'_> {
         }
         Ok(())
     }
+
+    fn check_supported(&self) -> Result<()> {
+        for unsupported in
+            ["bridge.gateway_mode_ipv4", "bridge.gateway_mode_ipv6", "bridge.inhibit_ipv4", "container_iface_prefix"]
+        {
+            let is_default = self.get(unsupported).is_none_or(|value| ["", "nat", "false"].contains(&value));
+            if !is_default {
+                return Err(invalid(format!("network option {PREFIX}{unsupported} is not supported by this engine")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the requested MTU, or `None` for the default, which Docker also selects for 0.
+    fn mtu(&self) -> Result<Option<u32>> {
+        let Some(text) = self.get("driver.mtu").filter(|text| !text.is_empty()) else { return Ok(None) };
+        let number: i64 = text.parse().map_err(|_| {
+            Self::invalid_option("driver.mtu", text, &format!("strconv.Atoi: parsing {text:?}: invalid syntax"))
+        })?;
+
+        match u32::try_from(number) {
+            Ok(0) => Ok(None),
+            // This is the range that the kernel allows for IPv4 links.
+            Ok(mtu @ 68..=65535) => Ok(Some(mtu)),
+            _ => Err(invalid(format!("invalid MTU number: {text}"))),
+        }
+    }
+}
+
+fn check_bridge_name(name: &str) -> Result<()> {
+    let is_valid = name.len() <= MAX_INTERFACE_NAME_LEN
+        && !name.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control())
+        && name != "."
+        && name != "..";
+    if !is_valid {
+        return Err(invalid(format!(
+            "invalid bridge name {name:?}: use at most {MAX_INTERFACE_NAME_LEN} characters, without spaces or slashes"
+        )));
+    }
+    Ok(())
 }
 
 impl LocalNetwork {

@@ -99,13 +99,25 @@ impl Engine {
 
         let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
         let pid = pid.ok_or_else(|| internal("cannot connect the container to the network: its PID is unknown"))?;
-        let network = self.find_for(&id, &entry, &wanted).await?;
+        self.connect_running(&id, &entry, pid, &wanted, options).await
+    }
+
+    /// Connects a running container, and stores the endpoint's options unless that fails.
+    async fn connect_running(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        pid: u32,
+        wanted: &Attachment,
+        options: EndpointOptions,
+    ) -> Result<()> {
+        let network = self.find_for(id, entry, wanted).await?;
         let resolved_name = network.name().to_owned();
         let interface = options.interface().unwrap_or_default();
-        let planned = PlannedEndpoint { attachment: network.named(&wanted), network, interface };
+        let planned = PlannedEndpoint { attachment: network.named(wanted), network, interface };
 
         lock(&entry.network_options).set(&resolved_name, options);
-        let joined = self.join_one(&id, &entry, pid, planned).await;
+        let joined = self.join_one(id, entry, pid, planned).await;
         joined.inspect_err(|_| lock(&entry.network_options).remove(&resolved_name, ""))
     }
 
@@ -349,13 +361,13 @@ fn check_endpoint(name: &str, network: Option<&LocalNetwork>, wanted: &Attachmen
 
     if let Some(network) = network {
         for ip in addresses {
-            let mut subnets = network.configured.iter().filter(|subnet| subnet.is_ipv6() == ip.is_ipv6()).peekable();
-            if subnets.peek().is_none() {
+            let subnets: Vec<_> = network.configured.iter().filter(|subnet| subnet.is_ipv6() == ip.is_ipv6()).collect();
+            if subnets.is_empty() {
                 errors.push(
                     "user specified IP address is supported only when connecting to networks with user configured subnets"
                         .to_owned(),
                 );
-            } else if !subnets.any(|subnet| subnet.contains(ip)) {
+            } else if !subnets.iter().any(|subnet| subnet.contains(ip)) {
                 errors.push(format!("no configured subnet or ip-range contain the IP address {ip}"));
             }
         }

@@ -74,17 +74,8 @@ impl Engine {
         }
         self.dns().update(|names| names.set_links(id.as_str(), links));
 
-        // List the ID and name of each network in search order. The container's links come first: they form a
-        // pseudo-network that has the container's ID. Then, as in Docker, swarm networks precede local ones.
-        let (swarm, local): (Vec<_>, Vec<_>) =
-            endpoints.iter().filter(|endpoint| endpoint.has_names()).partition(|endpoint| endpoint.is_swarm());
-        let mut networks = vec![(id.to_string(), id.to_string())];
-        for endpoint in swarm.into_iter().chain(local) {
-            networks.push((endpoint.network_id.clone(), endpoint.network.clone()));
-        }
-
         let view = DnsView {
-            networks,
+            networks: search_order(id, &endpoints),
             upstream: self.inner.runtime.resolution(id, NameService::Embedded)?.upstream,
             forward: endpoints.iter().any(Endpoint::has_gateway),
         };
@@ -116,6 +107,18 @@ impl Engine {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
     }
+}
+
+/// Lists the ID and name of each network that a container's DNS server searches. The container's links come first: they
+/// form a pseudo-network that has the container's ID. Then, as in Docker, swarm networks precede local ones.
+fn search_order(id: &ContainerId, endpoints: &[Endpoint]) -> Vec<(String, String)> {
+    let (swarm, local): (Vec<_>, Vec<_>) =
+        endpoints.iter().filter(|endpoint| endpoint.has_names()).partition(|endpoint| endpoint.is_swarm());
+    let mut networks = vec![(id.to_string(), id.to_string())];
+    for endpoint in swarm.into_iter().chain(local) {
+        networks.push((endpoint.network_id.clone(), endpoint.network.clone()));
+    }
+    networks
 }
 
 /// Returns a container's DNS names on a network, in Docker's order. The first one is used for reverse lookups.

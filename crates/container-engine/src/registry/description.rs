@@ -36,29 +36,25 @@ impl Description {
         };
 
         let has_index = top != image;
-        if has_index {
-            let is_listed =
-                matches!(top.read(), Ok(Document::Index(all)) if all.iter().any(|entry| entry.digest == image.digest));
-            if !is_listed {
-                return Err(invalid("the index doesn't list it"));
-            }
+        if has_index && !index_lists(&top, &image) {
+            return Err(invalid("the index doesn't list it"));
         }
 
-        let Document::Image { config, layers } = image.read().map_err(failed)? else {
+        let Document::Image { config: config_blob, layers: layer_blobs } = image.read().map_err(failed)? else {
             return Err(invalid("an image index that points to another index is not supported"));
         };
-        if config.digest != digest_of(config_json.as_bytes()) {
+        if config_blob.digest != digest_of(config_json.as_bytes()) {
             return Err(invalid("it refers to another configuration"));
         }
 
-        let parsed = ImageConfig::parse(config_json.as_bytes())?;
-        if parsed.diff_ids.len() != layers.len() {
+        let config = ImageConfig::parse(config_json.as_bytes())?;
+        if config.diff_ids.len() != layer_blobs.len() {
             return Err(invalid("its layer count doesn't match the image configuration"));
         }
 
-        let platform = Platform { architecture: parsed.architecture, os: parsed.os, variant: String::new() };
-        let layers = layers.into_iter().zip(parsed.diff_ids).collect();
-        Ok(Self { manifest: top, id: config.digest, layers, platform, documents })
+        let platform = Platform { architecture: config.architecture, os: config.os, variant: String::new() };
+        let layers = layer_blobs.into_iter().zip(config.diff_ids).collect();
+        Ok(Self { manifest: top, id: config_blob.digest, layers, platform, documents })
     }
 
     /// Returns the documents, as [`new`](Self::new) takes them.
@@ -115,6 +111,11 @@ impl Description {
     pub fn download_size(&self) -> u64 {
         self.layers.iter().fold(0, |sum, (blob, _)| sum.saturating_add(blob.size))
     }
+}
+
+fn index_lists(index: &Manifest, image: &Manifest) -> bool {
+    let Ok(Document::Index(entries)) = index.read() else { return false };
+    entries.iter().any(|entry| entry.digest == image.digest)
 }
 
 /// Parses `OS/ARCHITECTURE[/VARIANT]`. An empty text means this machine's platform.

@@ -161,27 +161,25 @@ impl Engine {
 
     /// Fetches an image's manifest and supported platforms from its registry.
     pub async fn look_up(&self, image: &ImageReference, login: Option<Login>) -> Result<(Manifest, Vec<Platform>)> {
-        let found = match self.registries().route_to(image).await {
-            Route::Direct => {
-                return self.look_up_directly(image, login.as_ref()).await.map_err(|failure| failure.error);
-            }
-            Route::Either(gateway) => {
+        match self.registries().route_to(image).await {
+            Route::Direct => self.look_up_directly(image, login.as_ref()).await.map_err(|failure| failure.error),
+            Route::Either(gateway) => match self.look_up_directly(image, login.as_ref()).await {
+                Ok(found) => Ok(found),
                 // Fall back to the gateway. If that fails too, report the direct attempt's error.
-                return match self.look_up_directly(image, login.as_ref()).await {
-                    Ok(found) => Ok(found),
-                    Err(direct) if direct.is_unavailable => {
-                        look_up_through(gateway, image, login).await.map_err(|_| direct.error)
-                    }
-                    Err(direct) => Err(direct.error),
-                };
-            }
-            Route::Gateway(gateway) => look_up_through(gateway, image, login).await,
-            Route::None => Err(no_access(image)),
-        };
+                Err(direct) if direct.is_unavailable => {
+                    look_up_through(gateway, image, login).await.map_err(|_| direct.error)
+                }
+                Err(direct) => Err(direct.error),
+            },
+            Route::Gateway(gateway) => self.finish_outside_lookup(image, look_up_through(gateway, image, login).await),
+            Route::None => self.finish_outside_lookup(image, Err(no_access(image))),
+        }
+    }
 
-        // Only registries outside the lab get this far. Remember their outcome for `warning_for_image`.
-        self.registries().remember(image, found.as_ref().err());
-        found.map_err(|Failure { error, is_unavailable }| match is_unavailable {
+    /// Remembers the outcome of a lookup outside the lab for `warning_for_image`, and converts its failure.
+    fn finish_outside_lookup<T>(&self, image: &ImageReference, outcome: std::result::Result<T, Failure>) -> Result<T> {
+        self.registries().remember(image, outcome.as_ref().err());
+        outcome.map_err(|Failure { error, is_unavailable }| match is_unavailable {
             true => Error::new(Kind::Forbidden, error.message),
             false => error,
         })

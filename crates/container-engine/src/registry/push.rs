@@ -86,23 +86,8 @@ struct Manifest {
 impl Push<'_> {
     /// Pushes one tag: the image's layers, its configuration, and finally its manifest.
     async fn tag(&self, tag: &str, image: &Image) -> Result<()> {
-        let diff_ids = &image.config.diff_ids;
-        for diff_id in diff_ids.iter().rev() {
-            self.progress.step(&short(diff_id), "Preparing").await;
-        }
-        let mut layers: Vec<Descriptor> = Vec::new();
-        for diff_id in diff_ids {
-            let (digest, size) = self.layer(diff_id).await?;
-            layers.push(Descriptor { media_type: LAYER.into(), size, digest, platform: None });
-        }
-
-        if self.repository.has(&image.id).await.map_err(refused)?.is_none() {
-            let config = image.config_json.clone().into_bytes();
-            self.repository.upload_bytes(&image.id, config).await.map_err(refused)?;
-        }
-        let config_size = image.config_json.len() as u64;
-        let config =
-            Descriptor { media_type: CONFIG.into(), size: config_size, digest: image.id.clone(), platform: None };
+        let layers = self.upload_layers(&image.config.diff_ids).await?;
+        let config = self.upload_config(image).await?;
 
         let manifest =
             encode_manifest(&Manifest { schema_version: 2, media_type: MANIFEST, config, layers: layers.clone() })?;
@@ -116,6 +101,27 @@ impl Push<'_> {
         let aux = json!({"Tag": tag, "Digest": digest, "Size": size});
         self.progress.line(json!({"progressDetail": {}, "aux": aux})).await;
         Ok(())
+    }
+
+    async fn upload_layers(&self, diff_ids: &[String]) -> Result<Vec<Descriptor>> {
+        for diff_id in diff_ids.iter().rev() {
+            self.progress.step(&short(diff_id), "Preparing").await;
+        }
+        let mut layers: Vec<Descriptor> = Vec::new();
+        for diff_id in diff_ids {
+            let (digest, size) = self.layer(diff_id).await?;
+            layers.push(Descriptor { media_type: LAYER.into(), size, digest, platform: None });
+        }
+        Ok(layers)
+    }
+
+    async fn upload_config(&self, image: &Image) -> Result<Descriptor> {
+        if self.repository.has(&image.id).await.map_err(refused)?.is_none() {
+            let config = image.config_json.clone().into_bytes();
+            self.repository.upload_bytes(&image.id, config).await.map_err(refused)?;
+        }
+        let size = image.config_json.len() as u64;
+        Ok(Descriptor { media_type: CONFIG.into(), size, digest: image.id.clone(), platform: None })
     }
 
     /// Stores the image's new digest, and remembers that the registry has its layers.

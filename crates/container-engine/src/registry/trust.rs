@@ -63,50 +63,36 @@ fn configure(registry: &str, insecure: &[String], url_is_http: Option<bool>) -> 
     let mut roots: Vec<_> = with_extension(&own_files, "crt").filter_map(|path| read(path)).collect();
 
     let is_listed_insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
-    let may_skip_verification = match url_is_http {
+
+    // If `certs.d` has certificates for this registry, always verify it.
+    let skip_verification = may_skip_verification(registry, is_listed_insecure, url_is_http) && roots.is_empty();
+    // Without a URL scheme, only an unverified registry may use plain HTTP.
+    let allows_http = url_is_http.unwrap_or(skip_verification);
+
+    match system_roots() {
+        Ok(system) => roots.extend(system),
+        Err(_) if allows_http => {}
+        Err(error) => return Err(error),
+    }
+
+    let server = Server::new(registry, &Trust { roots, plain: allows_http }).map_err(failed)?;
+    add_client_certificate(if skip_verification { server.insecure() } else { server }, &own_files)
+}
+
+fn may_skip_verification(registry: &str, is_listed_insecure: bool, url_is_http: Option<bool>) -> bool {
+    match url_is_http {
         // Plain HTTP has no verification to skip.
         Some(true) => false,
         Some(false) => is_listed_insecure,
         None => is_listed_insecure || Trust::by_name(registry).plain,
-    };
-    // If `certs.d` has certificates for this registry, always verify it.
-    let skip_verification = may_skip_verification && roots.is_empty();
-    // Without a URL scheme, only an unverified registry may use plain HTTP.
-    let plain = url_is_http.unwrap_or(skip_verification);
-
-    match system_roots() {
-        Ok(system) => roots.extend(system),
-        Err(_) if plain => {}
-        Err(error) => return Err(error),
     }
-
-    let server = Server::new(registry, &Trust { roots, plain }).map_err(failed)?;
-    add_client_certificate(if skip_verification { server.insecure() } else { server }, &own_files)
 }
 
 /// Reads the certificates that the machine trusts.
 fn system_roots() -> Result<Vec<Vec<u8>>> {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-    let bundle = match variable("SSL_CERT_FILE").map(PathBuf::from) {
-        Some(path) => Some(read(&path).ok_or_else(|| {
-            let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
-            Error::new(Kind::Internal, why)
-        })?),
-        None => SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path))),
-    };
-
-    let files: Vec<PathBuf> = match variable("SSL_CERT_DIR") {
-        Some(folders) => std::env::split_paths(&folders).flat_map(|folder| list(&folder)).collect(),
-        // The hundreds of links in this directory only repeat the system's bundle.
-        None => {
-            let is_bundle = |path: &Path| SYSTEM_CA_BUNDLES.iter().any(|bundle| path == Path::new(bundle));
-            list(Path::new(SYSTEM_CA_DIR)).into_iter().filter(|path| !path.is_symlink() && !is_bundle(path)).collect()
-        }
-    };
-
-    let mut roots = Vec::from_iter(bundle);
+    let mut roots = Vec::from_iter(system_bundle()?);
     let mut total_bytes = 0;
-    for pem in files.iter().filter_map(|path| read(path)) {
+    for pem in system_certificate_files().iter().filter_map(|path| read(path)) {
         total_bytes += pem.len() as u64;
         if total_bytes > MAX_FILE_BYTES {
             break;
@@ -114,6 +100,31 @@ fn system_roots() -> Result<Vec<Vec<u8>>> {
         roots.push(pem);
     }
     Ok(roots)
+}
+
+fn system_bundle() -> Result<Option<Vec<u8>>> {
+    let Some(path) = non_empty_variable("SSL_CERT_FILE").map(PathBuf::from) else {
+        return Ok(SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path))));
+    };
+    let Some(bundle) = read(&path) else {
+        let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
+        return Err(Error::new(Kind::Internal, why));
+    };
+    Ok(Some(bundle))
+}
+
+fn system_certificate_files() -> Vec<PathBuf> {
+    if let Some(folders) = non_empty_variable("SSL_CERT_DIR") {
+        return std::env::split_paths(&folders).flat_map(|folder| list(&folder)).collect();
+    }
+
+    // The hundreds of links in this directory only repeat the system's bundle.
+    let is_bundle = |path: &Path| SYSTEM_CA_BUNDLES.iter().any(|bundle| path == Path::new(bundle));
+    list(Path::new(SYSTEM_CA_DIR)).into_iter().filter(|path| !path.is_symlink() && !is_bundle(path)).collect()
+}
+
+fn non_empty_variable(name: &str) -> Option<std::ffi::OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
 /// Uses the first `NAME.cert` among a registry's files, with its `NAME.key`.

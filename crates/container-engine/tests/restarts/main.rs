@@ -70,25 +70,28 @@ fn killed_daemon_leaves_no_lost_or_partial_containers(seed: u64, kills: u64) {
     for _ in 0..kills {
         // A seed of 0 would tell the daemon to remove all containers.
         let nonzero_seed = 1 + random.below(u64::MAX - 1);
-        let (mut child, lines) = start(dir.path(), nonzero_seed);
-        let mut lines = lines.lines().map_while(Result::ok);
+        let (mut child, stdout) = start(dir.path(), nonzero_seed);
+        let mut lines = stdout.lines().map_while(Result::ok);
         model.found(lines.by_ref().take_while(|line| line != "ready"));
 
         // A sleep is deliberate here, because the kill must happen at an arbitrary moment.
         std::thread::sleep(Duration::from_micros(random.below(120_000)));
         child.kill().unwrap();
-        assert_eq!(child.wait().unwrap().signal(), Some(9), "the daemon exited before it was killed");
+        assert_eq!(child.wait().unwrap().signal(), Some(nix::libc::SIGKILL), "the daemon exited before it was killed");
         lines.for_each(|line| model.apply(&line));
     }
     println!("killed {kills} times: {model}");
 
-    // A last daemon must be able to remove everything.
-    let (mut child, lines) = start(dir.path(), 0);
-    let mut lines = lines.lines().map_while(Result::ok);
+    assert_last_daemon_removes_everything(dir.path(), &mut model);
+}
+
+fn assert_last_daemon_removes_everything(dir: &Path, model: &mut Model) {
+    let (mut child, stdout) = start(dir, 0);
+    let mut lines = stdout.lines().map_while(Result::ok);
     model.found(lines.by_ref().take_while(|line| line != "ready"));
     assert_eq!(lines.last().as_deref(), Some("all removed"));
     assert!(child.wait().unwrap().success());
-    assert_eq!(std::fs::read_dir(dir.path().join("containers")).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(dir.join("containers")).unwrap().count(), 0);
 }
 
 /// Starts a daemon. If `seed` is 0, the daemon removes all containers and exits.

@@ -57,30 +57,7 @@ impl Model {
             let container: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
             let name = container["name"].as_str().unwrap().to_owned();
 
-            let interrupted_action = self.in_progress.get(&name).map(String::as_str);
-            let known = self.containers.get(&name).copied();
-            assert!(
-                known.is_some() || interrupted_action == Some("create"),
-                "found a container that was never created or was removed: {container}"
-            );
-            // Every container that the container runtime knows about must also have a record in the engine, with the
-            // settings from `daemon::container`.
-            assert!(
-                container["task"] == *name && container["volumes"] == 1 && container["has_restart_policy"] == true,
-                "incomplete container record: {container}"
-            );
-
-            let state = match container["status"].as_str().unwrap() {
-                "Running" => Known::Running,
-                "Exited" if container["stopped"] == true => Known::Stopped,
-                "Exited" => Known::AwaitingRestart,
-                _ => Known::Created,
-            };
-            let may_have_changed = interrupted_action.is_some() || known == Some(Known::AwaitingRestart);
-            assert!(
-                may_have_changed || known == Some(state),
-                "the state changed unexpectedly from {known:?}: {container}"
-            );
+            let state = self.check_container(&name, &container);
 
             if state == Known::Running {
                 let pid = container["pid"].as_i64().unwrap();
@@ -98,6 +75,32 @@ impl Model {
         }
         self.containers = found;
         self.in_progress.clear();
+    }
+
+    /// Checks a container's record and state against the model, and returns the state.
+    fn check_container(&self, name: &str, container: &Value) -> Known {
+        let interrupted_action = self.in_progress.get(name).map(String::as_str);
+        let known = self.containers.get(name).copied();
+        assert!(
+            known.is_some() || interrupted_action == Some("create"),
+            "found a container that was never created or was removed: {container}"
+        );
+        // Every container that the container runtime knows about must also have a record in the engine, with the
+        // settings from `daemon::container`.
+        assert!(
+            container["task"] == name && container["volumes"] == 1 && container["has_restart_policy"] == true,
+            "incomplete container record: {container}"
+        );
+
+        let state = match container["status"].as_str().unwrap() {
+            "Running" => Known::Running,
+            "Exited" if container["stopped"] == true => Known::Stopped,
+            "Exited" => Known::AwaitingRestart,
+            _ => Known::Created,
+        };
+        let may_have_changed = interrupted_action.is_some() || known == Some(Known::AwaitingRestart);
+        assert!(may_have_changed || known == Some(state), "the state changed unexpectedly from {known:?}: {container}");
+        state
     }
 }
 
