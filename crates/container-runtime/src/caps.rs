@@ -116,17 +116,15 @@ impl Caps {
 
 /// Computes a container's capabilities from `--cap-add`, `--cap-drop` and `--privileged`.
 pub(crate) fn resolve(add: &[String], drop: &[String], privileged: bool) -> Result<Caps> {
-    let default = || DEFAULT.iter().filter_map(|name| number(name)).fold(0, |set, number| set | 1 << number);
-    let mut set = if privileged { EVERY.0 } else { default() };
-
     // Apply `ALL` before individual names, so that `--cap-drop ALL --cap-add CHOWN` leaves only `CHOWN`.
     let is_all = |s: &String| matches!(s.to_ascii_uppercase().as_str(), "ALL" | "CAP_ALL");
-    if add.iter().any(is_all) {
-        set = EVERY.0;
-    }
-    if drop.iter().any(is_all) {
-        set = 0;
-    }
+    let mut set = if drop.iter().any(is_all) {
+        0
+    } else if privileged || add.iter().any(is_all) {
+        EVERY.0
+    } else {
+        default_set()
+    };
 
     for name in drop.iter().filter(|s| !is_all(s)) {
         set &= !bit_of(name, "CapDrop")?;
@@ -135,6 +133,10 @@ pub(crate) fn resolve(add: &[String], drop: &[String], privileged: bool) -> Resu
         set |= bit_of(name, "CapAdd")?;
     }
     Ok(Caps(set & bounding()))
+}
+
+fn default_set() -> u64 {
+    DEFAULT.iter().filter_map(|name| number(name)).fold(0, |set, bit| set | 1 << bit)
 }
 
 /// Returns the bit of the named capability. `field` is the API field that named it, for the error message.

@@ -69,16 +69,20 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     let sum = &bytes[..split];
     let body = &bytes[split + 1..];
 
+    if !checksum_matches(sum, body) {
+        return Err(corrupt("the checksum does not match".into()));
+    }
+    serde_json::from_slice(body).map(Some).map_err(|e| corrupt(e.to_string()))
+}
+
+fn checksum_matches(sum: &[u8], body: &[u8]) -> bool {
     // Earlier versions of swarmlab used a CRC-32 checksum for network files and for the separate files that held
     // container metadata.
     let expected = match sum.len() {
         8 => format!("{:08x}", crc32fast::hash(body)),
         _ => hex(&Sha256::digest(body)),
     };
-    if sum != expected.as_bytes() {
-        return Err(corrupt("the checksum does not match".into()));
-    }
-    serde_json::from_slice(body).map(Some).map_err(|e| corrupt(e.to_string()))
+    sum == expected.as_bytes()
 }
 
 /// Returns the system time in nanoseconds since the Unix epoch.

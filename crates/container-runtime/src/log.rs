@@ -235,11 +235,23 @@ impl LogReader {
     /// accepts.
     pub(crate) fn tail(dir: &Path, lines: usize, keep: impl Fn(&LogEntry) -> bool) -> Result<LogReader> {
         let mut scan = LogReader::open(dir);
+        let mut starts = scan.last_line_starts(lines, keep)?;
+
+        let Some(Position { seq, offset }) = starts.pop_front() else {
+            return Ok(scan); // The reader is at the end, so it only returns new lines.
+        };
+        let mut file = File::open(path(dir, seq)).context(|| "failed to open a log".into())?;
+        file.seek(SeekFrom::Start(offset)).context(|| "failed to open a log".into())?;
+        Ok(LogReader { dir: dir.into(), current: Some(OpenLog::new(seq, file, offset)) })
+    }
+
+    /// Reads to the end of the log, and returns where the last `lines` lines that `keep` accepts start.
+    fn last_line_starts(&mut self, lines: usize, keep: impl Fn(&LogEntry) -> bool) -> Result<VecDeque<Position>> {
         // Track only the start offsets of the last `lines` lines, so that memory use doesn't grow with the log.
         let mut starts = VecDeque::new();
         let mut stdout_mid_line = false;
         let mut stderr_mid_line = false;
-        while let Some((entry, start)) = scan.read(/* payload */ false)? {
+        while let Some((entry, start)) = self.read(/* payload */ false)? {
             if !keep(&entry) {
                 continue;
             }
@@ -248,21 +260,17 @@ impl LogReader {
                 Stream::Stdout => &mut stdout_mid_line,
                 Stream::Stderr => &mut stderr_mid_line,
             };
-            if !*mid_line && lines > 0 {
+            let starts_line = !*mid_line;
+            *mid_line = entry.partial;
+
+            if starts_line && lines > 0 {
                 if starts.len() == lines {
                     starts.pop_front();
                 }
                 starts.push_back(start);
             }
-            *mid_line = entry.partial;
         }
-
-        let Some(Position { seq, offset }) = starts.pop_front() else {
-            return Ok(scan); // The reader is at the end, so it only returns new lines.
-        };
-        let mut file = File::open(path(dir, seq)).context(|| "failed to open a log".into())?;
-        file.seek(SeekFrom::Start(offset)).context(|| "failed to open a log".into())?;
-        Ok(LogReader { dir: dir.into(), current: Some(OpenLog::new(seq, file, offset)) })
+        Ok(starts)
     }
 }
 

@@ -108,22 +108,28 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let _ = fs::remove_dir_all(&host_dir);
     let paths = sources.into_iter().map(|(path, _)| path);
     for (number, (path, tree)) in paths.zip(trees).enumerate() {
-        let what = || format!("failed to mount {} from the host", path.display());
-        let tree = match tree {
-            Err(Errno::ENOENT) => return Err(no_such_source(path)),
-            tree => tree.context(what)?,
-        };
-
         let mount_point = host_dir.join(number.to_string());
-        if tree.is_dir().context(what)? {
-            fs::create_dir_all(&mount_point).context(what)?;
-        } else {
-            fs::create_dir_all(&host_dir).and_then(|()| fs::write(&mount_point, "")).context(what)?;
-        }
-        tree.attach(File::open(&mount_point).context(what)?).context(what)?;
+        attach_source(path, tree, &host_dir, &mount_point)?;
         *path = mount_point;
     }
     Ok(())
+}
+
+/// Attaches the `copy` of the mount at `source` to `mount_point`, which is created in `host_dir`.
+fn attach_source(source: &Path, copy: nix::Result<Tree>, host_dir: &Path, mount_point: &Path) -> Result<()> {
+    let what = || format!("failed to mount {} from the host", source.display());
+    let tree = match copy {
+        Err(Errno::ENOENT) => return Err(no_such_source(source)),
+        other => other.context(what)?,
+    };
+
+    if tree.is_dir().context(what)? {
+        fs::create_dir_all(mount_point).context(what)?;
+    } else {
+        fs::create_dir_all(host_dir).context(what)?;
+        fs::write(mount_point, "").context(what)?;
+    }
+    tree.attach(File::open(mount_point).context(what)?).context(what)
 }
 
 /// The maximum number of missing directories and dangling symlinks in a path that is created in a container.

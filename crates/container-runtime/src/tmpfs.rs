@@ -51,34 +51,37 @@ impl FromStr for TmpfsOptions {
                 continue;
             }
 
-            let (cleared, set) =
-                effect_of(option).ok_or_else(|| Error::invalid(format!("invalid tmpfs option [{option:?}]")))?;
-            options.attributes = (options.attributes & !cleared) | set;
+            options.attributes = apply_flag(options.attributes, option)
+                .ok_or_else(|| Error::invalid(format!("invalid tmpfs option [{option:?}]")))?;
         }
         Ok(options)
     }
 }
 
-/// Returns the attributes that a flag clears, and those that it sets.
-fn effect_of(flag: &str) -> Option<(u64, u64)> {
+/// Returns `attributes` as `flag` changes them, or `None` if the flag is unknown.
+fn apply_flag(attributes: u64, flag: &str) -> Option<u64> {
+    let set = |bits: u64| attributes | bits;
+    let clear = |bits: u64| attributes & !bits;
+    let set_atime_mode = |mode: u64| clear(MOUNT_ATTR__ATIME) | mode;
+
     Some(match flag {
-        "ro" => (0, MOUNT_ATTR_RDONLY),
-        "rw" => (MOUNT_ATTR_RDONLY, 0),
-        "noexec" => (0, MOUNT_ATTR_NOEXEC),
-        "exec" => (MOUNT_ATTR_NOEXEC, 0),
-        "nosuid" => (0, MOUNT_ATTR_NOSUID),
-        "suid" => (MOUNT_ATTR_NOSUID, 0),
-        "nodev" => (0, MOUNT_ATTR_NODEV),
-        "dev" => (MOUNT_ATTR_NODEV, 0),
-        "nodiratime" => (0, MOUNT_ATTR_NODIRATIME),
-        "diratime" => (MOUNT_ATTR_NODIRATIME, 0),
-        "noatime" => (MOUNT_ATTR__ATIME, MOUNT_ATTR_NOATIME),
-        "atime" => (MOUNT_ATTR_NOATIME, 0),
-        "strictatime" => (MOUNT_ATTR__ATIME, MOUNT_ATTR_STRICTATIME),
-        "nostrictatime" => (MOUNT_ATTR_STRICTATIME, 0),
+        "ro" => set(MOUNT_ATTR_RDONLY),
+        "rw" => clear(MOUNT_ATTR_RDONLY),
+        "noexec" => set(MOUNT_ATTR_NOEXEC),
+        "exec" => clear(MOUNT_ATTR_NOEXEC),
+        "nosuid" => set(MOUNT_ATTR_NOSUID),
+        "suid" => clear(MOUNT_ATTR_NOSUID),
+        "nodev" => set(MOUNT_ATTR_NODEV),
+        "dev" => clear(MOUNT_ATTR_NODEV),
+        "nodiratime" => set(MOUNT_ATTR_NODIRATIME),
+        "diratime" => clear(MOUNT_ATTR_NODIRATIME),
+        "noatime" => set_atime_mode(MOUNT_ATTR_NOATIME),
+        "atime" => clear(MOUNT_ATTR_NOATIME),
+        "strictatime" => set_atime_mode(MOUNT_ATTR_STRICTATIME),
+        "nostrictatime" => clear(MOUNT_ATTR_STRICTATIME),
         // These are the kernel's defaults, or change nothing for a file system in memory.
-        "defaults" | "relatime" | "norelatime" | "private" | "rprivate" => (0, 0),
-        "sync" | "async" | "dirsync" | "mand" | "nomand" => (0, 0),
+        "defaults" | "relatime" | "norelatime" | "private" | "rprivate" => attributes,
+        "sync" | "async" | "dirsync" | "mand" | "nomand" => attributes,
         _ => return None,
     })
 }

@@ -21,7 +21,7 @@ use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::host::on_host;
 use crate::id::{ContainerId, random_id};
-use crate::plan::Paths;
+use crate::plan::{Paths, Plan};
 use crate::resolution::{NameService, Resolution, own_hosts, resolution};
 use crate::rootfs;
 use crate::shim::wire::Request;
@@ -130,24 +130,19 @@ impl<K: ContainerMetadata> Runtime<K> {
         let mut plan = entry.record().plan(&self.inner.setup)?;
 
         // A container that joins the network namespace of another (the donor) also takes its hostname.
-        let donor = match &plan.network {
-            Network::Container(other) => Some(self.donor(entry, other)?),
-            _ => None,
-        };
-        if let Some((donor, pid)) = &donor {
-            plan.network_path = Some(format!("/proc/{}/ns/net", self.known_as(*pid)).into());
-            let own_variable = format!("HOSTNAME={}", plan.hostname);
-            let donor_hostname = donor.record().hostname();
-            if let Some(variable) = plan.env.iter_mut().find(|variable| **variable == own_variable) {
-                *variable = format!("HOSTNAME={donor_hostname}");
-            }
-            plan.hostname = donor_hostname;
+        let mut donor = None;
+        if let Network::Container(name) = &plan.network {
+            let (other, pid) = self.donor(entry, name)?;
+            plan.network_path = Some(format!("/proc/{}/ns/net", self.known_as(pid)).into());
+            let hostname = other.record().hostname();
+            replace_hostname(&mut plan, hostname);
+            donor = Some(other);
         }
 
         for old in [Paths::EXIT, Paths::RUN, Paths::SOCKET] {
             let _ = std::fs::remove_file(entry.dir.join(old));
         }
-        write_etc(entry, donor.as_ref().map(|(donor, _)| &**donor))?;
+        write_etc(entry, donor.as_deref())?;
         let text = serde_json::to_vec(&plan)
             .map_err(|e| Error::internal(format!("failed to encode the container's plan.json: {e}")))?;
         std::fs::write(entry.dir.join(Paths::PLAN), text).context(|| "failed to write the container's plan.json".into())
@@ -430,6 +425,15 @@ impl<K: ContainerMetadata> Runtime<K> {
         let (stream, _) = client::stream(&entry.dir, &Request::Attach { stdin, stdout, stderr }).await?;
         Ok(super::stream::attach(stream))
     }
+}
+
+/// Changes a plan's hostname, and its `HOSTNAME` variable unless that was set to something else.
+fn replace_hostname(plan: &mut Plan, hostname: String) {
+    let old_variable = format!("HOSTNAME={}", plan.hostname);
+    if let Some(variable) = plan.env.iter_mut().find(|variable| **variable == old_variable) {
+        *variable = format!("HOSTNAME={hostname}");
+    }
+    plan.hostname = hostname;
 }
 
 /// Returns the requested name for a new container, or a random one. Fails if the name or the ID is already in use.

@@ -158,6 +158,11 @@ impl<K: ContainerMetadata> Runtime<K> {
             }
             return;
         };
+        self.adopt_run(entry, run).await;
+    }
+
+    /// Resumes monitoring a container's last run, or records its exit if the shim is gone.
+    async fn adopt_run(&self, entry: Arc<Entry<K>>, run: RunState) {
         entry.state.send_modify(|s| s.started_at = run.started_at);
 
         if run.shim.alive() {

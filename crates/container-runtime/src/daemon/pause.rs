@@ -26,12 +26,16 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub async fn pause(&self, id: &ContainerId) -> Result<()> {
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
-        let init = match &*entry.state.borrow() {
-            state if state.paused => return Err(Error::conflict(format!("Container {id} is already paused"))),
-            state if state.status == Status::Running => state.pid,
-            _ => None,
+        let init = {
+            let state = entry.state.borrow();
+            if state.paused {
+                return Err(Error::conflict(format!("Container {id} is already paused")));
+            }
+            match state.pid {
+                Some(pid) if state.status == Status::Running => pid,
+                _ => return Err(Error::conflict(format!("Container {id} is not running"))),
+            }
         };
-        let init = init.ok_or_else(|| Error::conflict(format!("Container {id} is not running")))?;
 
         // Use the cgroup freezer if there is one, and signals otherwise.
         let group = self.inner.setup.cgroup(id);

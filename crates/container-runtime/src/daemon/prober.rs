@@ -53,24 +53,35 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
         }
 
         let in_start_period = Instant::now() < start_period_end;
-        let probe = probe(runtime, entry, check, timeout).await;
+        let outcome = probe(runtime, entry, check, timeout).await;
         let [all_probes, failed_probes] = &runtime.inner.probes;
         all_probes.fetch_add(1, Ordering::Relaxed);
-        failed_probes.fetch_add(u64::from(probe.exit_code != 0), Ordering::Relaxed);
+        failed_probes.fetch_add(u64::from(outcome.exit_code != 0), Ordering::Relaxed);
 
-        let at = probe.end;
-        let mut new_status = None;
-        entry.state.send_if_modified(|state| {
-            if state.status != Status::Running {
-                return false;
-            }
-            new_status = state.health.get_or_insert_with(Health::new).record_probe(probe, retries, in_start_period);
-            true
-        });
+        let at = outcome.end;
+        let new_status = update_health(entry, outcome, retries, in_start_period);
         if let Some(status) = new_status {
             runtime.emit(entry, at, EventKind::Health(status));
         }
     }
+}
+
+/// Records a probe unless the container has stopped. Returns the new health status if it changed.
+fn update_health<K: ContainerMetadata>(
+    entry: &Entry<K>,
+    probe: Probe,
+    retries: u32,
+    in_start_period: bool,
+) -> Option<HealthStatus> {
+    let mut new_status = None;
+    entry.state.send_if_modified(|state| {
+        if state.status != Status::Running {
+            return false;
+        }
+        new_status = state.health.get_or_insert_with(Health::new).record_probe(probe, retries, in_start_period);
+        true
+    });
+    new_status
 }
 
 /// Runs the health check once.

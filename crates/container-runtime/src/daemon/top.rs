@@ -151,17 +151,13 @@ fn read(pid: i32) -> Option<Process> {
 
     // The format is `PID (NAME) FIELDS...`, and the name may itself contain parentheses. See proc_pid_stat(5).
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let open = stat.find('(')?;
-    let close = stat.rfind(')')?;
-    let fields: Vec<&str> = stat.get(close + ") ".len()..)?.split(' ').collect();
+    let (pid_and_name, after_name) = stat.rsplit_once(") ")?;
+    let (_, name) = pid_and_name.split_once('(')?;
+    let fields: Vec<&str> = after_name.split(' ').collect();
     let number = |i: usize| fields.get(i).and_then(|s| s.parse::<u64>().ok());
 
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let uids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
-    let uid = uids.split_whitespace().next()?.parse().ok()?;
-
-    let raw = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let words: Vec<_> = raw.split(|b| *b == 0).filter(|w| !w.is_empty()).map(String::from_utf8_lossy).collect();
+    let uid = read_uid(pid)?;
+    let command_line = read_command_line(pid)?;
 
     Some(Process {
         pid,
@@ -169,9 +165,21 @@ fn read(pid: i32) -> Option<Process> {
         uid,
         cpu_ticks: number(USER_TICKS)? + number(SYSTEM_TICKS)?,
         start_ticks: number(START_TICKS)?,
-        command: if words.is_empty() { format!("[{}]", &stat[open + 1..close]) } else { words.join(" ") },
+        command: if command_line.is_empty() { format!("[{name}]") } else { command_line },
         resident: number(RESIDENT_PAGES)? * crate::memory::page_size() as u64,
     })
+}
+
+fn read_uid(pid: i32) -> Option<u32> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let uids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+    uids.split_whitespace().next()?.parse().ok()
+}
+
+fn read_command_line(pid: i32) -> Option<String> {
+    let raw = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let words = raw.split(|byte| *byte == 0).filter(|word| !word.is_empty());
+    Some(words.map(String::from_utf8_lossy).collect::<Vec<_>>().join(" "))
 }
 
 #[cfg(test)]

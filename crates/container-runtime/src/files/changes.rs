@@ -99,6 +99,15 @@ struct Content {
     has_mount_point: bool,
 }
 
+/// What one entry contributes to the [`Content`] of its directory.
+enum Outcome {
+    Changed,
+    /// One of the engine's mount points, or an unchanged directory, which may lead to one.
+    MountPoint,
+    /// The entry can't be read, or is a whiteout that hides nothing.
+    Skipped,
+}
+
 impl Comparison<'_> {
     /// Records the changes in one directory of the writable layer, recursively, and returns a summary of them.
     fn folder(&mut self, folder: &OwnedFd, path: &Path, depth: usize) -> Result<Content> {
@@ -110,52 +119,50 @@ impl Comparison<'_> {
 
         let mut content = Content::default();
         for name in names(folder)? {
-            let path = path.join(&name);
-            let Ok(stat) = fstatat(folder, name.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW) else { continue };
-            let in_image = self.stat_in_image(&path);
-
-            // Overlayfs marks a deleted file with a character device numbered 0.
-            let is_whiteout = kind(&stat) == SFlag::S_IFCHR && stat.st_rdev == 0;
-            if is_whiteout {
-                if in_image.is_some() {
-                    content.changed = true;
-                    self.changes.push(Change { path, kind: ChangeKind::Deleted });
-                }
-                continue;
-            }
-
-            let is_dir = kind(&stat) == SFlag::S_IFDIR;
-            let is_placeholder = in_image.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0);
-            if is_placeholder {
-                content.has_mount_point = true;
-                continue;
-            }
-
-            // List the entry now, so that a directory comes before its contents. A directory that turns out to be
-            // unchanged is removed from the list again.
-            let change_index = self.changes.len();
-            let changed_as = if in_image.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
-            self.changes.push(Change { path: path.clone(), kind: changed_as });
-            if !is_dir {
-                content.changed = true;
-                continue;
-            }
-
-            let Ok(subfolder) = enter(folder, &name) else { continue };
-            let inside = self.folder(&subfolder, &path, depth + 1)?;
-            let changed = match in_image {
-                Some(original) => inside.changed || differs(&original, &stat) || is_opaque(&subfolder),
-                // A new directory isn't a change if the engine only created it to hold a mount point.
-                None => inside.changed || !inside.has_mount_point,
-            };
-            if changed {
-                content.changed = true;
-            } else {
-                content.has_mount_point = true;
-                self.changes.remove(change_index);
+            match self.entry(folder, &name, path.join(&name), depth)? {
+                Outcome::Changed => content.changed = true,
+                Outcome::MountPoint => content.has_mount_point = true,
+                Outcome::Skipped => {}
             }
         }
         Ok(content)
+    }
+
+    /// Records the changes at and below `path`, which is the entry `name` in `folder`.
+    fn entry(&mut self, folder: &OwnedFd, name: &OsStr, path: PathBuf, depth: usize) -> Result<Outcome> {
+        let Ok(stat) = fstatat(folder, name, AtFlags::AT_SYMLINK_NOFOLLOW) else { return Ok(Outcome::Skipped) };
+        let in_image = self.stat_in_image(&path);
+        let is_dir = kind(&stat) == SFlag::S_IFDIR;
+        // Overlayfs marks a deleted file with a character device numbered 0.
+        let is_whiteout = kind(&stat) == SFlag::S_IFCHR && stat.st_rdev == 0;
+
+        let change_kind = match in_image {
+            Some(_) if is_whiteout => ChangeKind::Deleted,
+            Some(_) => ChangeKind::Modified,
+            None if is_whiteout => return Ok(Outcome::Skipped),
+            None if is_engine_mount_point(&path) && (is_dir || stat.st_size == 0) => return Ok(Outcome::MountPoint),
+            None => ChangeKind::Added,
+        };
+
+        // List the entry now, so that a directory comes before its contents.
+        let change_index = self.changes.len();
+        self.changes.push(Change { path: path.clone(), kind: change_kind });
+        if !is_dir {
+            return Ok(Outcome::Changed);
+        }
+
+        let Ok(subfolder) = enter(folder, name) else { return Ok(Outcome::Skipped) };
+        let inside = self.folder(&subfolder, &path, depth + 1)?;
+        let has_changed = match in_image {
+            Some(original) => inside.changed || differs(&original, &stat) || is_opaque(&subfolder),
+            // A new directory isn't a change if the engine only created it to hold a mount point.
+            None => inside.changed || !inside.has_mount_point,
+        };
+        if has_changed {
+            return Ok(Outcome::Changed);
+        }
+        self.changes.remove(change_index);
+        Ok(Outcome::MountPoint)
     }
 
     fn stat_in_image(&self, path: &Path) -> Option<FileStat> {

@@ -384,9 +384,9 @@ fn matches(pattern: &[u8], name: &[u8]) -> bool {
         } else if let Some(length) = match_element(&pattern[pattern_at..], name[name_at]) {
             pattern_at += length;
             name_at += 1;
-        } else if let Some((after_star, consumed)) = star {
-            pattern_at = after_star;
-            name_at = consumed + 1;
+        } else if let Some((pattern_after_star, name_after_star)) = star {
+            pattern_at = pattern_after_star;
+            name_at = name_after_star + 1;
             star = Some((pattern_at, name_at));
         } else {
             return false;

@@ -28,7 +28,7 @@ use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::id::ContainerId;
 use crate::image::{ExtractOptions, Limits, Subject, unpack_files};
-use crate::plan::{Paths, RunState};
+use crate::plan::{Paths, Plan, RunState};
 use crate::privilege::Privilege;
 use crate::rootfs::{self, Root};
 pub use changes::{Change, ChangeKind};
@@ -183,24 +183,31 @@ impl<K: ContainerMetadata> Runtime<K> {
         let plan = entry.record().plan(&self.inner.setup)?;
 
         // A live shim already has the filesystem mounted, so open it through the shim.
-        if !*entry.shim_gone.borrow() {
-            let mut shim_error = None;
-            if let Ok(Some(run)) = durable::read::<RunState>(&entry.dir.join(Paths::RUN)) {
-                match tree::open(&plan, &entry.dir, Some(run.shim.pid), scope) {
-                    Ok(root) => return Ok(root),
-                    Err(error) => shim_error = Some(error),
-                }
-            }
-
-            // The container may be in the middle of exiting. The error only counts if the shim stays.
-            let mut gone = entry.shim_gone.subscribe();
-            let timed_out =
-                Handle::current().block_on(tokio::time::timeout(EXIT_TIMEOUT, gone.wait_for(|gone| *gone))).is_err();
-            if timed_out && let Some(error) = shim_error {
-                return Err(error);
-            }
+        let has_shim = !*entry.shim_gone.borrow();
+        if has_shim && let Some(root) = Self::open_through_shim(entry, &plan, scope)? {
+            return Ok(root);
         }
         tree::open(&plan, &entry.dir, None, scope)
+    }
+
+    /// Opens the filesystem that the shim has mounted. Returns `None` if the shim exits first, or its PID is unknown.
+    fn open_through_shim(entry: &Entry<K>, plan: &Plan, scope: Scope) -> Result<Option<Root>> {
+        let Ok(Some(run)) = durable::read::<RunState>(&entry.dir.join(Paths::RUN)) else {
+            Self::wait_for_shim_exit(entry);
+            return Ok(None);
+        };
+        match tree::open(plan, &entry.dir, Some(run.shim.pid), scope) {
+            Ok(root) => Ok(Some(root)),
+            // The container may be in the middle of exiting. The error only counts if the shim stays.
+            Err(_) if Self::wait_for_shim_exit(entry) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Blocks for up to [`EXIT_TIMEOUT`], and returns whether the shim has exited.
+    fn wait_for_shim_exit(entry: &Entry<K>) -> bool {
+        let mut gone = entry.shim_gone.subscribe();
+        Handle::current().block_on(tokio::time::timeout(EXIT_TIMEOUT, gone.wait_for(|gone| *gone))).is_ok()
     }
 }
 

@@ -228,19 +228,17 @@ impl<W: Write> Packer<W> {
                 self.write_long_name(kind, text)?;
             }
         }
-        let gnu = header.as_old_mut();
-        let path = &path[..path.len().min(MAX_HEADER_NAME_LEN)];
-        let link = &link[..link.len().min(MAX_HEADER_NAME_LEN)];
-        gnu.name[..path.len()].copy_from_slice(path);
-        gnu.linkname[..link.len()].copy_from_slice(link);
+        copy_truncated(path, &mut header.as_old_mut().name);
+        copy_truncated(link, &mut header.as_old_mut().linkname);
         header.set_cksum();
         self.put(header.as_bytes())?;
 
         let Some((file, size)) = content else { return Ok(()) };
         // The file's size may change while it is read. The size in the tar header is already fixed, so truncate or
         // zero-pad the content to match it.
-        let mut content = file.take(size).chain(std::io::repeat(0)).take(size.next_multiple_of(512));
-        std::io::copy(&mut content, &mut self.out).map(drop).context(|| "failed to write the archive".into())
+        let size_in_whole_blocks = size.next_multiple_of(512);
+        let mut padded = file.take(size).chain(std::io::repeat(0)).take(size_in_whole_blocks);
+        std::io::copy(&mut padded, &mut self.out).map(drop).context(|| "failed to write the archive".into())
     }
 
     /// Writes a GNU long-name entry, which precedes a header whose path or link target doesn't fit.
@@ -265,6 +263,11 @@ impl<W: Write> Packer<W> {
     fn put(&mut self, bytes: &[u8]) -> Result<()> {
         self.out.write_all(bytes).context(|| "failed to write the archive".into())
     }
+}
+
+fn copy_truncated(name: &[u8], header_field: &mut [u8]) {
+    let length = name.len().min(MAX_HEADER_NAME_LEN);
+    header_field[..length].copy_from_slice(&name[..length]);
 }
 
 fn reading(path: &[u8]) -> String {

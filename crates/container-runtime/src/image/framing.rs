@@ -365,21 +365,22 @@ mod tests {
         let files = dir.path().join("files");
         let framing = dir.path().join("notes");
         std::fs::create_dir(&files).unwrap();
-        // The layer has one regular file, `a`, of 700 bytes.
-        let tar = tar(&[(0, 0, 0, 700)], 0);
+        let regular_file = 0; // An index into `KINDS`.
+        let name_a = 0; // An index into `NAMES`.
+        let original = tar(&[(regular_file, name_a, name_a, 700)], 0);
         let recorder = Recorder::create(&framing).unwrap();
-        layer::unpack(tar.as_slice(), &files, &recorder, Privilege::current(), &Limits::default()).unwrap();
+        layer::unpack(original.as_slice(), &files, &recorder, Privilege::current(), &Limits::default()).unwrap();
         recorder.finish().unwrap();
 
         let read = || {
-            let expected = crate::id::hex(&Sha256::digest(&tar));
+            let expected = crate::id::hex(&Sha256::digest(&original));
             let mut archive = Archive::open(&framing, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
             archive.read_to_end(&mut Vec::new()).map_err(|error| error.to_string())
         };
-        assert_eq!(read(), Ok(tar.len()));
+        assert_eq!(read(), Ok(original.len()));
         assert_eq!(
             Archive::open(&framing, File::open(&files).unwrap().into(), None).unwrap().length(),
-            tar.len() as u64
+            original.len() as u64
         );
 
         File::options().write(true).open(files.join("a")).unwrap().write_all(b"x").unwrap();

@@ -427,32 +427,14 @@ impl<'a> Unpacker<'a> {
     fn set_attributes(&mut self, path: &str, header: &Header, directory: bool) -> Result<()> {
         let (dir, name) = split(path);
         let parent = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| format!("failed to enter {dir}"))?;
-        let what = || format!("failed to set the attributes of {path}");
 
         if self.privilege.has_users() {
-            let (uid, gid) = self.owner(header).map_err(|error| self.invalid(error))?;
-            let changed = fchownat(
-                &parent,
-                name,
-                Some(Uid::from_raw(uid)),
-                Some(Gid::from_raw(gid)),
-                AtFlags::AT_SYMLINK_NOFOLLOW,
-            );
-            if changed == Err(Errno::EINVAL) {
-                return Err(Error::invalid(format!(
-                    "{path} belongs to {uid}:{gid}, but a lab has only the IDs up to 65535; change the file's owner"
-                )));
-            }
-            changed.context(what)?;
+            self.set_owner(&parent, path, header)?;
         }
 
         if header.entry_type() != EntryType::Symlink {
-            let mode = self.options().and_then(|options| options.mode).or(header.mode().ok()).unwrap_or(0o644);
-            let mut mode = Mode::from_bits_truncate(mode & 0o7777);
-            if self.needs_owner_access {
-                mode |= if directory { Mode::S_IRWXU } else { Mode::S_IRUSR };
-            }
-            fchmodat(parent.as_fd(), name, mode, FchmodatFlags::FollowSymlink).context(what)?;
+            let mode = self.permissions(header, directory);
+            fchmodat(parent.as_fd(), name, mode, FchmodatFlags::FollowSymlink).context(|| attributes_failed(path))?;
         }
 
         let mtime = header.mtime().unwrap_or(0).min(i64::MAX as u64);
@@ -462,6 +444,26 @@ impl<'a> Unpacker<'a> {
             set_time(&parent, name, mtime);
         }
         Ok(())
+    }
+
+    fn set_owner(&self, parent: &OwnedFd, path: &str, header: &Header) -> Result<()> {
+        let (_, name) = split(path);
+        let (uid, gid) = self.owner(header).map_err(|error| self.invalid(error))?;
+        match fchownat(parent, name, Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)), AtFlags::AT_SYMLINK_NOFOLLOW) {
+            Err(Errno::EINVAL) => Err(Error::invalid(format!(
+                "{path} belongs to {uid}:{gid}, but a lab has only the IDs up to 65535; change the file's owner"
+            ))),
+            result => result.context(|| attributes_failed(path)),
+        }
+    }
+
+    fn permissions(&self, header: &Header, directory: bool) -> Mode {
+        let bits = self.options().and_then(|options| options.mode).or(header.mode().ok()).unwrap_or(0o644);
+        let mut mode = Mode::from_bits_truncate(bits & 0o7777);
+        if self.needs_owner_access {
+            mode |= if directory { Mode::S_IRWXU } else { Mode::S_IRUSR };
+        }
+        mode
     }
 
     /// Returns the UID and GID that an entry gets.
@@ -493,6 +495,10 @@ impl<'a> Unpacker<'a> {
             "failed to mark a directory as opaque (the state directory's filesystem must support extended attributes)".into()
         })
     }
+}
+
+fn attributes_failed(path: &str) -> String {
+    format!("failed to set the attributes of {path}")
 }
 
 // Errors are ignored, because a wrong timestamp is harmless.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use image_reference::ImageReference;
 
-use super::{Index, Layer, Store, find};
+use super::{Image, Index, Layer, Store, find};
 use crate::error::{Error, Result};
 use crate::lock;
 use image_reference::familiar;
@@ -29,22 +29,8 @@ impl Store {
         let mut index = lock(&self.index);
         let image = find(&index, name)?;
 
-        // Work out which names to remove. An image ID stands for all of them.
-        let all_tags: Vec<String> =
-            index.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
-        let (tags_to_remove, digests_to_remove) = match reference_to_untag(name, &image.id, &all_tags) {
-            Some(reference) => names_to_remove(&reference, &all_tags, &image.digests),
-            None if all_tags.len() > 1 && !force => {
-                return Err(Error::conflict(format!(
-                    "conflict: unable to delete {} (must be forced) - image is referenced in multiple repositories",
-                    short(&image.id)
-                )));
-            }
-            None => (all_tags.clone(), image.digests.clone()),
-        };
-        let removes_all_names =
-            tags_to_remove.len() == all_tags.len() && digests_to_remove.len() == image.digests.len();
-        if removes_all_names
+        let untagging = plan_untagging(&index, &image, name, force)?;
+        if untagging.removes_all_names
             && !force
             && let Some(container) = used.get(&image.id)
         {
@@ -57,23 +43,18 @@ impl Store {
 
         let mut next = index.clone();
         let mut removed = Vec::new();
-        for reference in tags_to_remove.iter().chain(&digests_to_remove) {
+        for reference in untagging.tags.iter().chain(&untagging.digests) {
             next.tags.remove(reference);
             removed.push(Removed::Untagged(familiar(reference)));
         }
 
         // An image in use keeps its files and ID. Only its names are removed.
-        let deletes_image = removes_all_names && !used.contains_key(&image.id);
+        let deletes_image = untagging.removes_all_names && !used.contains_key(&image.id);
         if deletes_image {
-            next.images.remove(&image.id);
-            let remaining_layers: BTreeSet<&String> =
-                next.images.values().flat_map(|one| &one.config.diff_ids).collect();
-            next.blobs.retain(|layer, _| remaining_layers.contains(layer));
+            forget_image(&mut next, &image.id);
             removed.push(Removed::Deleted(image.id.clone()));
-        } else if !digests_to_remove.is_empty()
-            && let Some(image) = next.images.get_mut(&image.id)
-        {
-            Arc::make_mut(image).digests.retain(|digest| !digests_to_remove.contains(digest));
+        } else {
+            forget_digests(&mut next, &image.id, &untagging.digests);
         }
 
         self.save(&next)?;
@@ -92,6 +73,45 @@ impl Store {
             }
             let _ = std::fs::remove_file(self.framing_path(&l.dir));
         }
+    }
+}
+
+/// The names that an image loses.
+struct Untagging {
+    tags: Vec<String>,
+    digests: BTreeSet<String>,
+    removes_all_names: bool,
+}
+
+/// Works out which of an image's names `name` stands for. An image ID stands for all of them.
+fn plan_untagging(index: &Index, image: &Image, name: &str, force: bool) -> Result<Untagging> {
+    let all_tags: Vec<String> = index.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
+    let (tags, digests) = match reference_to_untag(name, &image.id, &all_tags) {
+        Some(reference) => names_to_remove(&reference, &all_tags, &image.digests),
+        None if all_tags.len() > 1 && !force => {
+            return Err(Error::conflict(format!(
+                "conflict: unable to delete {} (must be forced) - image is referenced in multiple repositories",
+                short(&image.id)
+            )));
+        }
+        None => (all_tags.clone(), image.digests.clone()),
+    };
+    let removes_all_names = tags.len() == all_tags.len() && digests.len() == image.digests.len();
+    Ok(Untagging { tags, digests, removes_all_names })
+}
+
+/// Removes an image from the index, along with the registry blobs of layers that no other image has.
+fn forget_image(index: &mut Index, id: &str) {
+    index.images.remove(id);
+    let remaining_layers: BTreeSet<&String> = index.images.values().flat_map(|one| &one.config.diff_ids).collect();
+    index.blobs.retain(|layer, _| remaining_layers.contains(layer));
+}
+
+fn forget_digests(index: &mut Index, id: &str, digests: &BTreeSet<String>) {
+    if !digests.is_empty()
+        && let Some(image) = index.images.get_mut(id)
+    {
+        Arc::make_mut(image).digests.retain(|digest| !digests.contains(digest));
     }
 }
 

@@ -41,6 +41,26 @@ impl<R: Read> Frames<R> {
             }
         }
     }
+
+    /// Reads from the current frame. Returns 0 at its end.
+    fn read_in_frame(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.decoder.can_collect() == 0 && !self.decoder.is_finished() {
+            let one = BlockDecodingStrategy::UptoBlocks(1);
+            self.decoder.decode_blocks(&mut self.source, one).map_err(|error| broken(&error))?;
+        }
+        self.decoder.read(buffer)
+    }
+
+    /// Leaves the current frame and verifies its checksum, if it has one.
+    fn end_frame(&mut self) -> io::Result<()> {
+        self.in_frame = false;
+        let expected = self.decoder.get_checksum_from_data();
+        let found = self.decoder.get_calculated_checksum();
+        if expected.is_some() && expected != found {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd: frame checksum mismatch"));
+        }
+        Ok(())
+    }
 }
 
 impl<R: Read> Read for Frames<R> {
@@ -57,22 +77,12 @@ impl<R: Read> Read for Frames<R> {
                 }
             }
 
-            while self.decoder.can_collect() == 0 && !self.decoder.is_finished() {
-                let one = BlockDecodingStrategy::UptoBlocks(1);
-                self.decoder.decode_blocks(&mut self.source, one).map_err(|error| broken(&error))?;
-            }
-            let count = self.decoder.read(buffer)?;
+            let count = self.read_in_frame(buffer)?;
             if count > 0 {
                 return Ok(count);
             }
 
-            // The frame has ended. Verify its checksum, if it has one.
-            self.in_frame = false;
-            let expected = self.decoder.get_checksum_from_data();
-            let found = self.decoder.get_calculated_checksum();
-            if expected.is_some() && expected != found {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd: frame checksum mismatch"));
-            }
+            self.end_frame()?;
         }
     }
 }

@@ -43,28 +43,36 @@ fn directories(path: &str) -> Vec<PathBuf> {
 
 /// Creates a cgroup and its ancestors.
 pub(crate) fn create(path: &str) -> Result<()> {
-    let unified = is_unified();
-    let roots: Vec<PathBuf> = if unified { vec![ROOT.into()] } else { hierarchies().collect() };
-    for mut dir in roots {
-        for part in path.split('/').filter(|part| !part.is_empty()) {
-            if unified {
-                delegate_controllers(&dir);
-            }
+    let parts = path.split('/').filter(|part| !part.is_empty());
+    if is_unified() {
+        let mut dir = PathBuf::from(ROOT);
+        for part in parts {
+            delegate_controllers(&dir);
+            dir = create_child(&dir, part)?;
+        }
+        return Ok(());
+    }
 
-            let child = dir.join(part);
-            if let Err(error) = fs::create_dir(&child)
-                && error.kind() != ErrorKind::AlreadyExists
-            {
-                return Err(error).context(|| format!("failed to create the control group {}", child.display()));
-            }
+    for mut dir in hierarchies() {
+        for part in parts.clone() {
+            let child = create_child(&dir, part)?;
             // Do this for an existing cgroup too, because another process may have only just created it.
-            if !unified {
-                inherit_cpuset(&dir, &child)?;
-            }
+            inherit_cpuset(&dir, &child)?;
             dir = child;
         }
     }
     Ok(())
+}
+
+/// Creates a cgroup unless it exists, and returns its directory.
+fn create_child(parent: &Path, name: &str) -> Result<PathBuf> {
+    let child = parent.join(name);
+    if let Err(error) = fs::create_dir(&child)
+        && error.kind() != ErrorKind::AlreadyExists
+    {
+        return Err(error).context(|| format!("failed to create the control group {}", child.display()));
+    }
+    Ok(child)
 }
 
 /// Makes the controllers of a v2 cgroup available to its children.

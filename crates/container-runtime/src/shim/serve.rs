@@ -289,7 +289,7 @@ impl Shim {
     /// were reaped now, its PID could be reused before the shim learns it. During that time, only children with known
     /// PIDs are reaped.
     fn reap(&mut self) {
-        if self.execs.values().any(|exec| exec.starting.is_some()) {
+        if self.has_starting_exec() {
             let started = self.execs.values().filter(|exec| exec.starting.is_none());
             let known_pids: Vec<i32> = started.map(|exec| exec.process.pid).chain([self.init.pid]).collect();
             for pid in known_pids {
@@ -308,12 +308,20 @@ impl Shim {
             self.init_ended(code);
         }
 
-        // Discard the exit codes of intermediate child processes. Keep them while an exec process is still starting,
-        // because one of the codes may belong to that process.
-        if self.execs.values().all(|exec| exec.starting.is_none()) {
+        self.discard_unneeded_exit_codes();
+    }
+
+    /// Discards the exit codes of intermediate child processes. They are kept while an exec process is still starting,
+    /// because one of them may belong to that process.
+    fn discard_unneeded_exit_codes(&mut self) {
+        if !self.has_starting_exec() {
             let exec_pids: Vec<i32> = self.execs.values().map(|exec| exec.process.pid).collect();
             self.reaped.retain(|pid, _| exec_pids.contains(pid));
         }
+    }
+
+    fn has_starting_exec(&self) -> bool {
+        self.execs.values().any(|exec| exec.starting.is_some())
     }
 
     /// Records the exit code of `child` if it has exited. `None` stands for all children.

@@ -120,25 +120,30 @@ pub fn run(args: Vec<String>) -> ExitCode {
     let has_root = test_skip::Capability::Root.probe();
     // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
     let state = tempfile::tempdir().unwrap();
-    let rootless = if is_rootless_copy {
+    let rootless_child = if is_rootless_copy {
         None
     } else {
         let copy_args: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
         Some(crate::sandbox::rootless(&copy_args, state.path()))
     };
     let results = if has_root || is_rootless_copy { run_cases(&args, is_rootless_copy) } else { Vec::new() };
-    let failed = results.iter().filter(|passed| !**passed).count();
-    let verdict = if failed == 0 { "ok" } else { "FAILED" };
-    println!("\ntest result: {verdict}. {} passed; {failed} failed\n", results.len() - failed);
-
-    let mut code = i32::from(failed > 0);
-    if let Some(rootless) = rootless {
-        let output = rootless.wait_with_output().unwrap();
+    let mut code = summarize(&results);
+    if let Some(child) = rootless_child {
+        let output = child.wait_with_output().unwrap();
         eprint!("{}", String::from_utf8_lossy(&output.stderr));
         print!("{}", String::from_utf8_lossy(&output.stdout));
         code |= output.status.code().unwrap_or(1);
     }
     ExitCode::from(code as u8)
+}
+
+/// Prints how many cases passed, and returns the exit code.
+fn summarize(results: &[bool]) -> i32 {
+    let failed = results.iter().filter(|passed| !**passed).count();
+    let verdict = if failed == 0 { "ok" } else { "FAILED" };
+    println!("\ntest result: {verdict}. {} passed; {failed} failed\n", results.len() - failed);
+
+    i32::from(failed > 0)
 }
 
 /// Lists either the ignored cases or the others, for `cargo nextest`, which runs each case in its own process.

@@ -194,25 +194,31 @@ fn container_defaults(builtin: &Builtin) -> serde_json::Value {
 }
 
 fn healthcheck(image_name: &str, test: &[&str]) -> serde_json::Value {
+    struct Millis {
+        start_period: i64,
+        start_interval: i64,
+        interval: i64,
+    }
+
     // Probe often, so that learners don't wait: a container becomes healthy immediately, or unhealthy after about
     // three seconds. Versions 1.0 and 2.0 of the web image never become unhealthy, so they are probed less often.
     // Most labs run many replicas of these versions, and probing each replica every second would use more CPU than
     // the rest of the lab.
-    let (start_period_ms, start_interval_ms, interval_ms) = match image_name.rsplit_once(':') {
-        Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
-        Some((_, "slow")) => (10_000, 500, 1000),
-        Some((_, "unhealthy")) => (0, 0, 1000),
-        _ => (500, 100, 1000),
+    let timing = match image_name.rsplit_once(':').map(|(_, tag)| tag) {
+        Some("1.0" | "2.0") => Millis { start_period: 10_000, start_interval: 100, interval: 10_000 },
+        Some("slow") => Millis { start_period: 10_000, start_interval: 500, interval: 1000 },
+        Some("unhealthy") => Millis { start_period: 0, start_interval: 0, interval: 1000 },
+        _ => Millis { start_period: 500, start_interval: 100, interval: 1000 },
     };
 
     let nanos = |ms: i64| ms * 1_000_000;
     json!({
         "Test": test,
-        "Interval": nanos(interval_ms),
+        "Interval": nanos(timing.interval),
         "Timeout": nanos(2000),
         "Retries": 3,
-        "StartPeriod": nanos(start_period_ms),
-        "StartInterval": nanos(start_interval_ms),
+        "StartPeriod": nanos(timing.start_period),
+        "StartInterval": nanos(timing.start_interval),
     })
 }
 

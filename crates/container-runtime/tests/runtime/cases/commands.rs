@@ -24,12 +24,7 @@ pub async fn the_images_have_their_own_network_commands_first_on_the_path(lab: L
 }
 
 pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab) -> Lab {
-    let mut config = ContainerConfig { image: "swarmlab/web:2.0".into(), ..Default::default() };
-    config.hostname = Some("web-1".into());
-    let id = lab.create(config).await;
-    lab.runtime.start(&id).await.unwrap();
-    let mut state = lab.runtime.watch(&id).unwrap();
-    within(state.wait_for(|s| s.health.as_ref().is_some_and(|h| h.status == HealthStatus::Healthy))).await.unwrap();
+    let id = start_healthy_web_server(&lab, "swarmlab/web:2.0", "web-1").await;
 
     let (code, out) = lab.exec(&id, "curl -s localhost").await;
     assert!(code == 0 && out.contains("version: 2.0\nhostname: web-1\n"), "{code} {out}");
@@ -54,6 +49,15 @@ pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab
     );
     assert_eq!(run("curl nowhere.").await, (6, "curl: (6) Could not resolve host: nowhere.\n".into()));
 
+    let (code, out) = run("curl -sI localhost").await;
+    assert!(code == 0 && out.starts_with("HTTP/1.1 200 OK\r\n") && out.ends_with("\r\n\r\n"), "{code} {out}");
+    lab
+}
+
+pub async fn nc_reports_open_and_closed_udp_and_tcp_ports(lab: Lab) -> Lab {
+    let id = start_healthy_web_server(&lab, "swarmlab/web:2.0", "web-1").await;
+    let run = async |line: &str| lab.exec(&id, line).await;
+
     // The server also answers over UDP.
     let (code, out) = run("echo | nc -u -W 1 127.0.0.1 80").await;
     assert!(code == 0 && out.contains("client: 127.0.0.1\n") && out.contains("version: 2.0\n"), "{code} {out}");
@@ -71,10 +75,17 @@ pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab
                 .into()
         )
     );
-
-    let (code, out) = run("curl -sI localhost").await;
-    assert!(code == 0 && out.starts_with("HTTP/1.1 200 OK\r\n") && out.ends_with("\r\n\r\n"), "{code} {out}");
     lab
+}
+
+async fn start_healthy_web_server(lab: &Lab, image: &str, hostname: &str) -> ContainerId {
+    let mut config = ContainerConfig { image: image.into(), ..Default::default() };
+    config.hostname = Some(hostname.into());
+    let id = lab.create(config).await;
+    lab.runtime.start(&id).await.unwrap();
+    let mut state = lab.runtime.watch(&id).unwrap();
+    within(state.wait_for(|s| s.health.as_ref().is_some_and(|h| h.status == HealthStatus::Healthy))).await.unwrap();
+    id
 }
 
 pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
@@ -98,8 +109,10 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
     // This container has no default route.
     assert_eq!(lab.sh("ping -c 1 192.0.2.1 2>&1 | tail -n 1").await.1, "ping: sendto: Network is unreachable\n");
     assert_eq!(lab.sh("ping -c 1 nowhere.").await, (1, "ping: bad address 'nowhere.'\n".into()));
+    lab
+}
 
-    // `ping` prints its summary when its container is stopped, even though it runs as PID 1.
+pub async fn ping_as_pid_1_prints_its_summary_when_stopped(lab: Lab) -> Lab {
     let id =
         lab.create(ContainerConfig { cmd: Some(["ping", "127.0.0.1"].map(String::from).to_vec()), ..sh("") }).await;
     lab.runtime.start(&id).await.unwrap();

@@ -102,13 +102,13 @@ pub async fn an_oci_archive_loads_and_is_found_by_name_digest_and_id(lab: Lab) -
 }
 
 pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: Lab) -> Lab {
-    let ok = serde_json::json!({"Cmd": ["true"]});
+    let settings = serde_json::json!({"Cmd": ["true"]});
     let before = listing(&lab);
     let outside = lab.dir.join("outside");
-    let docker = |layer: Tar| archives::docker("bad:1", &[layer.end()], ok.clone());
+    let docker = |layer: Tar| archives::docker("bad:1", &[layer.end()], settings.clone());
 
     // A file's content starts 512 bytes after its name.
-    let mut flipped = archives::docker("bad:1", &layers(), ok.clone());
+    let mut flipped = archives::docker("bad:1", &layers(), settings.clone());
     let at = flipped.windows(7).position(|w| w == b"a/kept\0").unwrap() + 512;
     flipped[at] ^= 1;
 
@@ -132,7 +132,7 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
         ("a file as a directory", docker(Tar::default().file("f", "x").file("f/g", "y"))),
         ("a dangling link as a directory", docker(Tar::default().link("l", "/nope/nope").file("l/g", "y"))),
         ("truncated gzip", archives::gzip(&docker(Tar::default().file("f", "x")))[..200].to_vec()),
-        ("bad tag", archives::docker("BAD TAG", &[], ok.clone())),
+        ("bad tag", archives::docker("BAD TAG", &[], settings.clone())),
     ];
 
     for (name, bytes) in cases {
@@ -142,15 +142,19 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
         assert_eq!(listing(&lab), before, "{name}");
     }
     assert!(!outside.exists());
+    lab
+}
 
+pub async fn a_symlink_cannot_lead_out_of_its_layer(lab: Lab) -> Lab {
     // A symlink that points outside the layer is harmless, because it is resolved as if the layer's directory were `/`.
     let target = format!("/../../../../../..{}", lab.dir.display());
     let fits_in_tar_header = target.len() < 100;
     if fits_in_tar_header {
         let dir_in_layer = &lab.dir.to_str().unwrap()[1..];
-        let sly = docker(Tar::default().dir(dir_in_layer).link("l", &target).file("l/outside", "x"));
-        lab.runtime.load_images(std::io::Cursor::new(sly)).await.unwrap();
-        assert!(!outside.exists());
+        let layer = Tar::default().dir(dir_in_layer).link("l", &target).file("l/outside", "x").end();
+        let archive = archives::docker("bad:1", &[layer], serde_json::json!({"Cmd": ["true"]}));
+        lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
+        assert!(!lab.dir.join("outside").exists());
     }
     lab
 }

@@ -26,6 +26,8 @@ cases! {
         an_exec_needs_no_more_processes_than_its_own,
         device_nodes_created_in_a_container_cannot_be_opened,
         binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced,
+        an_empty_volume_is_populated_from_the_image,
+        a_missing_bind_source_is_refused,
         a_container_started_again_keeps_its_files,
         an_unmapped_user_is_refused_clearly_and_a_mapped_one_runs,
         conflicts_and_unknown_names_are_refused,
@@ -34,12 +36,16 @@ cases! {
     commands {
         the_images_have_their_own_network_commands_first_on_the_path,
         curl_fetches_from_the_web_server_and_uses_curls_exit_codes,
+        nc_reports_open_and_closed_udp_and_tcp_ports,
         ping_counts_its_replies,
+        ping_as_pid_1_prints_its_summary_when_stopped,
         ping_needs_no_capability_where_the_kernel_has_a_socket_for_it,
         nslookup_reports_unreachable_servers,
     }
     streams {
         an_exec_has_its_own_output_status_input_and_terminal,
+        an_exec_fails_to_start_without_its_program_or_directory,
+        an_exec_outlives_its_client_and_its_exit_is_reported,
         an_exec_of_ten_megabytes_loses_nothing,
         a_terminal_container_is_attached_to_resized_and_answers,
         stdin_reaches_the_container_and_closes_with_the_first_client,
@@ -72,6 +78,7 @@ cases! {
         a_mount_point_may_be_a_dangling_symlink,
         an_oci_archive_loads_and_is_found_by_name_digest_and_id,
         damaged_and_hostile_archives_are_refused_and_change_nothing,
+        a_symlink_cannot_lead_out_of_its_layer,
         truncated_archives_are_rejected,
         an_image_in_use_is_not_removed_unless_forced,
         a_loaded_image_is_saved_with_its_layers_byte_for_byte,

@@ -172,15 +172,20 @@ pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: 
     assert_eq!(out.matches("Read-only file system").count(), 2, "{out}");
     assert!(!host.join("g").exists());
     assert_eq!(std::fs::read_to_string(volume.join("h")).unwrap(), "data\n");
+    lab
+}
 
-    // An empty volume is populated from the image.
+pub async fn an_empty_volume_is_populated_from_the_image(lab: Lab) -> Lab {
     let fresh = lab.dir.join("fresh");
     std::fs::create_dir(&fresh).unwrap();
     let source = MountSource::Volume { path: fresh.clone(), no_copy: false };
     let mounts = vec![Mount { target: "/etc".into(), read_only: false, source }];
     assert_eq!(lab.run(ContainerConfig { mounts, ..sh("ls /etc/passwd") }).await.0, 0);
     assert!(fresh.join("passwd").exists());
+    lab
+}
 
+pub async fn a_missing_bind_source_is_refused(lab: Lab) -> Lab {
     let mounts = vec![Mount { target: "/x".into(), read_only: false, source: MountSource::Bind("/no/such".into()) }];
     let missing = ContainerConfig { mounts, ..sh("true") };
     assert!(lab.runtime.create(missing).await.unwrap_err().message.contains("bind source path does not exist"));

@@ -39,8 +39,13 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     streams.input.send(Input::Data(Bytes::from_static(b"\n"))).await.unwrap();
     let (code, out) = output(streams).await;
     assert!(code == 0 && out.contains("/dev/pts/") && out.contains("33 111"), "{code} {out:?}");
+    lab
+}
 
-    // A missing program or working directory fails the start.
+pub async fn an_exec_fails_to_start_without_its_program_or_directory(lab: Lab) -> Lab {
+    let id = lab.create(sh("sleep 1000")).await;
+    lab.runtime.start(&id).await.unwrap();
+
     let exec = lab.runtime.exec_create(&id, ExecConfig { args: vec!["nope".into()], ..Default::default() }).unwrap();
     let error = lab.runtime.exec_start(&exec).await.unwrap_err();
     assert_eq!((error.kind, error.exit_code()), (Kind::CommandNotFound, 127), "{error}");
@@ -48,8 +53,13 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     let config = ExecConfig { args: vec!["true".into()], working_dir: Some("/nope".into()), ..Default::default() };
     let error = lab.runtime.exec_start(&lab.runtime.exec_create(&id, config).unwrap()).await.unwrap_err();
     assert_eq!(error.message, "chdir to cwd (\"/nope\") set in config.json failed: no such file or directory");
+    lab
+}
 
-    // An exec keeps running after its client disconnects, and its exit is still reported.
+pub async fn an_exec_outlives_its_client_and_its_exit_is_reported(lab: Lab) -> Lab {
+    let id = lab.create(sh("sleep 1000")).await;
+    lab.runtime.start(&id).await.unwrap();
+
     let mut events = lab.events.subscribe();
     let args = ["/bin/sh", "-c", "sleep 0.2; exit 9"].map(String::from).to_vec();
     let exec = lab.runtime.exec_create(&id, ExecConfig { args, ..Default::default() }).unwrap();

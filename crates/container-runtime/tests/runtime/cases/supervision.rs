@@ -234,17 +234,21 @@ pub async fn measure(lab: Lab) -> Lab {
     let [create, set_up, start, total] = times[times.len() / 2];
     println!("median of {}: create {create:?}, set up {set_up:?}, start {start:?}, all {total:?}", times.len());
 
-    let rollup = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", shims[0])).unwrap_or_default();
+    print_shim_memory(&shims);
+    lab
+}
+
+fn print_shim_memory(shim_pids: &[String]) {
+    let rollup = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", shim_pids[0])).unwrap_or_default();
     let field =
         |name: &str| rollup.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()).unwrap_or("?");
     println!(
         "one of {} shims: Pss {} kB, Private_Dirty {} kB, Rss {} kB",
-        shims.len(),
+        shim_pids.len(),
         field("Pss:"),
         field("Private_Dirty:"),
         field("Rss:")
     );
-    lab
 }
 
 pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
