@@ -73,8 +73,7 @@ fn parse_mount(line: &str, groups: &str) -> Option<Hierarchy> {
     let [_id, _parent_id, _device, root, mount, ..] = mount_fields[..] else { return None };
     let [kind @ ("cgroup" | "cgroup2"), _source, super_options, ..] = filesystem_fields[..] else { return None };
 
-    // Each line of `groups` is `ID:CONTROLLERS:PATH`.
-    let mut memberships = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let mut memberships = groups.lines().filter_map(parse_membership);
     let (controllers, path) =
         memberships.find(|(controllers, _)| mounts_controllers(kind, super_options, controllers))?;
 
@@ -90,6 +89,12 @@ fn parse_mount(line: &str, groups: &str) -> Option<Hierarchy> {
         current: Path::new(mount).join(below),
         mount: PathBuf::from(mount),
     })
+}
+
+/// Returns the controllers and the path from a line of `/proc/self/cgroup`, which is `ID:CONTROLLERS:PATH`.
+fn parse_membership(line: &str) -> Option<(&str, &str)> {
+    let (_id, rest) = line.split_once(':')?;
+    rest.split_once(':')
 }
 
 /// Returns whether a mount is the hierarchy with these controllers. That of v2 lists none.
@@ -224,17 +229,15 @@ pub fn remove_group(path: &Path) -> io::Result<()> {
 
     // A cgroup's files can't be deleted, so only rmdir works. Retry briefly: a process that is being reaped keeps the
     // cgroup busy, and there is no event to wait for.
-    let mut result = fs::remove_dir(path);
     for _ in 0..50 {
-        match &result {
+        match fs::remove_dir(path) {
             Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
                 std::thread::sleep(std::time::Duration::from_millis(10));
-                result = fs::remove_dir(path);
             }
-            _ => break,
+            result => return result,
         }
     }
-    result
+    fs::remove_dir(path)
 }
 
 /// Returns the paths that a user needs to own in order to create child cgroups and move processes into them. The files

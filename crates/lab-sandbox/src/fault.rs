@@ -229,16 +229,16 @@ impl fmt::Display for Fault {
         // If the learner has to find the port or node, `among` lists the candidates to show in its place.
         match self {
             Self::Block { node, ports, peer, direction, among } => {
-                let listed = if among.is_empty() { ports } else { among };
-                let names: Vec<String> = listed.iter().map(Port::to_string).collect();
+                let list_ports = |ports: &[Port]| ports.iter().map(Port::to_string).collect::<Vec<_>>().join(", ");
+                let subject =
+                    if among.is_empty() { list_ports(ports) } else { format!("one of {}", list_ports(among)) };
                 let direction_text = match direction {
                     Direction::In => ", incoming only",
                     Direction::Out => ", outgoing only",
                     Direction::Both => "",
                 };
-                let qualifier = if among.is_empty() { "" } else { "one of " };
                 let verb = if ports.len() > 1 { "are" } else { "is" };
-                write!(f, "{node}: {qualifier}{} {verb} blocked{}{direction_text}", names.join(", "), between(peer))
+                write!(f, "{node}: {subject} {verb} blocked{}{direction_text}", between(peer))
             }
             Self::Partition { nodes, from } => {
                 let verb = if nodes.len() > 1 { "are" } else { "is" };

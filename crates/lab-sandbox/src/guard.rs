@@ -99,18 +99,10 @@ fn guard(dir: &Path) -> ExitCode {
     // Wait for the sandbox to exit.
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
-        let orphaned = disk_dir.is_some() && outlives_state_dir(child, dir, &lock);
-        if orphaned {
-            // The sandbox's sockets were deleted with its state directory, so no client can reach the sandbox. Kill the
-            // sandbox, because it would otherwise keep the disks locked and block the lab's next boot.
-            let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
+        if disk_dir.is_some() && outlives_state_dir(child, dir, &lock) {
+            return kill_orphan(child, &groups);
         }
-        while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
-        if orphaned {
-            // Remove the cgroups directly and skip the usual cleanup. This sandbox's state directory, which listed the
-            // cgroups, has been deleted. If a directory now exists at the same path, it belongs to another sandbox.
-            return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
-        }
+        reap(child);
     }
 
     let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
@@ -119,6 +111,20 @@ fn guard(dir: &Path) -> ExitCode {
     // A shutdown waits for this lock, so the kernel must release it only when this process exits.
     std::mem::forget(lock);
     code
+}
+
+/// Kills a sandbox whose state directory was deleted. No client can reach it without its sockets, and it would keep the
+/// disks locked and block the lab's next boot.
+fn kill_orphan(child: Pid, groups: &[PathBuf]) -> ExitCode {
+    let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
+    reap(child);
+
+    // Skip the usual cleanup, because a directory that is now at the same path belongs to another sandbox.
+    exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)))
+}
+
+fn reap(child: Pid) {
+    while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
 }
 
 /// Waits until the sandbox's init process exits or its state directory is deleted, as happens at logout. Returns `true`

@@ -151,17 +151,7 @@ impl Server {
             }
             self.restart_daemon_if_due();
 
-            for mut client in std::mem::take(&mut self.clients) {
-                let is_connected = if ready.has(&client.socket) { self.on_client(&mut client) } else { true };
-                if is_connected {
-                    self.clients.push(client);
-                } else if !client.keep
-                    && let Some(pid) = client.program
-                {
-                    // A program ends with its client's connection, unless the client asked to keep it.
-                    let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
-                }
-            }
+            self.serve_clients(&ready);
 
             if ready.has(&self.signals) {
                 self.reap();
@@ -170,6 +160,21 @@ impl Server {
                 && let Ok(socket) = protocol::accept(self.listener.as_fd())
             {
                 self.clients.push(Client { socket, program: None, keep: false });
+            }
+        }
+    }
+
+    /// Handles the requests that have arrived, and drops the clients that have disconnected.
+    fn serve_clients(&mut self, ready: &Readable) {
+        for mut client in std::mem::take(&mut self.clients) {
+            let is_connected = if ready.has(&client.socket) { self.on_client(&mut client) } else { true };
+            if is_connected {
+                self.clients.push(client);
+            } else if !client.keep
+                && let Some(pid) = client.program
+            {
+                // A program ends with its client's connection, unless the client asked to keep it.
+                let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
             }
         }
     }
@@ -197,24 +202,22 @@ impl Server {
         };
 
         let socket = client.socket.as_fd();
+        let send_failure = |message: String| protocol::send(socket, &Reply::Failed { message }, &[]).is_ok();
         match request {
             Request::Spawn { argv, env, cwd, who, tty, keep } if client.program.is_none() => {
                 let invocation = Invocation { argv, env, cwd };
-                match self.program(&invocation, who).start(tty, &files) {
-                    Ok((pid, master)) => {
-                        client.program = Some(pid);
-                        client.keep = keep;
-                        if keep && who == Who::Daemon {
-                            self.daemon = Some(Daemon::new(invocation, files, pid));
-                        }
-                        let files: Vec<_> = master.iter().map(AsFd::as_fd).collect();
-                        protocol::send(socket, &Reply::Started { fresh: true }, &files).is_ok()
-                    }
-                    Err(error) => {
-                        let message = error.to_string();
-                        protocol::send(socket, &Reply::Failed { message }, &[]).is_ok()
-                    }
+                let (pid, terminal) = match self.program(&invocation, who).start(tty, &files) {
+                    Ok(started) => started,
+                    Err(error) => return send_failure(error.to_string()),
+                };
+
+                client.program = Some(pid);
+                client.keep = keep;
+                if keep && who == Who::Daemon {
+                    self.daemon = Some(Daemon::new(invocation, files, pid));
                 }
+                let reply_files: Vec<_> = terminal.iter().map(AsFd::as_fd).collect();
+                protocol::send(socket, &Reply::Started { fresh: true }, &reply_files).is_ok()
             }
             Request::Signal { signal } => {
                 if let (Some(pid), Ok(signal)) = (client.program, Signal::try_from(signal)) {
@@ -225,7 +228,7 @@ impl Server {
             _ => {
                 let message =
                     "unexpected request: each connection to a node's init process can only run one program".to_owned();
-                protocol::send(socket, &Reply::Failed { message }, &[]).is_ok()
+                send_failure(message)
             }
         }
     }
@@ -308,27 +311,11 @@ impl Program<'_> {
                 Ok(()) => execute(&candidates, &argv, &envp, &cwd, &stdio, pty.is_some()),
                 Err(errno) => errno,
             };
-            let code = (errno as i32).to_ne_bytes();
-            // SAFETY: `code` is a valid four-byte buffer. The child must exit, or it would continue as a second init.
-            unsafe {
-                libc::write(failure_fd, code.as_ptr().cast(), code.len());
-                libc::_exit(127)
-            }
+            exit_with_error(failure_fd, errno)
         };
         drop((failure_write, pid_write));
 
-        let mut pid = child;
-        if let Some(program) = read_number(&mut pid_read) {
-            // The child was only an intermediate process: it forked the program with `CLONE_PARENT` and exited. Reap
-            // the child, and track the program's PID instead.
-            let _ = waitpid(child, None);
-            pid = Pid::from_raw(program);
-        }
-
-        if let Some(errno) = read_number(&mut failure_read) {
-            let _ = waitpid(pid, None);
-            return Err(io_error(format!("run {name:?}"))(Errno::from_raw(errno)));
-        }
+        let pid = await_exec(name, child, &mut pid_read, &mut failure_read)?;
         Ok((pid, pty.map(|pty| pty.master)))
     }
 
@@ -377,6 +364,38 @@ impl Program<'_> {
             all.push((key.clone(), value.clone()));
         }
         all.into_iter().map(|(k, v)| format!("{k}={v}")).collect()
+    }
+}
+
+/// Waits until the forked `child` has executed the program `name` or failed to, and returns the program's PID.
+fn await_exec(
+    name: &str,
+    child: Pid,
+    pid_read: &mut std::fs::File,
+    failure_read: &mut std::fs::File,
+) -> Result<Pid, SandboxError> {
+    let mut pid = child;
+    if let Some(program) = read_number(pid_read) {
+        // The child was only an intermediate process: it forked the program with `CLONE_PARENT` and exited. Reap
+        // the child, and track the program's PID instead.
+        let _ = waitpid(child, None);
+        pid = Pid::from_raw(program);
+    }
+
+    if let Some(errno) = read_number(failure_read) {
+        let _ = waitpid(pid, None);
+        return Err(io_error(format!("run {name:?}"))(Errno::from_raw(errno)));
+    }
+    Ok(pid)
+}
+
+/// Reports an error to the parent, and exits the forked child.
+fn exit_with_error(failure_fd: RawFd, errno: Errno) -> ! {
+    let code = (errno as i32).to_ne_bytes();
+    // SAFETY: `code` is a valid four-byte buffer. The child must exit, or it would continue as a second init.
+    unsafe {
+        libc::write(failure_fd, code.as_ptr().cast(), code.len());
+        libc::_exit(127)
     }
 }
 

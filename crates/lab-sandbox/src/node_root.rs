@@ -163,7 +163,26 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
 
-    // Recreate the top level of the sandbox's root, with the content of the directories that a node may see.
+    recreate_top_level(root)?;
+
+    bind_requested_mounts(root, spec, part)?;
+    copy_tools(Path::new(TOOLS), &below(root, Path::new(TOOLS)))?;
+
+    let dev = root.join("dev");
+    make_dev(Path::new(STATE), &dev)?;
+    bind(Path::new("/dev/pts"), &dev.join("pts"), MsFlags::empty())?;
+    mount_kernel(&root.join("proc"), "proc")?;
+    mount_kernel(&root.join("sys"), "sysfs")?;
+    let groups = below(root, Path::new(CGROUP));
+    if groups.is_dir() {
+        bind(Path::new(CGROUP), &groups, MsFlags::empty())?;
+    }
+
+    pivot(root)
+}
+
+/// Recreates the top level of the sandbox's root in `root`, with the content of the directories that a node may see.
+fn recreate_top_level(root: &Path) -> Result<(), SandboxError> {
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
         let name = entry.file_name();
         let Some(name) = name.to_str() else { continue };
@@ -178,27 +197,17 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
             bind(&source, &destination, MsFlags::empty())?;
         }
     }
+    Ok(())
+}
 
-    // Carry over the mounts that the spec asks for.
+fn bind_requested_mounts(root: &Path, spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
     let layers = (spec.image_layers.is_some() && part != Part::Host).then_some(Path::new(IMAGE_LAYERS));
     let host_dir = spec.host_dir.is_some().then_some(Path::new(HOST_DIR));
     for inside in spec.binds.iter().map(|(_, inside)| inside.as_path()).chain(layers).chain(host_dir) {
         make_mount_point(inside, &below(root, inside))?;
         bind(inside, &below(root, inside), MsFlags::empty())?;
     }
-    copy_tools(Path::new(TOOLS), &below(root, Path::new(TOOLS)))?;
-
-    let dev = root.join("dev");
-    make_dev(Path::new(STATE), &dev)?;
-    bind(Path::new("/dev/pts"), &dev.join("pts"), MsFlags::empty())?;
-    mount_kernel(&root.join("proc"), "proc")?;
-    mount_kernel(&root.join("sys"), "sysfs")?;
-    let groups = below(root, Path::new(CGROUP));
-    if groups.is_dir() {
-        bind(Path::new(CGROUP), &groups, MsFlags::empty())?;
-    }
-
-    pivot(root)
+    Ok(())
 }
 
 /// Bind-mounts the swarmlab binary and recreates the symlinks next to it.

@@ -51,13 +51,11 @@ pub fn configured_dir() -> Option<PathBuf> {
 pub fn base_dir() -> Result<PathBuf, SandboxError> {
     let uid = nix::unistd::geteuid().as_raw();
     let owned = |path: &Path| fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir() && meta.uid() == uid);
-    let base = configured_dir().unwrap_or_else(|| {
-        std::env::var_os("XDG_RUNTIME_DIR")
-            .map(PathBuf::from)
-            .filter(|dir| dir.is_absolute() && owned(dir))
-            .map(|dir| dir.join("swarmlab"))
-            .unwrap_or_else(|| PathBuf::from(format!("/tmp/swarmlab-{uid}")))
-    });
+    let base = match (configured_dir(), std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from)) {
+        (Some(configured), _) => configured,
+        (None, Some(runtime_dir)) if runtime_dir.is_absolute() && owned(&runtime_dir) => runtime_dir.join("swarmlab"),
+        (None, _) => PathBuf::from(format!("/tmp/swarmlab-{uid}")),
+    };
 
     match fs::DirBuilder::new().mode(0o700).create(&base) {
         Ok(()) => {}
@@ -143,18 +141,7 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
     let _serial = serialize(base)?;
     match fs::DirBuilder::new().mode(0o700).create(&dir) {
         Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_kept(&dir) => keep_only_disks(&dir)?,
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && !is_ours(&dir) => {
-            return Err(SandboxError::Refused(format!(
-                "{} exists and isn't a cluster: use another name, or set SWARMLAB_STATE_DIR to an empty directory",
-                dir.display()
-            )));
-        }
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            return Err(SandboxError::Refused(format!(
-                "a cluster named {name:?} is already running: stop it with `swarmlab cluster down {name}` or use another name"
-            )));
-        }
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => reuse_dir(&dir, name)?,
         Err(error) => return Err(io_error(format!("create {}", dir.display()))(error)),
     }
 
@@ -172,6 +159,22 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
     nix::fcntl::flock(std::os::fd::AsRawFd::as_raw_fd(&lock), FlockArg::LockExclusive)
         .map_err(io_error("lock the state directory"))?;
     Ok((dir, lock))
+}
+
+/// Prepares an existing directory for the sandbox `name`. Fails unless it holds the disks of a stopped sandbox.
+fn reuse_dir(dir: &Path, name: &str) -> Result<(), SandboxError> {
+    if is_kept(dir) {
+        return keep_only_disks(dir);
+    }
+    if is_ours(dir) {
+        return Err(SandboxError::Refused(format!(
+            "a cluster named {name:?} is already running: stop it with `swarmlab cluster down {name}` or use another name"
+        )));
+    }
+    Err(SandboxError::Refused(format!(
+        "{} exists and isn't a cluster: use another name, or set SWARMLAB_STATE_DIR to an empty directory",
+        dir.display()
+    )))
 }
 
 /// Returns `true` if `dir` holds the disks of a stopped sandbox.
@@ -343,9 +346,9 @@ fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
 /// them deeply enough to exhaust the stack or the file descriptors.
 pub fn remove_tree(dir: &Path) -> io::Result<()> {
     let mut moved = 0u64;
-    let mut again = true;
-    while again {
-        again = false;
+    let mut may_have_entries = true;
+    while may_have_entries {
+        may_have_entries = false;
         let entries = match fs::read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             entries => entries?,
@@ -353,23 +356,26 @@ pub fn remove_tree(dir: &Path) -> io::Result<()> {
 
         for entry in entries {
             let entry = entry?;
-            if !entry.file_type()?.is_dir() {
+            if entry.file_type()?.is_dir() {
+                remove_one_level(&entry.path(), dir, &mut moved)?;
+                may_have_entries = true;
+            } else {
                 fs::remove_file(entry.path())?;
-                continue;
             }
+        }
+    }
+    fs::remove_dir(dir)
+}
 
-            // Empty this directory. Its subdirectories move to the top, for the next round.
-            for inner in fs::read_dir(entry.path())? {
-                let inner = inner?;
-                if inner.file_type()?.is_dir() {
-                    moved += 1;
-                    fs::rename(inner.path(), dir.join(format!("{REMOVING_PREFIX}{}-{moved}", std::process::id())))?;
-                } else {
-                    fs::remove_file(inner.path())?;
-                }
-            }
-            fs::remove_dir(entry.path())?;
-            again = true;
+/// Removes `dir` and its files, and moves its subdirectories to `top`. `moved` counts those, to give them unique names.
+fn remove_one_level(dir: &Path, top: &Path, moved: &mut u64) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            *moved += 1;
+            fs::rename(entry.path(), top.join(format!("{REMOVING_PREFIX}{}-{moved}", std::process::id())))?;
+        } else {
+            fs::remove_file(entry.path())?;
         }
     }
     fs::remove_dir(dir)
@@ -434,7 +440,6 @@ mod tests {
         let base = base.path();
         let note = base.join("lab/nodes/manager1/home/note");
         let resuming = spec(true);
-        let starting_over = spec(false);
 
         // The `KEPT` file makes the cleanup spare the disks.
         let (dir, lock) = create(base, &resuming).unwrap();
@@ -456,9 +461,16 @@ mod tests {
         clean_up(&dir).unwrap();
         drop(lock);
         assert!(!dir.exists());
+    }
 
-        // Starting over discards even the disks that were kept.
-        let (_, lock) = create(base, &starting_over).unwrap();
+    #[test]
+    fn starting_over_discards_even_kept_disks() {
+        let base = tempfile::tempdir().unwrap();
+        let base = base.path();
+        let note = base.join("lab/nodes/manager1/home/note");
+        let starting_over = spec(false);
+
+        let (dir, lock) = create(base, &starting_over).unwrap();
         fs::write(&note, "mine").unwrap();
         fs::write(dir.join(KEPT), "").unwrap();
         drop(lock);
