@@ -349,11 +349,10 @@ impl FaultAction {
 
                 // With `--one`, only one port is blocked, and the learner sees the ports that it is `among`.
                 let secret_port = if one { riddle(&node, &ports) } else { None };
-                let (ports, among) = match secret_port {
-                    Some(port) => (vec![port], ports),
-                    None => (ports, Vec::new()),
-                };
-                Fault::Block { node, ports, peer, direction, among }
+                match secret_port {
+                    Some(port) => Fault::Block { node, peer, direction, ports: vec![port], among: ports },
+                    None => Fault::Block { node, peer, direction, ports, among: Vec::new() },
+                }
             }
             Self::Partition { nodes, from } => partition(cluster, nodes, from)?,
             Self::Loss { node, percent, peer } => {

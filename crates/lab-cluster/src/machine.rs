@@ -206,11 +206,14 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
     let abilities = ABILITIES.get_or_init(|| probe::run().unwrap_or_default());
     let is_refused = |name: &str| abilities.iter().any(|(known, result)| known == name && result.is_err());
 
-    let mut missing = Vec::new();
+    let mut missing: Vec<&str> = Vec::new();
     for required in alternatives {
-        // If none of this way's features is refused, `feature` is supported, and `?` returns `None`.
-        let first_refused = required.iter().find(|name| is_refused(name))?;
-        missing.push(*first_refused);
+        let first_refused = required.iter().copied().find(|name| is_refused(name));
+        missing.extend(first_refused);
+    }
+    let has_working_alternative = missing.len() < alternatives.len();
+    if has_working_alternative {
+        return None;
     }
     Some(format!("this kernel has no {}; run `swarmlab doctor` to see how to fix that", missing.join(" and no ")))
 }

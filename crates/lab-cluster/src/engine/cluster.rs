@@ -137,7 +137,7 @@ pub fn boot(
     let internet = if spec.internet { Some(slirp4netns()?) } else { None };
     let started = Instant::now();
     let nodes = spec.nodes();
-    let BootDisks { dir, mut saved } = boot_disks(spec, &*daemon)?;
+    let BootDisks { dir, saved: saved_on_disks } = boot_disks(spec, &*daemon)?;
 
     // The lab works without a cache, and a pull then explains that there is no registry access.
     let wants_cache = daemon.uses_image_cache() && spec.images != ImageAccess::default();
@@ -154,19 +154,23 @@ pub fn boot(
         tools: layout.tools,
         data_at: layout.data_at,
         trusted: layout.trusted,
-        resume: saved.is_some(),
+        resume: saved_on_disks.is_some(),
         persistent: spec.persistent,
         disks: dir,
         budget: spec.strict.then_some(Budget::STRICT),
         share: None,
     };
-    if let Some(snapshot) = &spec.snapshot {
-        saved = SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()))?;
-    }
+    let saved = match &spec.snapshot {
+        Some(snapshot) => SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()))?,
+        None => saved_on_disks,
+    };
 
-    let sandbox = Sandbox::boot_with(&layout.supervisor, &wanted, spec.snapshot.as_deref());
-    // The findings of `doctor` are about sandboxes that this user creates, not about those that Docker creates.
-    let sandbox = if layout.supervisor == Supervisor::GUARD { sandbox.map_err(explain)? } else { sandbox? };
+    let sandbox = match Sandbox::boot_with(&layout.supervisor, &wanted, spec.snapshot.as_deref()) {
+        Ok(sandbox) => sandbox,
+        // The findings of `doctor` are about sandboxes that this user creates, not about those that Docker creates.
+        Err(error) if layout.supervisor == Supervisor::GUARD => return Err(explain(error)),
+        Err(error) => return Err(error.into()),
+    };
     progress(Progress::Sandbox { nodes: nodes.len() });
 
     let engine = daemon.engine().to_owned();

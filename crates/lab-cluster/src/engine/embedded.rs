@@ -34,21 +34,26 @@ impl Engine for Embedded {
             return machine::lacks_user_ids();
         }
 
-        let Some(image) = lab::required_image(feature) else { return machine::kernel_lacks(feature) };
-        match lab_images::uncached(&[image.to_owned()]) {
-            Ok(missing) if missing.is_empty() => None,
-            Ok(_) => Some(format!(
-                "this step needs the image {image}; on a machine with internet access, run `swarmlab image pull {image}`"
-            )),
-            Err(error) => {
-                Some(format!("this step needs the image {image}, and the image cache can't be read: {error}"))
-            }
+        match lab::required_image(feature) {
+            Some(image) => cache_lacks(image),
+            None => machine::kernel_lacks(feature),
         }
     }
 
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
         let layout = layout(Supervisor::GUARD);
         cluster::boot(Box::new(NodeDaemon::Here), layout, spec, progress)
+    }
+}
+
+/// Explains why a step can't get `image` from the cache, or returns `None` if it can.
+fn cache_lacks(image: &str) -> Option<String> {
+    match lab_images::uncached(&[image.to_owned()]) {
+        Ok(missing) if missing.is_empty() => None,
+        Ok(_) => Some(format!(
+            "this step needs the image {image}; on a machine with internet access, run `swarmlab image pull {image}`"
+        )),
+        Err(error) => Some(format!("this step needs the image {image}, and the image cache can't be read: {error}")),
     }
 }
 

@@ -48,27 +48,29 @@ impl Events {
 
         let mut changed = Vec::new();
         for (socket, stream) in &mut self.0 {
-            let happened = match stream {
-                Some(_) if is_quiet => false,
-                Some(open) => match drain(open) {
-                    Some(has_events) => has_events,
-                    // The node has gone down.
-                    None => {
-                        *stream = None;
-                        true
-                    }
-                },
-                None => {
-                    *stream = subscribe(socket);
-                    stream.is_some()
-                }
-            };
-            if happened {
+            if is_quiet && stream.is_some() {
+                continue;
+            }
+            if refresh(socket, stream) {
                 changed.push(socket.clone());
             }
         }
         changed
     }
+}
+
+/// Reads a node's stream, or tries to subscribe if there is none. Returns whether the node has sent an event, gone down
+/// or come back.
+fn refresh(socket: &Path, stream: &mut Option<UnixStream>) -> bool {
+    let Some(open) = stream else {
+        *stream = subscribe(socket);
+        return stream.is_some();
+    };
+    let Some(has_events) = drain(open) else {
+        *stream = None;
+        return true;
+    };
+    has_events
 }
 
 fn subscribe(path: &Path) -> Option<UnixStream> {

@@ -70,16 +70,7 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
     let Some(saved) = saved else { return Ok(None) };
 
-    // Release 0.1.0 didn't record the engine, and kept disks on every engine except `docker`.
-    let is_compatible = saved.engine.as_ref().map_or(daemon.stores_disks_in(dir), |engine| engine == daemon.engine());
-    if !is_compatible {
-        let engine = saved.engine.as_deref().unwrap_or("embedded");
-        return Err(SandboxError::Refused(format!(
-            "this lab's disks were created with `--engine {engine}` and can't be used with `--engine {}`. \
-             Run `swarmlab start --engine {engine}` to resume the lab, or `swarmlab stop --discard` to delete its disks",
-            daemon.engine()
-        )));
-    }
+    check_engine(&saved, dir, daemon)?;
 
     for node in spec.nodes() {
         let disks = state::DISKS.map(|disk| state::node_dir(dir, &node.name).join(disk));
@@ -90,6 +81,25 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
         }
     }
 
+    warn_if_long_idle(dir);
+    Ok(Some(saved))
+}
+
+fn check_engine(saved: &SavedState, dir: &Path, daemon: &dyn Daemon) -> Result<(), SandboxError> {
+    // Release 0.1.0 didn't record the engine, and kept disks on every engine except `docker`.
+    let is_compatible = saved.engine.as_ref().map_or(daemon.stores_disks_in(dir), |engine| engine == daemon.engine());
+    if !is_compatible {
+        let engine = saved.engine.as_deref().unwrap_or("embedded");
+        return Err(SandboxError::Refused(format!(
+            "this lab's disks were created with `--engine {engine}` and can't be used with `--engine {}`. \
+             Run `swarmlab start --engine {engine}` to resume the lab, or `swarmlab stop --discard` to delete its disks",
+            daemon.engine()
+        )));
+    }
+    Ok(())
+}
+
+fn warn_if_long_idle(dir: &Path) {
     let last_saved = dir.join(state::KEPT).metadata().and_then(|file| file.modified());
     let idle_time = last_saved.ok().and_then(|time| time.elapsed().ok());
     if idle_time.is_some_and(|idle| idle > CERTIFICATE_LIFETIME) {
@@ -98,7 +108,6 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
              run `swarmlab stop --discard` and `swarmlab start` to rebuild it from your progress."
         );
     }
-    Ok(Some(saved))
 }
 
 /// Moves the disks of stopped labs from the runtime directory to the persistent directory. A lab that can't be moved

@@ -71,12 +71,17 @@ pub fn swarm(swarm: &Value, services: &Value, nodes: &Value) -> SwarmView {
         }
     }
 
+    view.addresses = ready_addresses(nodes);
+    view
+}
+
+/// Returns the addresses of the nodes that are ready, managers first.
+fn ready_addresses(nodes: &Value) -> Vec<IpAddr> {
     let ready = |node: &&Value| node["Status"]["State"] == "ready";
     let (managers, workers): (Vec<_>, Vec<_>) =
         list(nodes).filter(ready).partition(|node| node["Spec"]["Role"] == "manager");
     let address = |node: &Value| node["Status"]["Addr"].as_str()?.parse().ok();
-    view.addresses = managers.into_iter().chain(workers).filter_map(address).collect();
-    view
+    managers.into_iter().chain(workers).filter_map(address).collect()
 }
 
 /// Returns the ports that a node's containers publish, given the response to `GET /containers/json`.
@@ -185,7 +190,10 @@ mod tests {
         assert_eq!(keys, [&key(None, 5353, Protocol::Udp), &key(None, 8080, Protocol::Tcp)]);
         assert_eq!(view.addresses, [IpAddr::from([10, 77, 0, 11]), IpAddr::from([10, 77, 0, 12])]);
         assert!(!view.pending);
+    }
 
+    #[test]
+    fn a_requested_port_is_pending_until_it_is_allocated() {
         let unallocated = json!([{"Spec": {"EndpointSpec": {"Ports": [{"TargetPort": 80}]}}, "Endpoint": {}}]);
         assert!(swarm(&json!({}), &unallocated, &json!([])).pending);
     }

@@ -157,7 +157,7 @@ mod tests {
             name: name.into(),
             kind: kind.into(),
             up: true,
-            carrier: name != "veth9",
+            carrier: true,
             mac: (kind != "loopback").then(|| format!("02:42:00:00:00:{index:02x}")),
             mtu: 1450,
             master: master.map(str::to_owned),
@@ -178,7 +178,7 @@ mod tests {
                 link(1, "lo", "loopback", None, &["127.0.0.1/8"]),
                 link(2, "br0", "bridge", None, &["10.0.1.1/24", "10.0.1.5/32", "fe80::1/64"]),
                 vxlan,
-                link(9, "veth9", "veth", Some("br0"), &[]),
+                Link { carrier: false, ..link(9, "veth9", "veth", Some("br0"), &[]) },
             ],
             routes: vec![Route { destination: "10.0.1.0/24".into(), via: None, dev: "br0".into() }],
             neighbors: vec![NeighborEntry {

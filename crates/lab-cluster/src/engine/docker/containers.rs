@@ -65,14 +65,8 @@ struct Containers {
 
 impl Machines for Containers {
     fn start(&mut self, spec: &mut SandboxSpec, socket_dirs: &[(String, PathBuf)]) -> Result<(), SandboxError> {
-        // The lab's directories reach a node in two steps: Docker mounts them in its container, and the sandbox mounts
-        // them from there.
         let mut parts = switch::parts(&self.dir)?;
-        for (number, (source, _)) in spec.binds.iter_mut().enumerate() {
-            let in_container = Path::new(BIND_ROOT).join(number.to_string());
-            let on_host = std::mem::replace(source, in_container.clone());
-            parts.shown.push((on_host, in_container));
-        }
+        route_binds_through_container(spec, &mut parts);
 
         // The cache's files have this user's IDs, which the nodes don't share, so the nodes get copies of the layers.
         spec.image_layers = None;
@@ -115,6 +109,16 @@ impl Machines for Containers {
             let _ = docker.remove_network(&self.lab).await;
         };
         let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANUP_TIMEOUT, clean_up).await });
+    }
+}
+
+/// The lab's directories reach a node in two steps: Docker mounts them in its container, and the sandbox mounts
+/// them from there.
+fn route_binds_through_container(spec: &mut SandboxSpec, parts: &mut Parts) {
+    for (number, (source, _)) in spec.binds.iter_mut().enumerate() {
+        let in_container = Path::new(BIND_ROOT).join(number.to_string());
+        let on_host = std::mem::replace(source, in_container.clone());
+        parts.shown.push((on_host, in_container));
     }
 }
 

@@ -133,22 +133,28 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(External
         return Err(RemoteError::ListNodes { status, message: why.to_owned() });
     };
 
-    let (status, _) = swarm.ask(&Method::GET, SAMPLE_IMAGE, Bytes::new()).await?;
-    let loaded_images = !status.is_success();
-    if loaded_images {
-        let archive = images::archive()?;
-        if nodes.len() > 1 {
-            let path = images::archive_path()?;
-            return Err(RemoteError::ImagesMissing(path));
-        }
-        swarm.load(Bytes::from(archive)).await.map_err(|error| RemoteError::LoadImages(Box::new(error)))?;
-    }
+    let loaded_images = load_missing_images(swarm, nodes.len()).await?;
 
     let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
     let names: BTreeSet<String> = names.map(str::to_owned).collect();
     let wanted: BTreeSet<String> = spec.nodes().into_iter().map(|node| node.name).collect();
     let same_machines = names == wanted && nodes.len() == wanted.len();
     Ok((ExternalSwarm { same_machines, lab_forms_swarm: !spec.form_swarm }, loaded_images))
+}
+
+/// Loads the lab images unless the swarm has them, and returns whether it did. Loading requires a single-node swarm.
+async fn load_missing_images(swarm: &Upstream, node_count: usize) -> Result<bool, RemoteError> {
+    let (status, _) = swarm.ask(&Method::GET, SAMPLE_IMAGE, Bytes::new()).await?;
+    if status.is_success() {
+        return Ok(false);
+    }
+
+    let archive = images::archive()?;
+    if node_count > 1 {
+        return Err(RemoteError::ImagesMissing(images::archive_path()?));
+    }
+    swarm.load(Bytes::from(archive)).await.map_err(|error| RemoteError::LoadImages(Box::new(error)))?;
+    Ok(true)
 }
 
 /// A remote swarm that a lab is using.

@@ -54,6 +54,18 @@ enum Client {
     Command,
 }
 
+/// A request of the form `METHOD [/VERSION]/KIND/NAME[/ACTION][?QUERY]`. Missing parts are empty.
+struct ObjectCall<'a> {
+    method: Method,
+    /// Includes the leading `/`.
+    version: &'a str,
+    kind: Kind,
+    name: &'a str,
+    action: &'a str,
+    /// Includes the leading `?`.
+    query: &'a str,
+}
+
 struct Open {
     /// Dropping this sender stops the proxy.
     stop: oneshot::Sender<()>,
@@ -216,28 +228,36 @@ impl State {
             ApiCall::List(kind) => self.list(kind, &target).await,
             ApiCall::Create(kind) => self.create(kind, target, body).await,
             ApiCall::Object(kind, name, action) => {
-                // Look the object up first, to see whether it is the lab's.
-                let lookup_query = if method == Method::GET { query.as_str() } else { "" };
-                let lookup = format!("{version}/{}/{name}{lookup_query}", kind.path());
-                let (mut object, owned) = self.find(kind, &lookup, name).await?;
-                if !owned && method != Method::GET {
-                    return Err(unknown(kind, name));
-                }
-
-                // The lookup already answers an `inspect`.
-                if method == Method::GET && action.is_empty() {
-                    rules::strip_run_label(&mut object);
-                    return Ok(text(StatusCode::OK, &object));
-                }
-
-                let spec = if action == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
-                let action_suffix = if action.is_empty() { String::new() } else { format!("/{action}") };
-                // Use the object's ID in the request, because the name may have been reused for a different object
-                // since the lookup.
-                let target_by_id = format!("{version}/{}/{}{action_suffix}{query}", kind.path(), kind.id(&object));
-                self.forward(&method, &target_by_id, spec).await
+                self.call_on_object(ObjectCall { method, version, kind, name, action, query: &query }, body).await
             }
         }
+    }
+
+    /// Forwards a request about one object. The lab may only change the objects that it owns.
+    async fn call_on_object(&self, call: ObjectCall<'_>, body: Incoming) -> Result<Response<Body>, Refusal> {
+        let ObjectCall { method, version, kind, name, action, query } = call;
+        let is_read = method == Method::GET;
+
+        // Look the object up first, to see whether it is the lab's.
+        let lookup_query = if is_read { query } else { "" };
+        let lookup = format!("{version}/{}/{name}{lookup_query}", kind.path());
+        let (mut object, owned) = self.find(kind, &lookup, name).await?;
+        if !(owned || is_read) {
+            return Err(unknown(kind, name));
+        }
+
+        // The lookup already answers an `inspect`.
+        if is_read && action.is_empty() {
+            rules::strip_run_label(&mut object);
+            return Ok(text(StatusCode::OK, &object));
+        }
+
+        let spec = if action == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
+        let action_suffix = if action.is_empty() { String::new() } else { format!("/{action}") };
+        // Use the object's ID in the request, because the name may have been reused for a different object
+        // since the lookup.
+        let target_by_id = format!("{version}/{}/{}{action_suffix}{query}", kind.path(), kind.id(&object));
+        self.forward(&method, &target_by_id, spec).await
     }
 
     async fn forward(&self, method: &Method, target: &str, body: Bytes) -> Result<Response<Body>, Refusal> {
