@@ -139,25 +139,34 @@ impl Engine {
             .map_err(|e| format!("cannot start dockerd: {e}"))?;
         let engine = Self { process, folder, ours };
 
+        engine.wait_until_up()?;
+        engine.create_fixtures()?;
+        Ok(engine)
+    }
+
+    fn wait_until_up(&self) -> Result {
         let deadline = Instant::now() + Duration::from_secs(60);
-        while !engine.official("version")?.status.success() {
+        while !self.official("version")?.status.success() {
             if Instant::now() > deadline {
-                let log = std::fs::read_to_string(engine.folder.path().join("log")).unwrap_or_default();
+                let log = std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default();
                 return Err(format!("dockerd did not come up:\n{log}"));
             }
             std::thread::sleep(Duration::from_millis(100));
         }
+        Ok(())
+    }
 
-        // Create the swarm, the networks and the image that the comparisons use. The image holds a few of the
-        // host's programs, and the shared libraries that `ldd` lists for them.
-        engine.run_checked(
+    /// Creates the swarm, the networks and the image that the comparisons use. The image holds a few of the
+    /// host's programs, and the shared libraries that `ldd` lists for them.
+    fn create_fixtures(&self) -> Result {
+        self.run_checked(
             "swarm init --advertise-addr 10.79.0.1 --default-addr-pool 10.90.0.0/16 && \
              for net in net-a net-b net-c; do docker network create -d overlay $net || exit 1; done && \
              tar -C / -ch bin/sh usr/bin/sleep usr/bin/cat usr/bin/echo usr/bin/ls usr/bin/head \
              $(ldd /bin/sh /usr/bin/sleep /usr/bin/ls | grep -o '/[^ ]*\\.so[^ ]*' | sort -u | sed 's|^/||') | \
              docker import -c 'CMD [\"/bin/sh\"]' -c 'ENV PATH=/bin:/usr/bin' - fixture:1",
         )?;
-        Ok(engine)
+        Ok(())
     }
 
     /// Creates the services and containers that `commands.txt` refers to.

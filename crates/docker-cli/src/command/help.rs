@@ -37,37 +37,48 @@ pub fn command(command: &Command, path: &str) -> String {
 /// Renders the help page of a group or of `docker` itself.
 pub fn group(command: &Command, path: &str) -> String {
     let is_root = !path.contains(' ');
-    let usage = if is_root { "docker [OPTIONS] COMMAND".to_owned() } else { format!("{path} COMMAND") };
-    let mut out = format!("Usage:  {usage}\n\n{}\n", command.about);
+    if is_root {
+        return root(command);
+    }
 
-    const MIN_NAME_WIDTH: usize = 11;
-    let longest_name = command.commands.iter().map(|c| c.name.len()).max().unwrap_or(0);
-    let width = longest_name.max(MIN_NAME_WIDTH);
+    let mut out = format!("Usage:  {path} COMMAND\n\n{}\n", command.about);
+    let mut listed: Vec<&Command> = command.commands.iter().collect();
+    listed.sort_by_key(|c| c.name);
+    out.push_str(&command_list(command, "Commands", &listed));
+    out.push_str(&format!("\nRun '{path} COMMAND --help' for more information on a command.\n"));
+    out
+}
 
-    // Only the root page is divided into sections. A group lists all its commands under one heading.
-    let sections: &[&str] =
-        if is_root { &["Common Commands", "Management Commands", "Swarm Commands", "Commands"] } else { &["Commands"] };
-    for section in sections {
-        let mut listed: Vec<&Command> = command.commands.iter().filter(|c| !is_root || c.section == *section).collect();
+/// Renders the help page of `docker` itself, which is divided into sections.
+fn root(command: &Command) -> String {
+    let mut out = format!("Usage:  docker [OPTIONS] COMMAND\n\n{}\n", command.about);
+    for section in ["Common Commands", "Management Commands", "Swarm Commands", "Commands"] {
+        let mut listed: Vec<&Command> = command.commands.iter().filter(|c| c.section == section).collect();
         // The common commands stay in the order in which they are declared.
-        if *section != "Common Commands" {
+        if section != "Common Commands" {
             listed.sort_by_key(|c| c.name);
         }
-        if listed.is_empty() {
-            continue;
-        }
-
-        out.push_str(&format!("\n{section}:\n"));
-        for c in listed {
-            out.push_str(&format!("  {:width$} {}\n", c.name, c.about));
-        }
+        out.push_str(&command_list(command, section, &listed));
     }
 
-    if is_root {
-        out.push_str(&format!("\nGlobal Options:\n{}", options(&(command.flags)())));
+    out.push_str(&format!("\nGlobal Options:\n{}", options(&(command.flags)())));
+    out.push_str("\nRun 'docker COMMAND --help' for more information on a command.\n");
+    out
+}
+
+/// Lists some of the commands of `parent` under a heading. The name column is wide enough for all of its commands.
+fn command_list(parent: &Command, heading: &str, listed: &[&Command]) -> String {
+    const MIN_NAME_WIDTH: usize = 11;
+    if listed.is_empty() {
+        return String::new();
     }
-    let shown = if is_root { "docker" } else { path };
-    out.push_str(&format!("\nRun '{shown} COMMAND --help' for more information on a command.\n"));
+    let longest_name = parent.commands.iter().map(|c| c.name.len()).max().unwrap_or(0);
+    let width = longest_name.max(MIN_NAME_WIDTH);
+
+    let mut out = format!("\n{heading}:\n");
+    for command in listed {
+        out.push_str(&format!("  {:width$} {}\n", command.name, command.about));
+    }
     out
 }
 

@@ -139,11 +139,7 @@ fn prompt_for_missing(context: &Context, given: Login) -> Result<Login> {
 async fn save_login(context: &Context, server: &str, login: &Login, token: &str) -> Result {
     let before = settings::read(context)?;
     if let Some(helper) = credentials::helper(&before, server) {
-        let user = if token.is_empty() { &login.user } else { "<token>" };
-        let secret = if token.is_empty() { &login.password } else { token };
-        let input = json!({ "ServerURL": server, "Username": user, "Secret": secret }).to_string();
-        let stored = context.host().run_credential_helper(helper, "store", &input);
-        stored.map_err(|why| CliError::new(format!("Error saving credentials: docker-credential-{helper}: {why}")))?;
+        save_with_helper(context, helper, server, login, token)?;
         return store(context, &credentials::with_entry(before, server, json!({}))).await;
     }
 
@@ -158,6 +154,15 @@ async fn save_login(context: &Context, server: &str, login: &Login, token: &str)
             settings::file(context)
         ));
     }
+    Ok(())
+}
+
+fn save_with_helper(context: &Context, helper: &str, server: &str, login: &Login, token: &str) -> Result {
+    let user = if token.is_empty() { &login.user } else { "<token>" };
+    let secret = if token.is_empty() { &login.password } else { token };
+    let input = json!({ "ServerURL": server, "Username": user, "Secret": secret }).to_string();
+    let stored = context.host().run_credential_helper(helper, "store", &input);
+    stored.map_err(|why| CliError::new(format!("Error saving credentials: docker-credential-{helper}: {why}")))?;
     Ok(())
 }
 

@@ -65,20 +65,23 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
     }
 
     // Relative paths are resolved against the directory of the first file.
-    let cwd = host.folder();
-    let folder = match first.rsplit_once('/') {
-        Some((folder, _)) if first.starts_with('/') => folder.to_owned(),
-        Some((folder, _)) => format!("{cwd}/{folder}"),
-        None => cwd,
-    };
-
+    let folder = parent_folder(first, host.folder());
     let variable = |name: &str| host.env(name);
     let warn = |text: &str| context.warn(format!("level=warning msg={text:?}"));
-    let env = LoadOptions { variable: &variable, folder: &folder, raw, warn: &warn };
+    let options = LoadOptions { variable: &variable, folder: &folder, raw, warn: &warn };
     let open = |path: &str| read_env_file(context, path).map_err(|error| error.message);
-    let files: Vec<(&str, &str)> =
+    let named_texts: Vec<(&str, &str)> =
         names.iter().zip(&texts).map(|(name, text)| (name.as_str(), text.as_str())).collect();
-    Ok(read_named(&files, &env, &open))
+    Ok(read_named(&named_texts, &options, &open))
+}
+
+/// Returns the absolute path of the directory that contains `file`.
+fn parent_folder(file: &str, cwd: String) -> String {
+    match file.rsplit_once('/') {
+        Some((folder, _)) if file.starts_with('/') => folder.to_owned(),
+        Some((folder, _)) => format!("{cwd}/{folder}"),
+        None => cwd,
+    }
 }
 
 fn read_file(context: &Context, path: &str) -> Result<Vec<u8>> {

@@ -168,9 +168,9 @@ fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, 
         return Err(ComposeError::Forbidden { options });
     }
 
-    let mut filled = written.clone();
+    let mut interpolated = written.clone();
     if !env.raw {
-        interpolate(&mut filled, "", env)?;
+        interpolate(&mut interpolated, "", env)?;
     }
 
     let version = version(&written);
@@ -178,7 +178,7 @@ fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, 
         return Err(ComposeError::UnsupportedVersion { version });
     };
 
-    let mut sections = Reader { env, minor }.file(&filled, &written)?;
+    let mut sections = Reader { env, minor }.file(&interpolated, &written)?;
     let mut file = File {
         version,
         services: take_section(&mut sections, "services"),
@@ -191,14 +191,18 @@ fn load_file(text: &str, env: &LoadOptions<'_>, open: Open<'_>) -> Result<File, 
 
     for service in file.services.values_mut() {
         merge_environment(service, env, open)?;
-        // Docker 28 and 29 validate this field, and then lose it.
-        let removed = service.as_object_mut().and_then(|fields| fields.shift_remove("oom_score_adj"));
-        if removed.is_some() {
-            (env.warn)("ignoring oom_score_adj, as Docker does in a stack file");
-        }
+        drop_oom_score_adj(service, env);
     }
     resolve_objects(&mut file, env)?;
     Ok(file)
+}
+
+fn drop_oom_score_adj(service: &mut Value, env: &LoadOptions<'_>) {
+    // Docker 28 and 29 validate this field, and then lose it.
+    let removed = service.as_object_mut().and_then(|fields| fields.shift_remove("oom_score_adj"));
+    if removed.is_some() {
+        (env.warn)("ignoring oom_score_adj, as Docker does in a stack file");
+    }
 }
 
 /// Returns whether any service of the file has the option `name`.
@@ -300,15 +304,7 @@ fn resolve_external(definition: &mut Value, name: &str, what: &'static str) -> R
     }
 
     if what == "volume" {
-        for key in ["driver", "driver_opts", "labels"] {
-            let is_set = match definition[key].as_object() {
-                Some(map) => !map.is_empty(),
-                None => !text(definition, key).is_empty(),
-            };
-            if is_set {
-                return Err(ComposeError::ExternalVolumeOption { key, name: name.to_owned() });
-            }
-        }
+        check_external_volume(definition, name)?;
     }
 
     let external_name = match (text(definition, "external.name"), text(definition, "name")) {
@@ -318,6 +314,20 @@ fn resolve_external(definition: &mut Value, name: &str, what: &'static str) -> R
     };
     definition["name"] = external_name.into();
     definition["external"] = true.into();
+    Ok(())
+}
+
+/// Rejects the options that only apply to a volume that the stack creates.
+fn check_external_volume(definition: &Value, name: &str) -> Result<(), ComposeError> {
+    for key in ["driver", "driver_opts", "labels"] {
+        let is_set = match definition[key].as_object() {
+            Some(map) => !map.is_empty(),
+            None => !text(definition, key).is_empty(),
+        };
+        if is_set {
+            return Err(ComposeError::ExternalVolumeOption { key, name: name.to_owned() });
+        }
+    }
     Ok(())
 }
 

@@ -101,10 +101,8 @@ pub(crate) fn build_spec(
     set(&mut task, "RestartPolicy", restart(service)?);
     task["Placement"] = placement(deploy);
     set(&mut task, "Networks", attachments(stack, name, file)?);
-    if let Some(driver) = service["logging"].as_object() {
-        let mut log_driver = json!({ "Name": driver.get("driver").and_then(Value::as_str).unwrap_or("") });
-        set(&mut log_driver, "Options", service["logging"]["options"].clone());
-        task["LogDriver"] = log_driver;
+    if service["logging"].is_object() {
+        task["LogDriver"] = log_driver(&service["logging"]);
     }
     object_mut(&mut task).insert("ForceUpdate".into(), 0.into());
 
@@ -112,11 +110,16 @@ pub(crate) fn build_spec(
     own_labels[IMAGE] = service["image"].clone();
     let mut spec =
         json!({ "Name": format!("{stack}_{name}"), "Labels": own_labels, "TaskTemplate": task, "Mode": mode(deploy)? });
-    for (key, field) in [("UpdateConfig", "update_config"), ("RollbackConfig", "rollback_config")] {
-        set(&mut spec, key, update(&deploy[field])?);
-    }
+    set(&mut spec, "UpdateConfig", update(&deploy["update_config"])?);
+    set(&mut spec, "RollbackConfig", update(&deploy["rollback_config"])?);
     spec["EndpointSpec"] = endpoint_spec(service);
     Ok(spec)
+}
+
+fn log_driver(logging: &Value) -> Value {
+    let mut driver = json!({ "Name": logging["driver"].as_str().unwrap_or("") });
+    set(&mut driver, "Options", logging["options"].clone());
+    driver
 }
 
 /// Converts a Compose service to a `ContainerSpec`. The order of list items and the empty `Privileges` match Docker's,
@@ -152,21 +155,11 @@ fn container_spec(
     if let Some(grace) = duration(&service["stop_grace_period"])? {
         object_mut(&mut container).insert("StopGracePeriod".into(), grace.into());
     }
+
     set(&mut container, "Env", environment(service).into());
-
-    let mut credentials = json!({});
-    for (key, field) in [("Config", "config"), ("File", "file"), ("Registry", "registry")] {
-        set(&mut credentials, key, service["credential_spec"][field].clone());
-    }
-    set(&mut container["Privileges"], "CredentialSpec", credentials);
-
-    let hosts_file_line = |entry: String| entry.split_once(':').map(|(name, ip)| format!("{ip} {name}"));
-    set(&mut container, "Hosts", strings(service, "extra_hosts").into_iter().filter_map(hosts_file_line).collect());
-    let mut dns = json!({});
-    set(&mut dns, "Nameservers", service["dns"].clone());
-    set(&mut dns, "Search", service["dns_search"].clone());
-    set(&mut container, "DNSConfig", dns);
-
+    set(&mut container["Privileges"], "CredentialSpec", credential_spec(service));
+    set(&mut container, "Hosts", hosts_file_lines(service));
+    set(&mut container, "DNSConfig", dns_config(service));
     set(&mut container, "Healthcheck", health(&service["healthcheck"])?);
     set(&mut container, "Mounts", mounts(stack, service, file)?);
     set(&mut container, "Secrets", secrets.into());
@@ -176,11 +169,36 @@ fn container_spec(
     set(&mut container, "CapabilityAdd", add.into());
     set(&mut container, "CapabilityDrop", drop.into());
 
-    let mut limits: Vec<Value> = service["ulimits"].as_object().into_iter().flatten().map(limit).collect();
-    limits.sort_by(|a, b| a["Name"].as_str().cmp(&b["Name"].as_str()));
-    set(&mut container, "Ulimits", limits.into());
+    set(&mut container, "Ulimits", ulimits(service));
     object_mut(&mut container).insert("Labels".into(), labels(stack, service));
     Ok(container)
+}
+
+fn credential_spec(service: &Value) -> Value {
+    let mut credentials = json!({});
+    for (key, field) in [("Config", "config"), ("File", "file"), ("Registry", "registry")] {
+        set(&mut credentials, key, service["credential_spec"][field].clone());
+    }
+    credentials
+}
+
+/// Converts each `NAME:IP` in `extra_hosts` to `IP NAME`.
+fn hosts_file_lines(service: &Value) -> Value {
+    let line = |entry: String| entry.split_once(':').map(|(name, ip)| format!("{ip} {name}"));
+    strings(service, "extra_hosts").into_iter().filter_map(line).collect()
+}
+
+fn dns_config(service: &Value) -> Value {
+    let mut dns = json!({});
+    set(&mut dns, "Nameservers", service["dns"].clone());
+    set(&mut dns, "Search", service["dns_search"].clone());
+    dns
+}
+
+fn ulimits(service: &Value) -> Value {
+    let mut limits: Vec<Value> = service["ulimits"].as_object().into_iter().flatten().map(limit).collect();
+    limits.sort_by(|a, b| a["Name"].as_str().cmp(&b["Name"].as_str()));
+    limits.into()
 }
 
 /// Returns the sorted `NAME=VALUE` entries. A variable without a value is just `NAME`.
@@ -405,29 +423,27 @@ fn mount(stack: &str, mount: &Value, file: &File) -> Result<Value, ServiceError>
     set(&mut out, "ReadOnly", mount["read_only"].clone());
     set(&mut out, "Consistency", mount["consistency"].clone());
 
-    let mut type_options = json!({});
     match kind {
-        "bind" => set(&mut type_options, "Propagation", mount["bind"]["propagation"].clone()),
-        "image" => set(&mut type_options, "Subpath", mount["image"]["subpath"].clone()),
-        "tmpfs" => set(&mut type_options, "SizeBytes", mount["tmpfs"]["size"].clone()),
+        "bind" => set(&mut out, "BindOptions", one_option("Propagation", &mount["bind"]["propagation"])),
+        "image" => set(&mut out, "ImageOptions", one_option("Subpath", &mount["image"]["subpath"])),
+        "tmpfs" => set(&mut out, "TmpfsOptions", one_option("SizeBytes", &mount["tmpfs"]["size"])),
         // An anonymous volume has no options.
         _ if source.is_empty() => {}
         _ => {
             let definition =
                 file.volumes.get(source).ok_or_else(|| ServiceError::UndefinedVolume { name: source.to_owned() })?;
             out["Source"] = scoped(stack, source, definition).into();
-            type_options = volume_options(stack, mount, definition);
+            set(&mut out, "VolumeOptions", volume_options(stack, mount, definition));
         }
     }
-
-    let key = match kind {
-        "bind" => "BindOptions",
-        "image" => "ImageOptions",
-        "tmpfs" => "TmpfsOptions",
-        _ => "VolumeOptions",
-    };
-    set(&mut out, key, type_options);
     Ok(out)
+}
+
+/// Returns an object with one field, or with none if `value` is empty.
+fn one_option(key: &str, value: &Value) -> Value {
+    let mut options = json!({});
+    set(&mut options, key, value.clone());
+    options
 }
 
 fn check_mount(mount: &Value, kind: &str, source: &str) -> Result<(), ServiceError> {

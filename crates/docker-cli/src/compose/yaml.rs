@@ -94,7 +94,7 @@ pub fn parse(text: &str) -> Result<Value, YamlError> {
     value.filter(Value::is_object).ok_or(YamlError::NotAMapping)
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct Node {
     value: Value,
     size: usize,
@@ -133,29 +133,27 @@ impl<'a> Document<'a> {
     /// against the document's limits before it is copied.
     fn node(&mut self, depth: usize) -> Result<Option<Node>, YamlError> {
         let size_before = self.size;
-        let mut height = 0;
-        let mut is_merge = false;
         self.grow(1, depth)?;
 
-        let (value, anchor) = match self.next()? {
+        let (mut node, anchor) = match self.next()? {
             Some(Event::Scalar { value, style, anchor_id, tag, .. }) => {
                 // Every 64 bytes of text count as one more value towards `MAX_SIZE`.
                 self.grow(value.len() / 64, depth)?;
-                is_merge = value == "<<" && matches!(style, ScalarStyle::Plain { .. });
+                let is_merge = value == "<<" && matches!(style, ScalarStyle::Plain { .. });
                 let parsed =
                     scalar(&value, style, tag.as_deref()).map_err(|why| YamlError::Scalar { line: self.line, why })?;
-                (parsed, anchor_id)
+                (Node { value: parsed, is_merge, ..Node::default() }, anchor_id)
             }
-            Some(Event::SequenceStart { anchor_id, .. }) => (self.sequence(depth + 1, &mut height)?.into(), anchor_id),
-            Some(Event::MappingStart { anchor_id, .. }) => (self.mapping(depth + 1, &mut height)?.into(), anchor_id),
+            Some(Event::SequenceStart { anchor_id, .. }) => (self.sequence(depth + 1)?, anchor_id),
+            Some(Event::MappingStart { anchor_id, .. }) => (self.mapping(depth + 1)?, anchor_id),
             Some(Event::Alias { anchor_id, .. }) => return self.alias(anchor_id, depth),
             Some(Event::UnresolvedAlias { name, .. }) => {
                 return Err(YamlError::UnknownAnchor { name: name.to_string() });
             }
             _ => return Ok(None),
         };
+        node.size = self.size - size_before;
 
-        let node = Node { value, size: self.size - size_before, height, is_merge };
         // The ID 0 means that the value has no anchor. An anchor stores a copy, which counts towards the size again.
         if anchor != 0 {
             self.grow(node.size, depth)?;
@@ -172,14 +170,15 @@ impl<'a> Document<'a> {
         Ok(self.anchors.get(&anchor_id).cloned())
     }
 
-    /// Reads the items of a sequence, and raises `height` above that of each.
-    fn sequence(&mut self, depth: usize, height: &mut usize) -> Result<Vec<Value>, YamlError> {
+    /// Reads the items of a sequence. The caller fills in the node's size.
+    fn sequence(&mut self, depth: usize) -> Result<Node, YamlError> {
         let mut items = Vec::new();
+        let mut height = 0;
         while let Some(item) = self.node(depth)? {
-            *height = (*height).max(item.height + 1);
+            height = height.max(item.height + 1);
             items.push(item.value);
         }
-        Ok(items)
+        Ok(Node { value: items.into(), height, ..Node::default() })
     }
 
     /// Adds to the document's size, and enforces the limits on size and depth.
@@ -194,12 +193,12 @@ impl<'a> Document<'a> {
         Ok(())
     }
 
-    /// Reads the entries of a mapping, including those merged in with `<<`. Raises `height` to the number of levels
-    /// nested inside the mapping.
-    fn mapping(&mut self, depth: usize, height: &mut usize) -> Result<Map<String, Value>, YamlError> {
+    /// Reads the entries of a mapping, including those merged in with `<<`. The caller fills in the node's size.
+    fn mapping(&mut self, depth: usize) -> Result<Node, YamlError> {
         let mut map = Map::new();
         let mut line_of_key = BTreeMap::new();
         let mut merge_sources = Vec::new();
+        let mut height = 0;
         while let Some(key) = self.node(depth)? {
             let line = self.line;
             let name = match key.value {
@@ -212,7 +211,7 @@ impl<'a> Document<'a> {
             }
 
             let Some(node) = self.node(depth)? else { break };
-            *height = (*height).max(node.height + 1);
+            height = height.max(node.height + 1);
             match node.value {
                 Value::Array(sources) if key.is_merge => merge_sources = sources,
                 source if key.is_merge => merge_sources = vec![source],
@@ -222,8 +221,13 @@ impl<'a> Document<'a> {
             }
         }
 
-        // The mapping's own keys win, and then those of the earliest source.
-        for source in merge_sources {
+        Self::merge(&mut map, merge_sources)?;
+        Ok(Node { value: map.into(), height, ..Node::default() })
+    }
+
+    /// Applies `<<`. The mapping's own keys win, and then those of the earliest source.
+    fn merge(map: &mut Map<String, Value>, sources: Vec<Value>) -> Result<(), YamlError> {
+        for source in sources {
             let Value::Object(source) = source else {
                 return Err(YamlError::MergeSource);
             };
@@ -231,7 +235,7 @@ impl<'a> Document<'a> {
                 map.entry(name).or_insert(value);
             }
         }
-        Ok(map)
+        Ok(())
     }
 }
 

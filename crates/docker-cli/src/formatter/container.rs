@@ -51,17 +51,48 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
     let id = text(container, "Id");
     let created = UnixTime::new(int(container, "Created"), 0);
 
-    let mut names: Vec<String> =
-        strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
-    // A name that contains a slash is an alias created by another container's `--link`, not the container's own name.
-    if trunc && let Some(primary) = names.iter().find(|name| !name.contains('/')).cloned() {
-        names = vec![primary];
-    }
     let mut command = text(container, "Command").to_owned();
     if trunc {
         command = ellipsis(&command, 20);
     }
 
+    let local_volumes = array(container, "Mounts").iter().filter(|mount| text(mount, "Driver") == "local").count();
+
+    let networks: Vec<&str> = at(container, "NetworkSettings.Networks")
+        .and_then(Value::as_object)
+        .map_or(Vec::new(), |map| map.keys().map(String::as_str).collect());
+
+    row([
+        ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
+        ("Names", json!(names_column(container, trunc))),
+        ("Image", json!(image(container, trunc))),
+        ("Command", json!(format!("{command:?}"))),
+        ("CreatedAt", json!(go_time(created))),
+        ("RunningFor", json!(format!("{} ago", human_duration(now.as_nanos() - created.as_nanos())))),
+        ("Ports", json!(ports(array(container, "Ports")))),
+        ("State", json!(text(container, "State"))),
+        ("Status", json!(text(container, "Status"))),
+        ("Size", json!(size_column(container))),
+        ("Labels", json!(labels(at(container, "Labels"), true))),
+        (LABEL_METHOD, at(container, "Labels").cloned().unwrap_or_default()),
+        ("Mounts", json!(mounts_column(container, trunc))),
+        ("LocalVolumes", json!(local_volumes.to_string())),
+        ("Networks", json!(networks.join(","))),
+        ("Platform", Value::Null),
+    ])
+}
+
+fn names_column(container: &Value, trunc: bool) -> String {
+    let names: Vec<String> =
+        strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
+    // A name that contains a slash is an alias created by another container's `--link`, not the container's own name.
+    if trunc && let Some(primary) = names.iter().find(|name| !name.contains('/')).cloned() {
+        return primary;
+    }
+    names.join(",")
+}
+
+fn mounts_column(container: &Value, trunc: bool) -> String {
     let mounts: Vec<String> = array(container, "Mounts")
         .iter()
         .map(|mount| match text(mount, "Name") {
@@ -70,36 +101,16 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
         })
         .map(|name| if trunc { ellipsis(name, 15) } else { name.to_owned() })
         .collect();
-    let local_volumes = array(container, "Mounts").iter().filter(|mount| text(mount, "Driver") == "local").count();
+    mounts.join(",")
+}
 
-    let networks: Vec<&str> = at(container, "NetworkSettings.Networks")
-        .and_then(Value::as_object)
-        .map_or(Vec::new(), |map| map.keys().map(String::as_str).collect());
+fn size_column(container: &Value) -> String {
     let shown_size = |key: &str| human_size(int(container, key) as f64, 3);
-    let size = if int(container, "SizeRootFs") > 0 {
+    if int(container, "SizeRootFs") > 0 {
         format!("{} (virtual {})", shown_size("SizeRw"), shown_size("SizeRootFs"))
     } else {
         shown_size("SizeRw")
-    };
-
-    row([
-        ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
-        ("Names", json!(names.join(","))),
-        ("Image", json!(image(container, trunc))),
-        ("Command", json!(format!("{command:?}"))),
-        ("CreatedAt", json!(go_time(created))),
-        ("RunningFor", json!(format!("{} ago", human_duration(now.as_nanos() - created.as_nanos())))),
-        ("Ports", json!(ports(array(container, "Ports")))),
-        ("State", json!(text(container, "State"))),
-        ("Status", json!(text(container, "Status"))),
-        ("Size", json!(size)),
-        ("Labels", json!(labels(at(container, "Labels"), true))),
-        (LABEL_METHOD, at(container, "Labels").cloned().unwrap_or_default()),
-        ("Mounts", json!(mounts.join(","))),
-        ("LocalVolumes", json!(local_volumes.to_string())),
-        ("Networks", json!(networks.join(","))),
-        ("Platform", Value::Null),
-    ])
+    }
 }
 
 fn image(container: &Value, trunc: bool) -> String {

@@ -49,22 +49,18 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, show_digests: bool) 
     let tagged = references(image, "RepoTags");
     let digested = references(image, "RepoDigests");
     let none = || "<none>".to_owned();
+    let row_for = |repository, tag, digest| list_row(image, (repository, tag, digest), now, trunc);
 
-    // Each entry is a repository, a tag and a digest.
-    let mut names: Vec<(String, String, String)> = Vec::new();
+    let mut rows = Vec::new();
     for reference in &tagged {
         let repository = reference.familiar_name();
         let tag = reference.tag.clone().unwrap_or_else(none);
-        let mut digests = Vec::new();
-        if show_digests {
-            let in_repository = digested.iter().filter(|pinned| pinned.familiar_name() == repository);
-            digests.extend(in_repository.map(|pinned| pinned.digest.clone().unwrap_or_else(none)));
-        }
+        let mut digests = if show_digests { digests_in(&repository, &digested) } else { Vec::new() };
         if digests.is_empty() {
             digests.push(none());
         }
         for digest in digests {
-            names.push((repository.clone(), tag.clone(), digest));
+            rows.push(row_for(repository.clone(), tag.clone(), digest));
         }
     }
 
@@ -73,14 +69,19 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, show_digests: bool) 
         let has_tag = tagged.iter().any(|other| other.familiar_name() == repository);
         if !has_tag {
             let digest = if show_digests { reference.digest.clone().unwrap_or_else(none) } else { String::new() };
-            names.push((repository, none(), digest));
+            rows.push(row_for(repository, none(), digest));
         }
     }
 
-    if names.is_empty() {
-        names.push((none(), none(), none()));
+    if rows.is_empty() {
+        rows.push(row_for(none(), none(), none()));
     }
-    names.into_iter().map(|name| list_row(image, name, now, trunc)).collect()
+    rows
+}
+
+fn digests_in(repository: &str, digested: &[ImageReference]) -> Vec<String> {
+    let in_repository = digested.iter().filter(|pinned| pinned.familiar_name() == repository);
+    in_repository.map(|pinned| pinned.digest.as_deref().unwrap_or("<none>").to_owned()).collect()
 }
 
 fn references(image: &Value, key: &str) -> Vec<ImageReference> {

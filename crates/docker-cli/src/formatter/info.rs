@@ -161,25 +161,29 @@ fn write_cluster(out: &mut Page, swarm: &Value, cluster: &Value) {
         spec("Raft.ElectionTick")
     ));
 
-    let words = |path: &str| human_duration(spec(path).into());
-    out.line(format_args!("  Dispatcher:\n   Heartbeat Period: {}", words("Dispatcher.HeartbeatPeriod")));
+    let heartbeat = human_duration(spec("Dispatcher.HeartbeatPeriod").into());
+    out.line(format_args!("  Dispatcher:\n   Heartbeat Period: {heartbeat}"));
 
-    out.line(format_args!("  CA Configuration:\n   Expiry Duration: {}", words("CAConfig.NodeCertExpiry")));
-    out.line(format_args!("   Force Rotate: {}", spec("CAConfig.ForceRotate")));
-    let certificate = text(cluster, "Spec.CAConfig.SigningCACert").trim();
+    write_ca_config(out, &cluster["Spec"]["CAConfig"]);
+    out.line(format_args!("  Autolock Managers: {}", truth(cluster, "Spec.EncryptionConfig.AutoLockManagers")));
+    out.line(format_args!("  Root Rotation In Progress: {}", truth(cluster, "RootRotationInProgress")));
+}
+
+fn write_ca_config(out: &mut Page, config: &Value) {
+    let expiry = human_duration(int(config, "NodeCertExpiry").into());
+    out.line(format_args!("  CA Configuration:\n   Expiry Duration: {expiry}"));
+    out.line(format_args!("   Force Rotate: {}", int(config, "ForceRotate")));
+    let certificate = text(config, "SigningCACert").trim();
     if !certificate.is_empty() {
         out.line(format_args!("   Signing CA Certificate: \n{certificate}\n"));
     }
-    let external = array(&cluster["Spec"]["CAConfig"], "ExternalCAs");
+    let external = array(config, "ExternalCAs");
     if !external.is_empty() {
         out.line(format_args!("   External CAs:"));
     }
     for ca in external {
         out.line(format_args!("     {}: {}", text(ca, "Protocol"), text(ca, "URL")));
     }
-
-    out.line(format_args!("  Autolock Managers: {}", truth(cluster, "Spec.EncryptionConfig.AutoLockManagers")));
-    out.line(format_args!("  Root Rotation In Progress: {}", truth(cluster, "RootRotationInProgress")));
 }
 
 /// Writes the security options, which have the form `name=seccomp,profile=default`.

@@ -21,22 +21,14 @@ pub struct Kind {
 
 /// Renders the rows of a list. An empty `format` selects the default table.
 pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<String, String> {
-    let default = format!("table {}", kind.table);
-    let format = match format {
-        "" | "table" if quiet => "{{.ID}}",
-        "" | "table" => &default,
-        "raw" if quiet => kind.raw.map_or(format, |(brief, _)| brief),
-        "raw" => kind.raw.map_or(format, |(_, full)| full),
-        other => other,
-    };
-
-    if matches!(format, "json" | "{{json .}}") {
+    let format = expand_format(&kind, format, quiet);
+    if matches!(format.as_str(), "json" | "{{json .}}") {
         let line = |row| go_json_escaped(&go_json(&sorted(row))) + "\n";
         return Ok(rows.iter().map(line).collect());
     }
 
     let is_table = format.starts_with("table");
-    let template = parse(format)?;
+    let template = parse(&format)?;
     let mut body = String::new();
     for row in rows {
         let line = template.execute(&sorted(row), Absent::Error(kind.type_name));
@@ -52,6 +44,17 @@ pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<S
     // Docker ignores errors when it renders the header.
     let header = template.execute_header(&Value::Object(headers)).unwrap_or_default();
     Ok(align(&format!("{header}\n{body}"), LIST))
+}
+
+/// Replaces the name of a built-in format with its template.
+fn expand_format(kind: &Kind, format: &str, quiet: bool) -> String {
+    match (format, kind.raw) {
+        ("" | "table", _) if quiet => "{{.ID}}".to_owned(),
+        ("" | "table", _) => format!("table {}", kind.table),
+        ("raw", Some((brief, _))) if quiet => brief.to_owned(),
+        ("raw", Some((_, full))) => full.to_owned(),
+        _ => format.to_owned(),
+    }
 }
 
 /// Parses a format as a template, after stripping any `table` prefix.

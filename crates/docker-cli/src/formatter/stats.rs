@@ -31,13 +31,20 @@ pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
     let limit = int(stats, "memory_stats.limit");
     let memory_share = if limit > 0 { used as f64 / limit as f64 * 100.0 } else { 0.0 };
 
-    let mut received = 0;
-    let mut sent = 0;
-    for network in at(stats, "networks").and_then(Value::as_object).map_or(Vec::new(), |map| map.values().collect()) {
-        received += int(network, "rx_bytes");
-        sent += int(network, "tx_bytes");
-    }
+    row([
+        ("BlockIO", json!(block_io(stats))),
+        ("CPUPerc", json!(format!("{:.2}%", cpu_share(stats)))),
+        ("Container", json!(container)),
+        ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
+        ("MemPerc", json!(format!("{memory_share:.2}%"))),
+        ("MemUsage", json!(format!("{} / {}", bytes_size(used as f64), bytes_size(limit as f64)))),
+        ("Name", json!(text(stats, "name").trim_start_matches('/'))),
+        ("NetIO", json!(network_io(stats))),
+        ("PIDs", json!(int(stats, "pids_stats.current").to_string())),
+    ])
+}
 
+fn block_io(stats: &Value) -> String {
     let mut read = 0;
     let mut written = 0;
     for entry in array(&stats["blkio_stats"], "io_service_bytes_recursive") {
@@ -47,19 +54,21 @@ pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
             _ => {}
         }
     }
+    size_pair(read, written)
+}
 
-    let pair = |a: i64, b: i64| format!("{} / {}", human_size(a as f64, 3), human_size(b as f64, 3));
-    row([
-        ("BlockIO", json!(pair(read, written))),
-        ("CPUPerc", json!(format!("{:.2}%", cpu_share(stats)))),
-        ("Container", json!(container)),
-        ("ID", json!(if trunc { short_id(id) } else { id.to_owned() })),
-        ("MemPerc", json!(format!("{memory_share:.2}%"))),
-        ("MemUsage", json!(format!("{} / {}", bytes_size(used as f64), bytes_size(limit as f64)))),
-        ("Name", json!(text(stats, "name").trim_start_matches('/'))),
-        ("NetIO", json!(pair(received, sent))),
-        ("PIDs", json!(int(stats, "pids_stats.current").to_string())),
-    ])
+fn network_io(stats: &Value) -> String {
+    let mut received = 0;
+    let mut sent = 0;
+    for network in at(stats, "networks").and_then(Value::as_object).map_or(Vec::new(), |map| map.values().collect()) {
+        received += int(network, "rx_bytes");
+        sent += int(network, "tx_bytes");
+    }
+    size_pair(received, sent)
+}
+
+fn size_pair(first: i64, second: i64) -> String {
+    format!("{} / {}", human_size(first as f64, 3), human_size(second as f64, 3))
 }
 
 /// Returns the size of the reclaimable page cache. The kernel counts this cache as used memory, but `docker stats`

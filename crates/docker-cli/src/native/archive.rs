@@ -121,11 +121,17 @@ impl<W: Write> Packer<W> {
             return Ok(());
         }
 
-        if self.depth == 256 {
+        self.add_children(path, name, relative)
+    }
+
+    fn add_children(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), ArchiveError> {
+        const MAX_DEPTH: usize = 256;
+        if self.depth == MAX_DEPTH {
             return Err(ArchiveError::TooDeep { path: path.to_owned() });
         }
+
         self.depth += 1;
-        for inner in sorted_names(path).map_err(failed)? {
+        for inner in sorted_names(path).map_err(|source| ArchiveError::File { path: path.to_owned(), source })? {
             let shown = inner.to_string_lossy();
             let relative = if relative.is_empty() { shown.into_owned() } else { format!("{relative}/{shown}") };
             self.add(&path.join(&inner), &name.join(&inner), &relative)?;
@@ -232,24 +238,18 @@ impl Unpacker<'_> {
         }
 
         let existing = fs::symlink_metadata(&at).ok();
-        let is_existing_directory = existing.as_ref().is_some_and(fs::Metadata::is_dir);
         let kind = entry.header().entry_type();
+        if kind.is_dir() {
+            if self.links.contains(&at) {
+                return Err(ArchiveError::ThroughSymlink { path });
+            }
+            return self.create_directory(&at, existing, entry.header().mode().unwrap_or(0o755));
+        }
+        if existing.is_some_and(|metadata| metadata.is_dir()) {
+            return Err(ArchiveError::IsADirectory { at, folder: self.folder.to_owned() });
+        }
+
         match kind {
-            tar::EntryType::Directory if self.links.contains(&at) => return Err(ArchiveError::ThroughSymlink { path }),
-            tar::EntryType::Directory => {
-                // `at.is_dir()` follows symlinks, so a symlink to a directory is accepted too.
-                let leads_to_directory = || is_existing_directory || at.is_dir();
-                if existing.is_some() && !leads_to_directory() {
-                    return Err(ArchiveError::NotADirectory { at, folder: self.folder.to_owned() });
-                }
-                fs::create_dir_all(&at).map_err(failed)?;
-                // A later entry could redirect that symlink.
-                let resolved = fs::canonicalize(&at).map_err(failed)?;
-                self.modes.push((resolved, entry.header().mode().unwrap_or(0o755)));
-            }
-            _ if is_existing_directory => {
-                return Err(ArchiveError::IsADirectory { at, folder: self.folder.to_owned() });
-            }
             tar::EntryType::Link => {
                 let link_target = entry.link_name().ok().flatten().unwrap_or_default().into_owned();
                 if let Some(link_target) = self.target(&link_target)? {
@@ -269,9 +269,25 @@ impl Unpacker<'_> {
         }
 
         // Ask the file system, because a hard link to a symlink is a symlink too.
-        if !kind.is_dir() && at.is_symlink() {
+        if at.is_symlink() {
             self.links.insert(at);
         }
+        Ok(())
+    }
+
+    /// Creates a directory, and records its `mode` for later. `existing` describes what is already at that path.
+    fn create_directory(&mut self, at: &Path, existing: Option<fs::Metadata>, mode: u32) -> Result<(), ArchiveError> {
+        // `at.is_dir()` follows symlinks, so a symlink to a directory is accepted too.
+        let is_usable = existing.is_none_or(|metadata| metadata.is_dir() || at.is_dir());
+        if !is_usable {
+            return Err(ArchiveError::NotADirectory { at: at.to_owned(), folder: self.folder.to_owned() });
+        }
+
+        let failed = |source| ArchiveError::File { path: at.to_owned(), source };
+        fs::create_dir_all(at).map_err(failed)?;
+        // A later entry could redirect that symlink.
+        let resolved = fs::canonicalize(at).map_err(failed)?;
+        self.modes.push((resolved, mode));
         Ok(())
     }
 

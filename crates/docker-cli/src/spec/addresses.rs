@@ -146,11 +146,21 @@ pub(crate) fn parse_listen_address(text: &str) -> Result<String, AddressError> {
         return Err(AddressError::Protocol { text: text.to_owned() });
     }
 
-    let url = || format!("tcp://{address}");
     // The address is read as a URL. Its path is kept, and its query and fragment are dropped.
     let authority_len = address.find(['/', '?', '#']).unwrap_or(address.len());
     let (authority, tail) = address.split_at(authority_len);
     let path = tail.split(['?', '#']).next().unwrap_or("");
+
+    let (host, digits) = split_authority(authority, address, text)?;
+    let host = if host.is_empty() { "0.0.0.0" } else { host };
+    let port = if digits.is_empty() { "2377" } else { digits };
+    Ok(host_and_port(host, port) + path)
+}
+
+/// Validates `HOST[:PORT]` and returns both parts, which may be empty. Errors quote the whole `address`, or the `text`
+/// that the user wrote.
+fn split_authority<'a>(authority: &'a str, address: &str, text: &str) -> Result<(&'a str, &'a str), AddressError> {
+    let url = || format!("tcp://{address}");
     if let Some(bad) = authority.chars().find(|c| " \\^`{|}".contains(*c)) {
         return Err(AddressError::HostCharacter { url: url(), character: bad.to_string() });
     }
@@ -164,15 +174,14 @@ pub(crate) fn parse_listen_address(text: &str) -> Result<String, AddressError> {
         },
         None => split_before_port(authority),
     };
-    let digits = match colon_and_port.strip_prefix(':') {
-        Some(digits) if digits.bytes().all(|b| b.is_ascii_digit()) => digits,
-        None if colon_and_port.is_empty() => "",
-        _ => return Err(AddressError::Port { url: url(), port: colon_and_port.to_owned() }),
-    };
 
-    let host = if host.is_empty() { "0.0.0.0" } else { host };
-    let port = if digits.is_empty() { "2377" } else { digits };
-    Ok(host_and_port(host, port) + path)
+    if colon_and_port.is_empty() {
+        return Ok((host, ""));
+    }
+    match colon_and_port.strip_prefix(':') {
+        Some(digits) if digits.bytes().all(|b| b.is_ascii_digit()) => Ok((host, digits)),
+        _ => Err(AddressError::Port { url: url(), port: colon_and_port.to_owned() }),
+    }
 }
 
 /// Splits an address without brackets into `HOST` and `:PORT`. Either may be empty.

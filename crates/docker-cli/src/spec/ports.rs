@@ -112,40 +112,53 @@ pub(crate) fn parse_bindings(text: &str) -> Result<Vec<PortBinding>, PortError> 
     if container.is_empty() {
         return Err(PortError::MissingPort { text: text.to_owned() });
     }
-    let (start, end) = range(container).map_err(|_| PortError::ContainerPort { container: container.to_owned() })?;
-    let host_range = match host {
-        "" => None,
-        host => Some(range(host).map_err(|_| PortError::HostPort { host: host.to_owned() })?),
-    };
-    let is_single_port = start == end;
+    let (first_port, last_port) =
+        range(container).map_err(|_| PortError::ContainerPort { container: container.to_owned() })?;
+    let host_range = parse_host_range(host)?;
+    let is_single_port = first_port == last_port;
 
     // A range of container ports needs a range of host ports of the same length.
-    if !is_single_port && host_range.is_some_and(|(first, last)| last - first != end - start) {
+    if !is_single_port
+        && host_range.is_some_and(|(first_host, last_host)| last_host - first_host != last_port - first_port)
+    {
         return Err(PortError::UnequalRanges { container: container.to_owned(), host: host.to_owned() });
     }
 
-    let lower = protocol.to_lowercase();
-    if !matches!(lower.as_str(), "tcp" | "udp" | "sctp") {
-        return Err(PortError::Protocol { protocol: protocol.to_owned() });
-    }
+    let protocol = known_protocol(protocol)?;
 
     // Given a range of host ports for a single container port, the engine chooses one of them.
     let host_end = match host_range {
-        Some((first, last)) if is_single_port && first != last => Some(last),
+        Some((first_host, last_host)) if is_single_port && first_host != last_host => Some(last_host),
         _ => None,
     };
 
     let mut bindings = Vec::new();
-    for offset in 0..=end - start {
+    for offset in 0..=last_port - first_port {
         bindings.push(PortBinding {
             host_ip: ip.to_owned(),
-            host: host_range.map(|(first, _)| first + offset),
+            host: host_range.map(|(first_host, _)| first_host + offset),
             host_end,
-            container: start + offset,
-            protocol: lower.clone(),
+            container: first_port + offset,
+            protocol: protocol.clone(),
         });
     }
     Ok(bindings)
+}
+
+fn parse_host_range(host: &str) -> Result<Option<(u16, u16)>, PortError> {
+    if host.is_empty() {
+        return Ok(None);
+    }
+    range(host).map(Some).map_err(|_| PortError::HostPort { host: host.to_owned() })
+}
+
+/// Validates a protocol and returns it in lowercase.
+fn known_protocol(protocol: &str) -> Result<String, PortError> {
+    let lower = protocol.to_lowercase();
+    if !matches!(lower.as_str(), "tcp" | "udp" | "sctp") {
+        return Err(PortError::Protocol { protocol: protocol.to_owned() });
+    }
+    Ok(lower)
 }
 
 /// Validates the address of a binding, which may be empty, and strips its brackets.

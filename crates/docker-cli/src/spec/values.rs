@@ -104,23 +104,20 @@ pub(crate) fn parse_file_reference(text: &str, what: &str) -> Result<(String, Va
     let mut gid = "0".to_owned();
     let mut mode = 0o444u32;
 
-    if let [only] = fields.as_slice()
-        && !only.contains('=')
-    {
-        name.clone_from(only);
-    } else {
-        for field in &fields {
-            let Some((key, value)) = field.split_once('=').filter(|(key, _)| !key.is_empty()) else {
-                return Err(OptionError::NotAPair { field: field.to_owned() });
-            };
-            match key.to_lowercase().as_str() {
-                "source" | "src" => name = value.into(),
-                "target" => target = value.into(),
-                "uid" => uid = value.into(),
-                "gid" => gid = value.into(),
-                "mode" => mode = file_mode(value)?,
-                _ => return Err(OptionError::UnknownKey { what: what.to_owned(), key: key.to_owned() }),
-            }
+    for field in &fields {
+        let (key, value) = match field.split_once('=') {
+            Some((key, value)) if !key.is_empty() => (key, value),
+            // The short form `NAME` means `source=NAME`.
+            None if fields.len() == 1 => ("source", field.as_str()),
+            _ => return Err(OptionError::NotAPair { field: field.to_owned() }),
+        };
+        match key.to_lowercase().as_str() {
+            "source" | "src" => name = value.into(),
+            "target" => target = value.into(),
+            "uid" => uid = value.into(),
+            "gid" => gid = value.into(),
+            "mode" => mode = file_mode(value)?,
+            _ => return Err(OptionError::UnknownKey { what: what.to_owned(), key: key.to_owned() }),
         }
     }
 

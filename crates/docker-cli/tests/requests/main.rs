@@ -62,17 +62,28 @@ fn compare() -> Result<String, String> {
     let summary = match docker {
         None => format!("{} recorded lines agree", lines.len()),
         Some(docker) => {
-            for (line, current) in lines.iter().zip(docker.run_all(&engine, &lines)?) {
-                if record.get(*line).is_some_and(|recorded| *recorded != current) {
-                    differences
-                        .push_str(&format!("== {line}\nofficial.jsonl is out of date: record it with RECORD=1\n"));
-                }
-            }
+            differences.push_str(&check_record(&docker, &engine, &lines, &record)?);
             let generated_summary = compare_generated(&docker, &engine, &mut differences)?;
             format!("{} written lines, {generated_summary} agree", lines.len())
         }
     };
     if differences.is_empty() { Ok(summary) } else { Err(differences) }
+}
+
+/// Reports the lines for which the installed Docker CLI no longer gives the recorded outcome.
+fn check_record(
+    docker: &official::Docker,
+    engine: &fake::Engine,
+    lines: &[&str],
+    record: &BTreeMap<String, Outcome>,
+) -> Result<String, String> {
+    let mut differences = String::new();
+    for (line, current) in lines.iter().zip(docker.run_all(engine, lines)?) {
+        if record.get(*line).is_some_and(|recorded| *recorded != current) {
+            differences.push_str(&format!("== {line}\nofficial.jsonl is out of date: record it with RECORD=1\n"));
+        }
+    }
+    Ok(differences)
 }
 
 /// Runs the comparisons that have no recording, and returns a summary of what was compared.

@@ -246,18 +246,9 @@ async fn copy_from_container(
         check_output(context, local_path)?;
     }
 
-    // The copy of a symlink's target is named after the link.
-    let mut source = from.to_owned();
-    let mut link_name = None;
-    if flags.follow_link
-        && let Ok(stat) = stat_path(context, container, &source).await
-        && file_kind(&stat) == FileKind::Link
-    {
-        link_name = Some(Location { path: source, kind: None }.name().to_owned());
-        source = text(&stat, "linkTarget").to_owned();
-    }
-
-    let query = ContainerPath { path: source.clone(), ..Default::default() }.to_query();
+    let link_target = if flags.follow_link { read_link(context, container, from).await } else { None };
+    let source = link_target.as_deref().unwrap_or(from);
+    let query = ContainerPath { path: source.to_owned(), ..Default::default() }.to_query();
     let answer = context.client.send("GET", &path("/containers", container, "/archive"), &query, Body::Empty).await?;
     let stat = read_stat(answer.header("x-docker-container-path-stat")).unwrap_or_default();
     let (archive, count) = count_bytes(answer.body);
@@ -266,16 +257,23 @@ async fn copy_from_container(
         return Ok(None);
     };
 
-    // Extract the archive, under another name if the destination or the symlink gives one.
     let target = Location { kind: host.look(&local_path, true).ok(), path: local_path };
     let is_folder = file_kind(&stat) == FileKind::Folder;
     let (folder, new_name) = destination(is_folder, &target)?;
+    // Unless the destination gives a new name, the copy of a symlink's target is named after the link.
+    let link_name = link_target.map(|_| Location { path: from.to_owned(), kind: None }.name().to_owned());
     let renamed = match new_name.or(link_name) {
         Some(name) => rename_to(name, &stat),
         None => Renamed::default(),
     };
     host.unpack(archive, &folder, renamed).await.map_err(CliError::new)?;
     Ok(Some(Copied { bytes: count.load(Ordering::Relaxed), destination: target.path }))
+}
+
+/// Returns the target of `link` in a container, or `None` if it isn't a symlink or can't be looked up.
+async fn read_link(context: &Context, container: &str, link: &str) -> Option<String> {
+    let stat = stat_path(context, container, link).await.ok()?;
+    (file_kind(&stat) == FileKind::Link).then(|| text(&stat, "linkTarget").to_owned())
 }
 
 /// Returns how to rewrite archive paths so that the copy of the file that `stat` describes is called `name`.

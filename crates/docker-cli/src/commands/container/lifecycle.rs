@@ -111,11 +111,7 @@ async fn port(context: &Context, _: (), args: Vec<String>) -> Result {
             lines.extend(addresses(bindings).iter().map(|address| format!("{private} -> {address}")));
         }
     } else {
-        let (port, protocol) = wanted.split_once('/').unwrap_or((wanted, ""));
-        let protocol = if protocol.is_empty() { "tcp" } else { protocol };
-        crate::flags::parse_uint(port, 16)
-            .map_err(|reason| CliError::new(format!("Error: invalid port ({port}): {reason}")))?;
-        lines = ports.get(&format!("{port}/{protocol}")).map(addresses).unwrap_or_default();
+        lines = ports.get(&port_key(wanted)?).map(addresses).unwrap_or_default();
         if lines.is_empty() {
             let name = &args[0];
             return Err(CliError::new(format!("Error: No public port '{wanted}' published for {name}")));
@@ -127,6 +123,15 @@ async fn port(context: &Context, _: (), args: Vec<String>) -> Result {
         context.line(line);
     }
     Ok(())
+}
+
+/// Validates `PORT[/PROTOCOL]` and returns it as the engine writes it, such as `80/tcp`.
+fn port_key(wanted: &str) -> Result<String> {
+    let (port, protocol) = wanted.split_once('/').unwrap_or((wanted, ""));
+    let protocol = if protocol.is_empty() { "tcp" } else { protocol };
+    crate::flags::parse_uint(port, 16)
+        .map_err(|reason| CliError::new(format!("Error: invalid port ({port}): {reason}")))?;
+    Ok(format!("{port}/{protocol}"))
 }
 
 /// Returns the host addresses on which one container port is published.

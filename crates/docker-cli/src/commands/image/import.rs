@@ -31,15 +31,9 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 
     let source = args[0].as_str();
     let is_url = source.starts_with("http://") || source.starts_with("https://");
-    let (from_src, body) = match source {
-        url if is_url => (url, Body::Empty),
-        "-" => ("-", Body::Stream("application/x-tar", context.host().open_input(None).map_err(CliError::new)?)),
-        file => {
-            let archive = context.host().open_input(Some(file));
-            let archive = archive.map_err(|error| CliError::new(format!("open {file}: {error}")))?;
-            ("-", Body::Stream("application/x-tar", archive))
-        }
-    };
+    // The engine downloads a URL itself. The source `-` tells it to read the request body instead.
+    let from_src = if is_url { source } else { "-" };
+    let body = if is_url { Body::Empty } else { archive_body(context, source)? };
 
     let query = CreateImage {
         from_src: from_src.to_owned(),
@@ -56,4 +50,13 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         context.line(text(&line, "status"));
     }
     Ok(())
+}
+
+/// Streams an archive from a file, or from standard input if `source` is `-`.
+fn archive_body(context: &Context, source: &str) -> Result<Body> {
+    let archive = match source {
+        "-" => context.host().open_input(None).map_err(CliError::new)?,
+        file => context.host().open_input(Some(file)).map_err(|e| CliError::new(format!("open {file}: {e}")))?,
+    };
+    Ok(Body::Stream("application/x-tar", archive))
 }

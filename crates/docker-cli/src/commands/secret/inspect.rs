@@ -18,17 +18,20 @@ async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {
     let noun = Noun::from_context(context);
     let format = flags.format()?;
     let find = async |name: &str| inspect::object(context, noun.path(), name, "").await;
-    if matches!(format, "" | "json") {
-        return inspect::each(context, format, &args, None, find).await;
+    match format {
+        "pretty" => print_pages(context, noun, &args).await,
+        "" | "json" => inspect::each(context, format, &args, None, find).await,
+        template => {
+            let find_with_bytes = async |name: &str| Ok(with_bytes(find(name).await?));
+            inspect::each(context, template, &args, None, find_with_bytes).await
+        }
     }
-    if format != "pretty" {
-        let find = async |name: &str| Ok(with_bytes(find(name).await?));
-        return inspect::each(context, format, &args, None, find).await;
-    }
+}
 
+async fn print_pages(context: &Context, noun: Noun, names: &[String]) -> Result {
     let mut pages = String::new();
-    for name in &args {
-        let object = find(name).await?;
+    for name in names {
+        let object = inspect::object(context, noun.path(), name, "").await?;
         pages.push_str(&match noun {
             Noun::Secret => secret::secret_page(&object),
             Noun::Config => secret::config_page(&object),

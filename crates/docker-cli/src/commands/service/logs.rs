@@ -141,20 +141,16 @@ impl Prefixer<'_> {
         let task = take_id(&mut details, "task")?;
         let source = self.source(&node, &service, &task).await?;
 
-        let mut out = Vec::new();
-        if !time.is_empty() {
-            out.extend_from_slice(format!("{time} ").as_bytes());
-        }
-        out.extend_from_slice(format!("{source}    | ").as_bytes());
+        let mut prefix = if time.is_empty() { format!("{source}    | ") } else { format!("{time} {source}    | ") };
         if self.flags.details {
-            let pairs: Vec<String> = details.iter().map(|(k, v)| format!("{k}={v}")).collect();
-            out.extend_from_slice(format!("{} ", pairs.join(",")).as_bytes());
+            let pairs: Vec<String> = details.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            prefix.push_str(&format!("{} ", pairs.join(",")));
         }
-        out.extend_from_slice(rest);
 
+        let line = [prefix.as_bytes(), rest].concat();
         match stream {
-            Stream::Stderr => self.context.host().err(&out),
-            _ => self.context.host().out(&out),
+            Stream::Stderr => self.context.host().err(&line),
+            _ => self.context.host().out(&line),
         }
         Ok(())
     }

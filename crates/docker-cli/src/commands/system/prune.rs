@@ -46,7 +46,7 @@ fn warning(flags: &Flags) -> String {
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
-    let wanted = flags.prune.filter.clone();
+    let wanted = &flags.prune.filter;
     if flags.volumes && wanted.contains("until") {
         return Err(CliError::new("ERROR: The \"until\" filter is not supported with \"--volumes\""));
     }
@@ -61,10 +61,9 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         freed += prune_objects(context, "/volumes/prune", &query, "Volumes").await?;
     }
 
-    let all = flags.all;
-    let filters = wanted.clone();
-    freed += image::prune::remove(context, wanted, all).await?;
-    let answer = context.client.post("/build/prune", &PruneBuilds { all, filters }.to_query(), None).await?;
+    freed += image::prune::remove(context, wanted.clone(), flags.all).await?;
+    let cache_query = PruneBuilds { all: flags.all, filters: wanted.clone() }.to_query();
+    let answer = context.client.post("/build/prune", &cache_query, None).await?;
     freed += int(&answer, "SpaceReclaimed");
 
     context.line(format_args!("Total reclaimed space: {}", human_size(freed as f64, 4)));
