@@ -99,18 +99,19 @@ fn login(text: &str) -> Result<Login, LoginError> {
     }
 
     let (authority, path) = text.find('/').map_or((text, ""), |at| text.split_at(at));
-    let (user, authority) = match authority.rsplit_once('@') {
+    let (user, host_and_port) = match authority.rsplit_once('@') {
         Some((user, _)) if user.contains(':') => return Err(LoginError::Password),
-        Some((user, authority)) => (Some(user.to_owned()), authority),
+        Some((user, host_and_port)) => (Some(user.to_owned()), host_and_port),
         None => (None, authority),
     };
 
-    let (host, port) = split(authority).ok_or_else(|| LoginError::Port { authority: authority.to_owned() })?;
+    let (host, port) = split(host_and_port).ok_or_else(|| LoginError::Port { authority: host_and_port.to_owned() })?;
     let host = host.trim_matches(['[', ']']).to_owned();
     if host.is_empty() {
         return Err(LoginError::EmptyHost);
     }
-    Ok(Login { user, host, port, socket: Some(path.to_owned()).filter(|path| !path.is_empty()) })
+    let socket = if path.is_empty() { None } else { Some(path.to_owned()) };
+    Ok(Login { user, host, port, socket })
 }
 
 impl fmt::Display for Address {
