@@ -422,24 +422,10 @@ fn nanos(flag: &str, text: &str) -> Result<i64, InstructionError> {
     // Each round reads a number and its unit. Only a final zero needs no unit.
     let mut rest = text;
     let mut sum = 0.0;
-
     while !rest.is_empty() && rest != "0" {
-        let end = rest.find(|char: char| !char.is_ascii_digit() && char != '.').ok_or_else(invalid)?;
-        let number: f64 = rest[..end].parse().map_err(|_| invalid())?;
-        rest = &rest[end..];
-
-        let end = rest.find(|char: char| char.is_ascii_digit() || char == '.').unwrap_or(rest.len());
-        let unit = match &rest[..end] {
-            "h" => 3.6e12,
-            "m" => 6e10,
-            "s" => 1e9,
-            "ms" => 1e6,
-            "us" | "µs" => 1e3,
-            "ns" => 1.0,
-            _ => return Err(invalid()),
-        };
-        sum += number * unit;
-        rest = &rest[end..];
+        let (part, after) = duration_part(rest).ok_or_else(invalid)?;
+        sum += part;
+        rest = after;
     }
 
     // Zero selects the default. Any other duration must be at least one millisecond.
@@ -447,6 +433,24 @@ fn nanos(flag: &str, text: &str) -> Result<i64, InstructionError> {
         return Err(InstructionError::DurationTooShort { flag: flag.to_owned() });
     }
     Ok(sum as i64)
+}
+
+/// Reads a number and its unit from the start of `text`. Returns the nanoseconds and the rest of the text.
+fn duration_part(text: &str) -> Option<(f64, &str)> {
+    let is_numeric = |char: char| char.is_ascii_digit() || char == '.';
+    let (number, after_number) = text.split_at(text.find(|char: char| !is_numeric(char))?);
+    let (unit, rest) = after_number.split_at(after_number.find(is_numeric).unwrap_or(after_number.len()));
+
+    let unit_nanos = match unit {
+        "h" => 3.6e12,
+        "m" => 6e10,
+        "s" => 1e9,
+        "ms" => 1e6,
+        "us" | "µs" => 1e3,
+        "ns" => 1.0,
+        _ => return None,
+    };
+    Some((number.parse::<f64>().ok()? * unit_nanos, rest))
 }
 
 #[cfg(test)]
