@@ -149,7 +149,11 @@ async fn unsupported_features_are_rejected_by_name() {
         assert_eq!(answer.status, 501, "{path}: {}", answer.body);
         assert!(answer.message().contains("support"), "{path}");
     }
+}
 
+#[tokio::test]
+async fn a_pull_without_registry_access_says_why_it_fails() {
+    let node = Node::start().await;
     let pull = node.post("/images/create?fromImage=docker.io/library/nope&tag=1", json!({})).await;
     assert_eq!(pull.status, 404);
     assert!(pull.message().contains("no registry access"));
@@ -222,11 +226,27 @@ async fn inspect_merges_the_request_with_the_image_config() {
     // The `bollard-stubs` types, which are generated from Docker's API spec and used by other clients, must be able to
     // parse the response.
     serde_json::from_value::<bollard_stubs::models::ContainerInspectResponse>(shown).unwrap();
+}
+
+#[tokio::test]
+async fn a_created_container_is_listed_only_with_all() {
+    let node = Node::start().await;
+    let mut body = tools();
+    body["HostConfig"] = json!({"Binds": ["data:/data:ro"]});
+    node.create("listed", body).await;
 
     let list = node.get("/containers/json?all=1").await.json();
     serde_json::from_value::<Vec<bollard_stubs::models::ContainerSummary>>(list.clone()).unwrap();
     assert_eq!((&list[0]["Status"], &list[0]["State"]), (&json!("Created"), &json!("created")));
     assert_eq!(node.get("/containers/json").await.json(), json!([]));
+}
+
+#[tokio::test]
+async fn a_mounted_volume_is_created_and_cannot_be_removed() {
+    let node = Node::start().await;
+    let mut body = tools();
+    body["HostConfig"] = json!({"Binds": ["data:/data:ro"]});
+    let id = node.create("user", body).await;
 
     assert_eq!(node.get("/volumes").await.json()["Volumes"][0]["Name"], "data");
     let used = node.delete("/volumes/data").await;
@@ -320,14 +340,20 @@ async fn prune_filters_by_label_and_age() {
         "more than one until filter specified"
     );
 
-    let old = node.get("/images/json?filters={%22until%22:[%221999-01-01%22]}").await;
-    assert_eq!(old.json(), json!([]), "{}", old.body);
     assert_eq!(left().await, 2);
 
     // A duration of 0 means now, so only the label decides: `two` is removed.
     assert_eq!(prune("containers", json!({"label!": ["a=1"], "until": ["0"]})).await.status, 200);
     assert_eq!(left().await, 1);
     assert!(prune("volumes", json!({"label!": ["a=1"]})).await.status.is_success());
+}
+
+#[tokio::test]
+async fn the_image_list_filters_by_age() {
+    let node = Node::start().await;
+    node.create("one", tools()).await;
+    let old = node.get("/images/json?filters={%22until%22:[%221999-01-01%22]}").await;
+    assert_eq!(old.json(), json!([]), "{}", old.body);
 }
 
 #[tokio::test]

@@ -35,22 +35,7 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
         }
     }
 
-    if request.network.is_empty() || request.network == "default" {
-        request.network = "bridge".into();
-    }
-    request.ports = read_ports(&fields, host.as_ref())?;
-    let networking = fields.object("NetworkingConfig")?;
-    request.attachments = read_networking(networking.as_ref(), &request.network)?;
-    if let Some(mac) = fields.non_empty("MacAddress")?
-        && let Some(first) = request.attachments.first_mut()
-    {
-        // Before API 1.44, clients set one MAC address for the whole container instead of one per network. Apply that
-        // address to the container's first network.
-        first.wish.mac = Some(read_mac(&mac)?);
-    }
-    if request.network.starts_with("container:") {
-        check_shared(&request, &fields)?;
-    }
+    read_network_settings(&fields, host.as_ref(), &mut request)?;
 
     // Keep the client's settings for `docker inspect`.
     request.config_json = config_with_defaults(body);
@@ -60,6 +45,29 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
         request.host_json["LogConfig"]["Type"] = json!("json-file");
     }
     Ok(request)
+}
+
+/// Fills in the request's ports and networks. The network mode must have been read from `host` already.
+fn read_network_settings(fields: &Fields<'_>, host: Option<&Fields<'_>>, request: &mut CreateContainer) -> Result<()> {
+    if request.network.is_empty() || request.network == "default" {
+        request.network = "bridge".into();
+    }
+    request.ports = read_ports(fields, host)?;
+
+    let networking = fields.object("NetworkingConfig")?;
+    request.attachments = read_networking(networking.as_ref(), &request.network)?;
+    if let Some(mac) = fields.non_empty("MacAddress")?
+        && let Some(first) = request.attachments.first_mut()
+    {
+        // Before API 1.44, clients set one MAC address for the whole container instead of one per network. Apply that
+        // address to the container's first network.
+        first.wish.mac = Some(read_mac(&mac)?);
+    }
+
+    if request.network.starts_with("container:") {
+        check_shared(request, fields)?;
+    }
+    Ok(())
 }
 
 fn read_config(fields: &Fields<'_>) -> Result<ContainerConfig> {
@@ -238,22 +246,10 @@ fn check_allowed(host: &Fields<'_>, key: &str, allowed: &[&str]) -> Result<()> {
 
 fn read_resources(host: &Fields<'_>) -> Result<Resources> {
     let positive = |value: i64| (value > 0).then_some(value);
-
-    // A quota per period is another way to give the CPU limit.
-    let period: i64 = host.int("CpuPeriod")?;
-    let quota: i64 = host.int("CpuQuota")?;
-    let mut nano_cpus = positive(host.int("NanoCpus")?);
-    if quota > 0 {
-        if nano_cpus.is_some() {
-            return Err(InvalidField::Value("conflicting options: Nano CPUs and CPU Quota cannot both be set".into()));
-        }
-        const DEFAULT_PERIOD_MICROS: i64 = 100_000;
-        let period = if period > 0 { period } else { DEFAULT_PERIOD_MICROS };
-        nano_cpus = quota.checked_mul(1_000_000_000).map(|nanos| nanos / period);
-    }
+    let nano_cpus = read_cpu_limit(host)?;
 
     let memory = host.int::<i64>("Memory")?;
-    if memory != 0 && memory < 6 << 20 {
+    if memory != 0 && memory < 6 * 1024 * 1024 {
         return Err(InvalidField::Value("Minimum memory limit allowed is 6MB".into()));
     }
 
@@ -265,6 +261,23 @@ fn read_resources(host: &Fields<'_>) -> Result<Resources> {
         cpuset: host.non_empty("CpusetCpus")?,
         pids: host.opt_int::<i64>("PidsLimit")?.filter(|pids| *pids > 0),
     })
+}
+
+/// Returns the CPU limit in billionths of a CPU. A client gives it either directly or as a quota per period.
+fn read_cpu_limit(host: &Fields<'_>) -> Result<Option<i64>> {
+    const DEFAULT_PERIOD_MICROS: i64 = 100_000;
+    let period: i64 = host.int("CpuPeriod")?;
+    let quota: i64 = host.int("CpuQuota")?;
+    let nano_cpus: i64 = host.int("NanoCpus")?;
+    if quota <= 0 {
+        return Ok((nano_cpus > 0).then_some(nano_cpus));
+    }
+    if nano_cpus > 0 {
+        return Err(InvalidField::Value("conflicting options: Nano CPUs and CPU Quota cannot both be set".into()));
+    }
+
+    let period = if period > 0 { period } else { DEFAULT_PERIOD_MICROS };
+    Ok(quota.checked_mul(1_000_000_000).map(|nanos| nanos / period))
 }
 
 /// Parses the body of `POST /containers/{id}/update`. Zeros and empty strings leave a setting unchanged.

@@ -47,13 +47,14 @@ fn endpoint(name: &str, id: &str, mac: Option<String>, ipv4: Option<String>, ipv
 /// and the peer nodes.
 pub fn add_local_view(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
     let network = &*status.network;
-    let mut containers = containers(members);
-    let local = status.endpoints.iter().filter(|(peer, _)| peer.id == status.node);
-    for (_, record) in local.filter(|(_, record)| record.kind == EndpointKind::LoadBalancer) {
-        containers.insert(balancer_sandbox(network), local_endpoint(network, record));
+    let mut shown_containers = containers(members);
+    for (owner, record) in &status.endpoints {
+        if owner.id == status.node && record.kind == EndpointKind::LoadBalancer {
+            shown_containers.insert(balancer_sandbox(network), local_endpoint(network, record));
+        }
     }
 
-    shown["Containers"] = Value::Object(containers);
+    shown["Containers"] = Value::Object(shown_containers);
     if shown["Labels"].is_null() {
         shown["Labels"] = json!({});
     }
@@ -119,11 +120,41 @@ fn peer_name(node: NodeId) -> String {
     format!("{:.PEER_NAME$x}", Sha256::digest(format!("peer {node}")))
 }
 
+/// Returns the `Services` field of `docker network inspect --verbose`.
+fn services(status: &NetworkStatus) -> Map<String, Value> {
+    let mut services = Map::new();
+    let mut next_index = FIRST_BALANCER;
+    for (name, endpoints) in endpoints_by_service(status) {
+        let tasks: Vec<Value> = endpoints.into_iter().map(|entry| task(&status.network, entry)).collect();
+        // Go prints a missing address as `<nil>`.
+        let mut shown = json!({"VIP": "<nil>", "Ports": [], "LocalLBIndex": 0, "Tasks": tasks});
+
+        // The group without a name has neither a virtual IP nor a load balancer.
+        if !name.is_empty() {
+            add_vip_and_ports(&mut shown, status, name);
+            shown["LocalLBIndex"] = json!(next_index);
+            next_index += 1;
+        }
+        services.insert(name.to_owned(), shown);
+    }
+    services
+}
+
+fn add_vip_and_ports(shown: &mut Value, status: &NetworkStatus, name: &str) {
+    let Some(service) = status.services.iter().find(|service| service.name == name) else { return };
+    if let Some(vip) = service.virtual_ips.first() {
+        shown["VIP"] = json!(vip.to_string());
+    }
+    let ports = service.ports.iter();
+    shown["Ports"] =
+        ports.map(|port| format!("Target: {}, Publish: {}", port.target_port, port.published_port)).collect();
+}
+
 /// Groups the network's endpoints from all nodes by service name. A task is only listed once it accepts connections.
 ///
 /// Standalone containers and the ingress load balancers belong to no service, so they are grouped under an empty
 /// service name. Other load balancers aren't listed.
-fn services(status: &NetworkStatus) -> Map<String, Value> {
+fn endpoints_by_service(status: &NetworkStatus) -> BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> {
     let mut by_name: BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> = BTreeMap::new();
     for entry in &status.endpoints {
         let (_, record) = entry;
@@ -133,32 +164,7 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
             by_name.entry(service_name).or_default().push(entry);
         }
     }
-
-    let mut services = Map::new();
-    let mut next_index = FIRST_BALANCER;
-    for (name, endpoints) in by_name {
-        // The group without a name has neither a virtual IP nor a load balancer.
-        let mut service = None;
-        let mut index = 0;
-        if !name.is_empty() {
-            service = status.services.iter().find(|service| service.name == name);
-            index = next_index;
-            next_index += 1;
-        }
-
-        let vip = service.and_then(|service| service.virtual_ips.first()).map(ToString::to_string);
-        let ports = service.iter().flat_map(|service| &service.ports);
-        let ports = ports.map(|port| format!("Target: {}, Publish: {}", port.target_port, port.published_port));
-        let shown = json!({
-            // This is how Go prints a nil address.
-            "VIP": vip.unwrap_or_else(|| "<nil>".to_owned()),
-            "Ports": ports.collect::<Vec<_>>(),
-            "LocalLBIndex": index,
-            "Tasks": endpoints.into_iter().map(|entry| task(&status.network, entry)).collect::<Vec<_>>(),
-        });
-        services.insert(name.to_owned(), shown);
-    }
-    services
+    by_name
 }
 
 fn task(network: &Network, (peer, record): &(NetworkPeer, EndpointRecord)) -> Value {
@@ -260,14 +266,21 @@ mod tests {
         assert_eq!(view["Labels"], json!({}));
         assert_eq!(view.get("Services"), None);
 
+        Arc::make_mut(&mut status.network).spec.ingress = true;
+        let ingress_view = shown(&status, verbose);
+        assert!(ingress_view["Containers"]["ingress-sbox"].is_object(), "the ingress load balancer has a special name");
+    }
+
+    #[test]
+    fn peers_have_an_address_and_a_distinct_name() {
+        let ingress = false;
+        let verbose = false;
+        let view = shown(&status(ingress, Vec::new()), verbose);
+
         let addresses: Vec<_> = view["Peers"].as_array().unwrap().iter().map(|peer| peer["IP"].clone()).collect();
         assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
         assert_ne!(view["Peers"][0]["Name"], view["Peers"][1]["Name"]);
         assert_eq!(view["Peers"][0]["Name"].as_str().unwrap().len(), 12);
-
-        Arc::make_mut(&mut status.network).spec.ingress = true;
-        let ingress_view = shown(&status, verbose);
-        assert!(ingress_view["Containers"]["ingress-sbox"].is_object(), "the ingress load balancer has a special name");
     }
 
     #[test]

@@ -38,18 +38,23 @@ fn read_bindings(bindings: &Map<String, Value>, settings: &mut DesiredPorts) -> 
             _ => return Err(InvalidField::Value(format!("HostConfig.PortBindings[{text:?}] must be a list"))),
         };
         for binding in list {
-            let binding = Fields::new(binding, "HostConfig.PortBindings")?;
-            let host_ip = match binding.string("HostIp")?.as_str() {
-                "" => None,
-                ip => Some(ip.parse().map_err(|_| InvalidField::Value(format!("invalid IP address: {ip}")))?),
-            };
-            let host_port = binding.string("HostPort")?;
-            let host_ports = port_range(host_port.split('/').next().unwrap_or(""))
-                .ok_or_else(|| InvalidField::Value(format!("invalid port specification: \"{host_port}\"")))?;
-            settings.publish.extend(ports.iter().map(|port| DesiredPort { port: *port, host_ip, host_ports }));
+            settings.publish.extend(read_binding(binding, &ports)?);
         }
     }
     Ok(())
+}
+
+/// Parses one `HostIp` and `HostPort` pair, which applies to each of the container's `ports`.
+fn read_binding(binding: &Value, ports: &[Port]) -> Result<Vec<DesiredPort>> {
+    let binding = Fields::new(binding, "HostConfig.PortBindings")?;
+    let host_ip = match binding.string("HostIp")?.as_str() {
+        "" => None,
+        ip => Some(ip.parse().map_err(|_| InvalidField::Value(format!("invalid IP address: {ip}")))?),
+    };
+    let host_port = binding.string("HostPort")?;
+    let host_ports = port_range(host_port.split('/').next().unwrap_or(""))
+        .ok_or_else(|| InvalidField::Value(format!("invalid port specification: \"{host_port}\"")))?;
+    Ok(ports.iter().map(|port| DesiredPort { port: *port, host_ip, host_ports }).collect())
 }
 
 /// Parses a port or a range of ports, such as `80`, `80/tcp` or `80-82/udp`.

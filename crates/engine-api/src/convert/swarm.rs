@@ -162,17 +162,11 @@ pub fn read_update(body: &Value, current: &ClusterSpec) -> Result<ClusterSpec> {
 /// overrides them.
 pub fn read_init(body: &Value, current: &ClusterSpec) -> Result<InitOptions> {
     let fields = Fields::new(body, "InitRequest")?;
-    let spec = fields.object("Spec")?;
-    if let Some(spec) = &spec
-        && let Some(ca) = spec.object("CAConfig")?
-    {
-        let remedy = ": after init, install your root CA with `docker swarm ca --rotate`";
-        ca.refuse("SigningCACert", remedy)?;
-        ca.refuse("SigningCAKey", remedy)?;
-    }
-
-    let mut spec = match spec {
-        Some(spec) => merge_cluster_spec(&spec, current)?,
+    let mut spec = match fields.object("Spec")? {
+        Some(requested) => {
+            refuse_root_ca(&requested)?;
+            merge_cluster_spec(&requested, current)?
+        }
         None => current.clone(),
     };
     spec.auto_lock_managers |= fields.boolean("AutoLockManagers")?;
@@ -188,6 +182,15 @@ pub fn read_init(body: &Value, current: &ClusterSpec) -> Result<InitOptions> {
         data_path_port: fields.int("DataPathPort")?,
         data_path_addr: fields.string("DataPathAddr")?,
     })
+}
+
+fn refuse_root_ca(spec: &Fields<'_>) -> Result<()> {
+    if let Some(ca) = spec.object("CAConfig")? {
+        let remedy = ": after init, install your root CA with `docker swarm ca --rotate`";
+        ca.refuse("SigningCACert", remedy)?;
+        ca.refuse("SigningCAKey", remedy)?;
+    }
+    Ok(())
 }
 
 /// Parses the body of `POST /swarm/join`.

@@ -64,12 +64,7 @@ impl Source {
 /// `past` is stored output, which is sent before the live output.
 pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
     if !call.parts.headers.contains_key(UPGRADE) {
-        let past_chunk = if past.is_empty() { None } else { Some(Bytes::from(past)) };
-        // There is no live output if the process's streams never open.
-        let opened = futures_util::stream::once(source.get()).filter_map(std::future::ready);
-        let live = opened.flat_map(move |attached| output(attached, tty));
-        let body = futures_util::stream::iter(past_chunk).chain(live);
-        return reply::stream(call.stream_content_type(tty), body);
+        return output_only(call, source, past, tty);
     }
 
     let unread = call.parts.extensions.get::<Unread>().cloned();
@@ -92,6 +87,15 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("tcp"));
     answer
+}
+
+fn output_only(call: &Call, source: Source, past: Vec<u8>, tty: bool) -> Answer {
+    let past_chunk = if past.is_empty() { None } else { Some(Bytes::from(past)) };
+    // There is no live output if the process's streams never open.
+    let opened = futures_util::stream::once(source.get()).filter_map(std::future::ready);
+    let live = opened.flat_map(move |attached| output(attached, tty));
+    let body = futures_util::stream::iter(past_chunk).chain(live);
+    reply::stream(call.stream_content_type(tty), body)
 }
 
 /// A callback that returns `true` while the client's socket holds data that the client hasn't read yet. The HTTP server

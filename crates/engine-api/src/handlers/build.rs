@@ -130,15 +130,7 @@ pub(crate) async fn import(call: &Call) -> Result {
 /// `POST /build`
 pub(crate) async fn build(call: &Call) -> Result {
     let query: BuildImage = call.query()?;
-    if query.version == "2" {
-        return Err(ApiError::bad_request("BuildKit is not supported by this engine: set DOCKER_BUILDKIT=0"));
-    }
-    if !query.remote.is_empty() && query.remote != "client-session" {
-        return Err(ApiError::unsupported(
-            "remote build contexts are not supported by this engine: build from a local directory",
-        ));
-    }
-    call.refuse_parameters(&UNSUPPORTED)?;
+    check_supported(call, &query)?;
     let parameters = call.parameters()?;
     check_platform(parameters.get("platform").unwrap_or_default())?;
 
@@ -158,26 +150,41 @@ pub(crate) async fn build(call: &Call) -> Result {
     let outcome = progress.clone();
     let context = upload(call, MAX_IMAGE_ARCHIVE);
     let engine = call.api.engine.clone();
-    let build = blocking(move || engine.prepare_build(request, context, progress)).await?;
-    let build = build.on_network(network.to_owned(), hosts);
+    let prepared = blocking(move || engine.prepare_build(request, context, progress)).await?;
+    let job = prepared.on_network(network.to_owned(), hosts);
 
     // The outcome of the build itself is the last line of the response.
     tokio::spawn(async move {
-        let line = match build.run().await {
+        let line = match job.run().await {
             Ok(id) if quiet => json!({ "stream": format!("{id}\n") }),
             Ok(_) => return,
-            Err(error) => {
-                let mut detail = json!({ "message": error.message });
-                if let Some(code) = error.code {
-                    detail["code"] = json!(code);
-                }
-                json!({ "errorDetail": detail, "error": error.message })
-            }
+            Err(error) => error_line(&error.message, error.code),
         };
         // Ignore a failed send, because the client may have disconnected.
         let _ = outcome.send(line).await;
     });
     Ok(stream_with_keepalive(lines))
+}
+
+fn check_supported(call: &Call, query: &BuildImage) -> Result<()> {
+    if query.version == "2" {
+        return Err(ApiError::bad_request("BuildKit is not supported by this engine: set DOCKER_BUILDKIT=0"));
+    }
+    if !query.remote.is_empty() && query.remote != "client-session" {
+        return Err(ApiError::unsupported(
+            "remote build contexts are not supported by this engine: build from a local directory",
+        ));
+    }
+    call.refuse_parameters(&UNSUPPORTED)?;
+    Ok(())
+}
+
+fn error_line(message: &str, exit_code: Option<i32>) -> Value {
+    let mut detail = json!({ "message": message });
+    if let Some(code) = exit_code {
+        detail["code"] = json!(code);
+    }
+    json!({ "errorDetail": detail, "error": message })
 }
 
 fn build_request(call: &Call, query: BuildImage) -> Result<BuildRequest> {

@@ -163,13 +163,18 @@ async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
         return Ok(network.clone());
     }
 
-    let mut based_on = "name";
-    let mut found: Vec<&Value> = all.iter().filter(|network| network["Name"] == *id).collect();
-    if found.is_empty() && !id.is_empty() {
-        based_on = "ID prefix";
-        found = all.iter().filter(|network| network["Id"].as_str().is_some_and(|full| full.starts_with(id))).collect();
+    let by_name: Vec<&Value> = all.iter().filter(|network| network["Name"] == *id).collect();
+    // An empty string would be a prefix of every ID.
+    if !by_name.is_empty() || id.is_empty() {
+        return only_match(&by_name, id, "name");
     }
 
+    let by_prefix: Vec<&Value> =
+        all.iter().filter(|network| network["Id"].as_str().is_some_and(|full| full.starts_with(id))).collect();
+    only_match(&by_prefix, id, "ID prefix")
+}
+
+fn only_match(found: &[&Value], id: &str, based_on: &str) -> Result<Value> {
     match found.len() {
         0 => Err(ApiError::not_found(format!("network {id} not found"))),
         1 => Ok(found[0].clone()),

@@ -65,23 +65,28 @@ pub(crate) fn images(call: &Call) -> Result {
         }
         let is_selected = wanted.matches(created, |key| image.config.labels.get(key).map(String::as_str));
         let is_needed = is_built_in(image) || used.contains(&image.id) || call.api.engine.is_used_by_build(&image.id);
-        if !is_selected || is_needed {
-            continue;
-        }
-
-        let names = if is_dangling { std::slice::from_ref(&image.id) } else { &info.tags };
-        // If a container has started using the image in the meantime, the removal fails and the image is kept.
-        let force = false;
-        for name in names {
-            if let Ok(removals) = runtime.remove_image(name, force) {
-                removed.extend(removals);
-            }
+        if is_selected && !is_needed {
+            removed.extend(remove_image(call, info));
         }
     }
 
     let freed = layers_size(&before).saturating_sub(layers_size(&runtime.images().list()));
-    let lines: Vec<Value> = removed.into_iter().map(super::images::removal).collect();
-    Ok(reply::json(
-        json!({"ImagesDeleted": if lines.is_empty() { Value::Null } else { json!(lines) }, "SpaceReclaimed": freed}),
-    ))
+    let deleted = if removed.is_empty() { Value::Null } else { json!(removed) };
+    Ok(reply::json(json!({"ImagesDeleted": deleted, "SpaceReclaimed": freed})))
+}
+
+/// Removes an image by each of its tags, or by its ID if it has none. Returns the entries for `ImagesDeleted`.
+fn remove_image(call: &Call, info: &ImageInfo) -> Vec<Value> {
+    let runtime = call.api.engine.runtime();
+    let mut removed = Vec::new();
+    let names = if info.tags.is_empty() { std::slice::from_ref(&info.image.id) } else { &info.tags };
+
+    // If a container has started using the image in the meantime, the removal fails and the image is kept.
+    let force = false;
+    for name in names {
+        if let Ok(removals) = runtime.remove_image(name, force) {
+            removed.extend(removals);
+        }
+    }
+    removed.into_iter().map(super::images::removal).collect()
 }

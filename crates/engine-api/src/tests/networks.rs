@@ -53,20 +53,23 @@ async fn a_network_is_created_inspected_and_removed() {
     }
 
     // Another network gets the next free subnet.
-    let next = node.create_network(json!({"Name": "next"})).await;
-    let next = node.get(&format!("/networks/{next}")).await.json();
+    let next_id = node.create_network(json!({"Name": "next"})).await;
+    let next = node.get(&format!("/networks/{next_id}")).await.json();
     assert_eq!(next["IPAM"]["Config"][0]["Subnet"], "172.19.0.0/16");
 
     assert_eq!(node.delete("/networks/own").await.status, 204);
     assert_eq!(node.delete("/networks/own").await.message(), "network own not found");
 
-    // Ask for all events of `own`. The stream ends at the next full second.
+    assert_eq!(event_actions(&node, "own").await, ["create", "destroy"]);
+}
+
+/// Returns the actions of all of a network's events. Waits until the next full second, when the stream ends.
+async fn event_actions(node: &Node, network: &str) -> Vec<Value> {
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
-    let path = format!("/events?since=1&until={until}&filters={{%22network%22:[%22own%22]}}");
+    let path = format!("/events?since=1&until={until}&filters={{%22network%22:[%22{network}%22]}}");
     let events = node.get(&path).await.body;
-    let actions: Vec<Value> =
-        events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["Action"].clone()).collect();
-    assert_eq!(actions, ["create", "destroy"]);
+
+    events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["Action"].clone()).collect()
 }
 
 #[tokio::test]
@@ -165,41 +168,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
     let by_network = format!("/containers/json?all=1&filters={{%22network%22:[%22{network_id}%22]}}");
     assert_eq!(node.get(&by_network).await.json()[0]["Id"], id);
 
-    // Invalid requests to connect are refused.
-    for (network_name, body, status, message) in [
-        (
-            "own",
-            json!({"Container": "c1", "EndpointConfig": {"IPAMConfig": {"IPv4Address": "10.6.0.1"}}}),
-            400,
-            "invalid endpoint settings:\nno configured subnet or ip-range contain the IP address 10.6.0.1".to_owned(),
-        ),
-        (
-            "bridge",
-            json!({"Container": "c1", "EndpointConfig": {"Aliases": ["x"], "IPAMConfig": {"IPv4Address": "172.17.0.9"}}}),
-            400,
-            "invalid endpoint settings:\nuser specified IP address is supported on user defined networks only\n\
-             network-scoped alias is supported only for containers in user defined networks\n\
-             user specified IP address is supported only when connecting to networks with user configured subnets"
-                .to_owned(),
-        ),
-        (
-            "host",
-            json!({"Container": "c1"}),
-            400,
-            "cannot connect container to host network - container must be created in host network mode".to_owned(),
-        ),
-        (
-            "none",
-            json!({"Container": "c1"}),
-            400,
-            "container cannot be connected to multiple networks with one of the networks in private (none) mode"
-                .to_owned(),
-        ),
-        ("own", json!({"Container": "nope"}), 404, "No such container: nope".to_owned()),
-    ] {
-        let answer = node.post(&format!("/networks/{network_name}/connect"), body).await;
-        assert_eq!((answer.status.as_u16(), answer.message()), (status, message), "{network_name}");
-    }
+    assert_invalid_connects_are_refused(&node).await;
 
     // Each network can be disconnected once, even the last one.
     assert_eq!(node.post("/networks/bridge/disconnect", json!({"Container": "c1"})).await.status, 200);
@@ -213,6 +182,42 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
     assert_eq!(node.post("/networks/own/disconnect", json!({"Container": "c1"})).await.status, 200);
     assert_eq!(networks().await, json!({}));
     assert_eq!(node.delete("/networks/own").await.status, 204, "a stopped container does not block removal");
+}
+
+/// Expects the container `c1`, and the network `own` with the subnet 10.5.0.0/16.
+async fn assert_invalid_connects_are_refused(node: &Node) {
+    for (network_name, body, status, message) in [
+        (
+            "own",
+            json!({"Container": "c1", "EndpointConfig": {"IPAMConfig": {"IPv4Address": "10.6.0.1"}}}),
+            400,
+            "invalid endpoint settings:\nno configured subnet or ip-range contain the IP address 10.6.0.1",
+        ),
+        (
+            "bridge",
+            json!({"Container": "c1", "EndpointConfig": {"Aliases": ["x"], "IPAMConfig": {"IPv4Address": "172.17.0.9"}}}),
+            400,
+            "invalid endpoint settings:\nuser specified IP address is supported on user defined networks only\n\
+             network-scoped alias is supported only for containers in user defined networks\n\
+             user specified IP address is supported only when connecting to networks with user configured subnets",
+        ),
+        (
+            "host",
+            json!({"Container": "c1"}),
+            400,
+            "cannot connect container to host network - container must be created in host network mode",
+        ),
+        (
+            "none",
+            json!({"Container": "c1"}),
+            400,
+            "container cannot be connected to multiple networks with one of the networks in private (none) mode",
+        ),
+        ("own", json!({"Container": "nope"}), 404, "No such container: nope"),
+    ] {
+        let answer = node.post(&format!("/networks/{network_name}/connect"), body).await;
+        assert_eq!((answer.status.as_u16(), answer.message()), (status, message.to_owned()), "{network_name}");
+    }
 }
 
 #[tokio::test]
@@ -232,23 +237,31 @@ async fn a_new_containers_network_settings_are_validated() {
             "invalid config for network own: invalid endpoint settings:\nuser specified IP address is supported only when connecting to networks with user configured subnets"
         )
     );
+}
 
-    // Sharing the network of a missing container fails only at the start.
+#[tokio::test]
+async fn sharing_the_network_of_a_missing_container_fails_only_at_the_start() {
+    let Some(node) = node().await else { return };
     let mut body = tools();
     body["HostConfig"] = json!({"NetworkMode": "container:nobody"});
     node.create("alone", body).await;
+
     let start = node.post("/containers/alone/start", json!({})).await;
     assert_eq!(
         (start.status.as_u16(), start.message().as_str()),
         (500, "joining network namespace of container: No such container: nobody")
     );
     assert_eq!(node.delete("/containers/alone").await.status, 204);
+}
 
-    // Port bindings are stored as they were sent.
+#[tokio::test]
+async fn port_bindings_are_stored_as_they_were_sent() {
+    let Some(node) = node().await else { return };
     let mut body = tools();
     body["ExposedPorts"] = json!({"9000/udp": {}});
     body["HostConfig"] = json!({"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}});
     let id = node.create("ports", body).await;
+
     let shown = node.get(&format!("/containers/{id}/json")).await.json();
     assert_eq!(shown["HostConfig"]["PortBindings"], json!({"80/tcp": [{"HostPort": "8080"}]}));
     assert_eq!(shown["NetworkSettings"]["Ports"], json!({}), "nothing is published before the start");
