@@ -289,16 +289,7 @@ impl State<'_> {
             return Ok(None);
         }
 
-        // Its only argument, which may be piped in, is the key to look up.
-        let written_args = &command.args[1..];
-        let given = written_args.len() + usize::from(piped.is_some());
-        if given != 1 {
-            return fail(&first.position, wrong_count(name, 1, given));
-        }
-        let argument = match written_args.first() {
-            Some(arg) => self.arg(arg, dot)?,
-            None => piped.clone().flatten(),
-        };
+        let argument = self.method_argument(name, command, dot, piped)?;
         let key = argument.as_ref().and_then(Value::as_str).unwrap_or("");
 
         if is_column_title {
@@ -307,6 +298,25 @@ impl State<'_> {
         }
         let result = results.and_then(|results| results.get(key));
         Ok(Some(result.cloned().unwrap_or(Value::from(""))))
+    }
+
+    /// Evaluates the only argument of the method `name`, which is either written after it or piped in.
+    fn method_argument(
+        &mut self,
+        name: &str,
+        command: &Command,
+        dot: &Maybe,
+        piped: &Option<Maybe>,
+    ) -> Result<Maybe, Error> {
+        let written_args = &command.args[1..];
+        let given = written_args.len() + usize::from(piped.is_some());
+        if given != 1 {
+            return fail(&command.args[0].position, wrong_count(name, 1, given));
+        }
+        match written_args.first() {
+            Some(arg) => self.arg(arg, dot),
+            None => Ok(piped.clone().flatten()),
+        }
     }
 
     /// Evaluates an argument: a term, and then the chain of fields after it.

@@ -77,19 +77,24 @@ pub fn lex(text: &str) -> Result<Vec<Token>, Error> {
         }
         push_text(&mut tokens, chunk, at);
 
-        let closing = if text[inside..].trim_start_matches(' ').starts_with("/*") {
-            comment(text, inside)?
-        } else {
-            tokens.push(Token { kind: Kind::Open, pos: open });
-            let closing = action(text, inside, &mut tokens)?;
-            let delimiter = if closing.trims { "-}}" } else { "}}" };
-            tokens.push(Token { kind: Kind::Close, pos: closing.end - delimiter.len() });
-            closing
-        };
+        let closing = comment_or_action(text, open, inside, &mut tokens)?;
         at = closing.end;
         previous_action_trims = closing.trims;
     }
     Ok(tokens)
+}
+
+/// Lexes from the `{{` at `open` to its `}}`. The content starts at `inside`, after any trim marker.
+fn comment_or_action(text: &str, open: usize, inside: usize, tokens: &mut Vec<Token>) -> Result<Closing, Error> {
+    if text[inside..].trim_start_matches(' ').starts_with("/*") {
+        return comment(text, inside);
+    }
+
+    tokens.push(Token { kind: Kind::Open, pos: open });
+    let closing = action(text, inside, tokens)?;
+    let delimiter = if closing.trims { "-}}" } else { "}}" };
+    tokens.push(Token { kind: Kind::Close, pos: closing.end - delimiter.len() });
+    Ok(closing)
 }
 
 fn push_text(tokens: &mut Vec<Token>, text: &str, pos: usize) {

@@ -201,7 +201,6 @@ impl Spec {
 
     /// Formats one value. A verb that doesn't fit its type prints as `%!d(string=a)`.
     fn apply(&self, verb: char, value: &Value) -> String {
-        let bad = || format!("%!{verb}({}={})", go_type(value), print(value));
         if let Some(content) = as_bytes(value) {
             return match verb {
                 'x' => self.pad_with_spaces(self.hex(&content)),
@@ -211,8 +210,32 @@ impl Spec {
             };
         }
 
+        let formatted =
+            if value.is_number() { self.format_number(verb, value) } else { self.format_other(verb, value) };
+        formatted.unwrap_or_else(|| Self::bad_verb(verb, value))
+    }
+
+    /// Formats a number. Returns `None` if the verb doesn't fit it.
+    fn format_number(&self, verb: char, value: &Value) -> Option<String> {
+        let text = match verb {
+            'v' => self.sign(print(value)),
+            'f' | 'F' | 'e' | 'E' | 'g' if value.is_f64() => self.sign(self.floating_point(verb, value.as_f64()?)),
+            // `integer` adds the leading zeros itself.
+            'd' | 'x' | 'X' | 'o' | 'b' => return Some(self.pad_with_spaces(self.integer(verb, value.as_i64()?))),
+            'c' => match u32::try_from(value.as_i64()?).ok().and_then(char::from_u32) {
+                Some(character) => String::from(character),
+                None => Self::bad_verb(verb, value),
+            },
+            _ => return None,
+        };
+
+        let wants_zeros = self.zero && !self.left;
+        Some(if wants_zeros { self.pad_with_zeros(&text) } else { self.pad_with_spaces(text) })
+    }
+
+    /// Formats a value that isn't a number. Returns `None` if the verb doesn't fit it.
+    fn format_other(&self, verb: char, value: &Value) -> Option<String> {
         let text = match (verb, value) {
-            ('v', Value::Number(_)) => self.sign(print(value)),
             ('v', Value::String(s)) if self.alternate => format!("{s:?}"),
             ('v', _) => print(value),
             ('s', Value::String(s)) => match self.precision {
@@ -224,21 +247,13 @@ impl Spec {
             ('t', Value::Bool(b)) => b.to_string(),
             ('x', Value::String(s)) => self.hex(s.as_bytes()),
             ('X', Value::String(s)) => self.hex(s.as_bytes()).to_uppercase(),
-
-            ('f' | 'F' | 'e' | 'E' | 'g', Value::Number(n)) if n.is_f64() => {
-                self.sign(self.floating_point(verb, n.as_f64().unwrap_or(0.0)))
-            }
-            (_, Value::Number(n)) => match (verb, n.as_i64()) {
-                // `integer` adds the leading zeros itself.
-                ('d' | 'x' | 'X' | 'o' | 'b', Some(n)) => return self.pad_with_spaces(self.integer(verb, n)),
-                ('c', Some(n)) => u32::try_from(n).ok().and_then(char::from_u32).map_or_else(bad, String::from),
-                _ => return bad(),
-            },
-            _ => return bad(),
+            _ => return None,
         };
+        Some(self.pad_with_spaces(text))
+    }
 
-        let wants_zeros = self.zero && !self.left && value.is_number();
-        if wants_zeros { self.pad_with_zeros(&text) } else { self.pad_with_spaces(text) }
+    fn bad_verb(verb: char, value: &Value) -> String {
+        format!("%!{verb}({}={})", go_type(value), print(value))
     }
 
     fn floating_point(&self, verb: char, number: f64) -> String {
