@@ -12,22 +12,22 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 /// Converts the stack that `files` describe; later files override earlier ones. Variables come from the environment,
 /// and warnings go to standard error, as in `docker stack deploy`.
 pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
-    let texts: Vec<String> = files.iter().map(|path| text(path)).collect::<Result<_, _>>()?;
-
-    // Relative paths are resolved against the directory of the first file.
-    let first = files.first().map_or(Path::new("."), PathBuf::as_path);
-    let first = std::path::absolute(first).map_err(|error| ExportError::Unreadable(first.into(), error))?;
-    let folder = first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned();
+    let texts: Vec<String> = files.iter().map(|path| read_text(path)).collect::<Result<_, _>>()?;
+    let folder = base_folder(files)?;
 
     let variable = |name: &str| std::env::var(name).ok();
-    let load_context =
-        LoadOptions { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
-    let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
+    let options = LoadOptions {
+        variable: &variable,
+        folder: &folder,
+        raw: false,
+        warn: &|warning| eprintln!("swarmlab: {warning}"),
+    };
+    let open = |path: &str| read_text(Path::new(path)).map_err(|error| error.to_string());
 
     let names: Vec<_> = files.iter().map(|path| path.to_string_lossy()).collect();
     let named: Vec<(&str, &str)> =
         names.iter().zip(&texts).map(|(name, text)| (name.as_ref(), text.as_str())).collect();
-    let file = match read_named(&named, &load_context, &open) {
+    let file = match read_named(&named, &options, &open) {
         Ok(file) => file,
         Err(LoadError::Said(message) | LoadError::Forbidden(message)) => return Err(ExportError::Compose(message)),
     };
@@ -35,6 +35,13 @@ pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
         eprintln!("{}", note.trim_end());
     }
     manifests(&file, &|path| bytes(Path::new(path)))
+}
+
+/// Returns the directory of the first file, against which relative paths are resolved.
+fn base_folder(files: &[PathBuf]) -> Result<String, ExportError> {
+    let first = files.first().map_or(Path::new("."), PathBuf::as_path);
+    let first = std::path::absolute(first).map_err(|error| ExportError::Unreadable(first.into(), error))?;
+    Ok(first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned())
 }
 
 fn bytes(path: &Path) -> Result<Vec<u8>, ExportError> {
@@ -45,6 +52,6 @@ fn bytes(path: &Path) -> Result<Vec<u8>, ExportError> {
     }
 }
 
-fn text(path: &Path) -> Result<String, ExportError> {
+fn read_text(path: &Path) -> Result<String, ExportError> {
     decode(bytes(path)?).map_err(|_| ExportError::NotText(path.into()))
 }

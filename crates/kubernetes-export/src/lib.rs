@@ -180,7 +180,35 @@ impl Export {
             return Ok(());
         }
 
-        let policy = &deploy["restart_policy"];
+        self.note_restart_policy(name, &deploy["restart_policy"]);
+        let spec = self.workload_spec(name, deploy, &label, template)?;
+        let kind = if mode == "global" { "DaemonSet" } else { "Deployment" };
+        self.objects.push(json!({ "apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec }));
+        self.services(name, &object_name, service);
+        Ok(())
+    }
+
+    /// Returns the spec of a Deployment or DaemonSet whose pods have `label`.
+    fn workload_spec(
+        &mut self,
+        name: &str,
+        deploy: &Value,
+        label: &Value,
+        template: Value,
+    ) -> Result<Value, ExportError> {
+        let mut spec = json!({});
+        let global = deploy["mode"] == "global";
+        if !global {
+            spec["replicas"] = deploy["replicas"].as_u64().unwrap_or(1).into();
+        }
+        spec["selector"] = json!({ "matchLabels": label });
+        let strategy_key = if global { "updateStrategy" } else { "strategy" };
+        set(&mut spec, strategy_key, self.update(name, &deploy["update_config"])?);
+        spec["template"] = template;
+        Ok(spec)
+    }
+
+    fn note_restart_policy(&mut self, name: &str, policy: &Value) {
         let is_conditional = policy["condition"].as_str().is_some_and(|condition| condition != "any");
         let limits_attempts = !policy["max_attempts"].is_null();
         if is_conditional || limits_attempts {
@@ -189,21 +217,6 @@ impl Export {
                 "deploy.restart_policy was not converted; Kubernetes always restarts a pod, except in a Job",
             );
         }
-
-        let mut spec = json!({});
-        let global = mode == "global";
-        if !global {
-            spec["replicas"] = deploy["replicas"].as_u64().unwrap_or(1).into();
-        }
-        spec["selector"] = json!({ "matchLabels": label });
-        let strategy_key = if global { "updateStrategy" } else { "strategy" };
-        set(&mut spec, strategy_key, self.update(name, &deploy["update_config"])?);
-        spec["template"] = template;
-
-        let kind = if global { "DaemonSet" } else { "Deployment" };
-        self.objects.push(json!({ "apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec }));
-        self.services(name, &object_name, service);
-        Ok(())
     }
 
     fn job(&mut self, name: &str, deploy: &Value, mut template: Value) -> Value {

@@ -159,19 +159,7 @@ impl Export {
     fn security(&mut self, name: &str, service: &Value) -> Value {
         let mut security = json!({});
         if let Some(user) = service["user"].as_str() {
-            let (user, group) = match user.split_once(':') {
-                Some((user, group)) => (user, Some(group)),
-                None => (user, None),
-            };
-            match user.parse::<u32>() {
-                Ok(number) => security["runAsUser"] = number.into(),
-                Err(_) => self.note(name, "`user` was not converted; runAsUser needs a numeric ID, not a name"),
-            }
-            match group.map(str::parse::<u32>) {
-                Some(Ok(number)) => security["runAsGroup"] = number.into(),
-                Some(Err(_)) => self.note(name, "the group in `user` was not converted; runAsGroup needs a numeric ID"),
-                None => {}
-            }
+            self.run_as(name, user, &mut security);
         }
 
         if service["read_only"] == true {
@@ -180,11 +168,28 @@ impl Export {
 
         let mut capabilities = json!({});
         for (from, to) in [("cap_add", "add"), ("cap_drop", "drop")] {
-            let bare = |name: String| name.to_uppercase().trim_start_matches("CAP_").to_owned();
+            let bare = |capability: String| capability.to_uppercase().trim_start_matches("CAP_").to_owned();
             set(&mut capabilities, to, strings(service, from).into_iter().map(bare).collect());
         }
         set(&mut security, "capabilities", capabilities);
         security
+    }
+
+    /// Converts `USER[:GROUP]` to the fields of a security context.
+    fn run_as(&mut self, name: &str, user_and_group: &str, security: &mut Value) {
+        let (user, group) = match user_and_group.split_once(':') {
+            Some((user, group)) => (user, Some(group)),
+            None => (user_and_group, None),
+        };
+        match user.parse::<u32>() {
+            Ok(number) => security["runAsUser"] = number.into(),
+            Err(_) => self.note(name, "`user` was not converted; runAsUser needs a numeric ID, not a name"),
+        }
+        match group.map(str::parse::<u32>) {
+            Some(Ok(number)) => security["runAsGroup"] = number.into(),
+            Some(Err(_)) => self.note(name, "the group in `user` was not converted; runAsGroup needs a numeric ID"),
+            None => {}
+        }
     }
 
     /// Converts placement constraints to node affinity.

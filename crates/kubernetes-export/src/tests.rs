@@ -132,24 +132,6 @@ fn every_setting_is_converted_or_named() {
     assert_eq!(pod["hostAliases"][0], json!({ "ip": "10.0.0.9", "hostnames": ["db.example.com"] }));
     assert_eq!(pod["hostname"], Value::Null);
 
-    // Mounts of the same claim share a volume. Any other volume whose name is taken gets a suffix such as `-2`.
-    let mounts: Vec<String> =
-        list(container, "volumeMounts").map(|mount| format!("{} {}", mount["name"], mount["mountPath"])).collect();
-    assert_eq!(
-        mounts.join(", ").replace('"', ""),
-        "volume-1 /data, volume-1 /backup, volume-3 /host, volume-4 /cache, volume-5 /run, tmpfs-2 /tmp, \
-         config-menu /a, config-menu-2 /b, secret-db-key /run/secrets/db_key, secret-db-key-2 /run/secrets/again, \
-         secret-db-key-2-2 /run/secrets/db-key"
-    );
-
-    // `www` is an alias of `web`. Other services already have the names `back-end` and `web-published`, so `back_end`
-    // and the published ports of `web` get a suffix.
-    let app_behind = |service: &str| all[&format!("Service/{service}")]["spec"]["selector"]["app"].clone();
-    assert_eq!(app_behind("www"), "web");
-    assert_eq!(app_behind("back-end"), "back-end");
-    assert_eq!(app_behind("back-end-2"), "back-end-2");
-    assert_eq!(app_behind("web-published-2"), "web");
-
     assert_eq!(all["Deployment/back-end"]["spec"]["template"]["spec"]["hostname"], "back");
     assert_eq!(all["Job/migrate"]["spec"]["backoffLimit"], 0);
     assert_eq!(all["Job/retry"]["spec"]["backoffLimit"], 3);
@@ -178,4 +160,33 @@ fn every_setting_is_converted_or_named() {
     ] {
         assert!(notes.iter().any(|note| note.contains(part)), "{part} in {notes:#?}");
     }
+}
+
+#[test]
+fn volumes_get_unique_names() {
+    let (_, all) = export(include_str!("../tests/everything.yml"));
+    let container = &all["Deployment/web"]["spec"]["template"]["spec"]["containers"][0];
+
+    // Mounts of the same claim share a volume. Any other volume whose name is taken gets a suffix such as `-2`.
+    let mounts: Vec<String> =
+        list(container, "volumeMounts").map(|mount| format!("{} {}", mount["name"], mount["mountPath"])).collect();
+    assert_eq!(
+        mounts.join(", ").replace('"', ""),
+        "volume-1 /data, volume-1 /backup, volume-3 /host, volume-4 /cache, volume-5 /run, tmpfs-2 /tmp, \
+         config-menu /a, config-menu-2 /b, secret-db-key /run/secrets/db_key, secret-db-key-2 /run/secrets/again, \
+         secret-db-key-2-2 /run/secrets/db-key"
+    );
+}
+
+#[test]
+fn services_with_aliases_or_colliding_names_select_the_right_pods() {
+    let (_, all) = export(include_str!("../tests/everything.yml"));
+
+    // `www` is an alias of `web`. Other services already have the names `back-end` and `web-published`, so `back_end`
+    // and the published ports of `web` get a suffix.
+    let app_behind = |service: &str| all[&format!("Service/{service}")]["spec"]["selector"]["app"].clone();
+    assert_eq!(app_behind("www"), "web");
+    assert_eq!(app_behind("back-end"), "back-end");
+    assert_eq!(app_behind("back-end-2"), "back-end-2");
+    assert_eq!(app_behind("web-published-2"), "web");
 }
