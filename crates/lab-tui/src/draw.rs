@@ -135,24 +135,27 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
         return step_lines(area, view, buffer);
     }
 
-    // The first row is a rule that contains the heading, and says if the text above it continues.
-    let has_more_text = model.top + model.page.seen < model.page.lines;
-    let more_marker = if has_more_text { format!(" {} more ", symbols.below) } else { String::new() };
-    // The heading needs a space and at least one piece of the rule on each side.
-    let heading_room = usize::from(first_row.width).saturating_sub(columns(&more_marker) + 4);
-    let heading = format!(" {} ", cut(&panel::heading(model), heading_room, symbols.cut));
-    let leading_rule_width = 1;
-    let used_width = leading_rule_width + columns(&heading) + columns(&more_marker);
-    let trailing_rule_width = usize::from(first_row.width).saturating_sub(used_width);
-    let line = Line::from(vec![
-        Span::styled(symbols.across, theme::FAINT),
-        Span::styled(heading, theme::STRONG),
-        Span::styled(symbols.across.repeat(trailing_rule_width), theme::FAINT),
-        Span::styled(more_marker, theme::FAINT),
-    ]);
+    let line = heading_rule(model, first_row.width.into(), symbols);
     buffer.set_line(first_row.x, first_row.y, &line, first_row.width);
 
     step_lines(rest, view, buffer);
+}
+
+/// Returns a rule that contains the step's heading, and says if the text above it continues.
+fn heading_rule(model: &Model, width: usize, symbols: &Symbols) -> Line<'static> {
+    let has_more_text = model.top + model.page.seen < model.page.lines;
+    let more_marker = if has_more_text { format!(" {} more ", symbols.below) } else { String::new() };
+    let room = width.saturating_sub(columns(&more_marker));
+
+    // The heading needs a space and at least one piece of the rule on each side.
+    let heading = format!(" {} ", cut(&panel::heading(model), room.saturating_sub(4), symbols.cut));
+    let trailing_rule = symbols.across.repeat(room.saturating_sub(1 + columns(&heading)));
+    Line::from(vec![
+        Span::styled(symbols.across, theme::FAINT),
+        Span::styled(heading, theme::STRONG),
+        Span::styled(trailing_rule, theme::FAINT),
+        Span::styled(more_marker, theme::FAINT),
+    ])
 }
 
 /// Draws the step's lines. If they don't fit, the last row says how to read the rest.

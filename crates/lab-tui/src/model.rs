@@ -271,21 +271,24 @@ impl Model {
             (Dialog::Ask(work), KeyCode::Char('y' | 'Y')) => return self.run_in_tab(Kind::Work(work, self.at)),
             (Dialog::Ask(_), _) => {}
             (Dialog::Steps(at), KeyCode::Enter) => return self.go_to(at),
-            (Dialog::Steps(at), code) => {
-                let last = self.lab.steps.len() - 1;
-                let at = match code {
-                    KeyCode::Up | KeyCode::Char('p') => at.saturating_sub(1),
-                    KeyCode::Down | KeyCode::Char('n') => at + 1,
-                    KeyCode::PageUp => at.saturating_sub(10),
-                    KeyCode::PageDown => at + 10,
-                    KeyCode::Home => 0,
-                    KeyCode::End => last,
-                    _ => return Vec::new(),
-                };
-                self.dialog = Some(Dialog::Steps(at.min(last)));
-            }
+            (Dialog::Steps(at), code) => self.dialog = self.moved_selection(at, code).map(Dialog::Steps),
         }
         Vec::new()
+    }
+
+    /// Returns the step that a key selects in the list of steps, or `None` if the key doesn't move the selection.
+    fn moved_selection(&self, at: usize, code: KeyCode) -> Option<usize> {
+        let last = self.lab.steps.len() - 1;
+        let wanted = match code {
+            KeyCode::Up | KeyCode::Char('p') => at.saturating_sub(1),
+            KeyCode::Down | KeyCode::Char('n') => at + 1,
+            KeyCode::PageUp => at.saturating_sub(10),
+            KeyCode::PageDown => at + 10,
+            KeyCode::Home => 0,
+            KeyCode::End => last,
+            _ => return None,
+        };
+        Some(wanted.min(last))
     }
 
     /// Scrolls or closes the details. Other keys also have their usual effect, so the learner can just start typing.

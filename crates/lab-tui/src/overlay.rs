@@ -77,19 +77,7 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
             lines.push(Line::styled(cut(section, width, symbols.cut), theme::STRONG));
         }
 
-        let sign = match model.state(index) {
-            StepState::Done => symbols.done,
-            StepState::Skipped => symbols.skipped,
-            StepState::Open | StepState::PassedBy => " ",
-        };
-        let points = if model.optional.get(step).is_some() {
-            "  optional".to_owned()
-        } else if step.points > 0 {
-            format!("  {}", lab_runner::report::count(step.points as usize, "point"))
-        } else {
-            String::new()
-        };
-        let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, model.hidden.title(step)), width, symbols.cut);
+        let text = cut(&step_entry(model, index, symbols), width, symbols.cut);
 
         if index == selected {
             selected_line = lines.len();
@@ -101,6 +89,24 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
     // Centre the selected step, unless it is near either end of the list.
     let first = selected_line.saturating_sub(room / 2).min(lines.len().saturating_sub(room));
     lines.into_iter().skip(first).take(room).collect()
+}
+
+/// Returns the state, number, title and points of the step at `index`.
+fn step_entry(model: &Model, index: usize, symbols: &Symbols) -> String {
+    let step = &model.lab.steps[index];
+    let sign = match model.state(index) {
+        StepState::Done => symbols.done,
+        StepState::Skipped => symbols.skipped,
+        StepState::Open | StepState::PassedBy => " ",
+    };
+    let points = if model.optional.get(step).is_some() {
+        "  optional".to_owned()
+    } else if step.points > 0 {
+        format!("  {}", lab_runner::report::count(step.points as usize, "point"))
+    } else {
+        String::new()
+    };
+    format!("{sign} {:>2}  {}{points}", step.number, model.hidden.title(step))
 }
 
 fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
@@ -130,13 +136,7 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
 
 /// Draws a centred box that fits `lines`.
 fn frame(title: &str, lines: &[Line<'_>], symbols: &Symbols, buffer: &mut Buffer) {
-    let window = buffer.area;
-    // The title has a space on each side. The box adds a border all around, and a column of padding on each side.
-    let inner_width = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
-    let width = u16::try_from(inner_width + 4).unwrap_or(u16::MAX).min(window.width);
-    let height = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX).min(window.height);
-    let area = Rect::new((window.width - width) / 2, (window.height - height) / 2, width, height);
-
+    let area = frame_area(title, lines, buffer.area);
     for at in area.positions() {
         if let Some(cell) = buffer.cell_mut(at) {
             cell.reset();
@@ -147,12 +147,20 @@ fn frame(title: &str, lines: &[Line<'_>], symbols: &Symbols, buffer: &mut Buffer
 
     let bottom = area.bottom() - 1;
     for (line, y) in lines.iter().zip(area.y + 1..bottom) {
-        buffer.set_line(area.x + 2, y, line, width.saturating_sub(4));
+        buffer.set_line(area.x + 2, y, line, area.width.saturating_sub(4));
     }
-    if lines.len() > usize::from(height).saturating_sub(2) {
+    if lines.len() > usize::from(area.height).saturating_sub(2) {
         let advice = format!(" {} enlarge the window to see more ", symbols.cut);
         buffer.set_string(area.x + 2, bottom, advice, theme::FAINT);
     }
+}
+
+fn frame_area(title: &str, lines: &[Line<'_>], window: Rect) -> Rect {
+    // The title has a space on each side. The box adds a border all around, and a column of padding on each side.
+    let inner_width = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
+    let width = u16::try_from(inner_width + 4).unwrap_or(u16::MAX).min(window.width);
+    let height = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX).min(window.height);
+    Rect::new((window.width - width) / 2, (window.height - height) / 2, width, height)
 }
 
 fn border(area: Rect, symbols: &Symbols, buffer: &mut Buffer) {

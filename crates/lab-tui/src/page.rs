@@ -253,23 +253,30 @@ impl Reader {
             if self.folded && !text.trim().is_empty() {
                 self.put(Block::Text(vec![Run { text: plain(text), style: TextStyle::Plain }]));
             }
-
-            // A `<` that is followed by whitespace doesn't start a tag.
-            rest = if from_tag.starts_with(char::is_whitespace) { from_tag } else { skip_tag(from_tag) };
-            if from_tag.starts_with("/details") {
-                self.folded = false;
-            } else if from_tag.starts_with("summary") {
-                let summary = between(from_tag, ">", "</summary>");
-                // The summary stays visible, and what follows it is folded.
-                self.folded = false;
-                self.put(Block::Fold(inline(summary.unwrap_or_default())));
-                self.folded = true;
-                rest = from_tag.split_once("</summary>").map_or("", |(_, rest)| rest);
-            } else if from_tag.starts_with("figure") {
-                self.put(Block::Picture(describe_figure(from_tag)));
-                rest = from_tag.split_once("</figure>").map_or("", |(_, rest)| rest);
-            }
+            rest = self.html_tag(from_tag);
         }
+    }
+
+    /// Handles the tag that follows a `<`, and returns the HTML that is left to read.
+    fn html_tag<'h>(&mut self, from_tag: &'h str) -> &'h str {
+        if from_tag.starts_with("summary") {
+            let summary = between(from_tag, ">", "</summary>");
+            // The summary stays visible, and what follows it is folded.
+            self.folded = false;
+            self.put(Block::Fold(inline(summary.unwrap_or_default())));
+            self.folded = true;
+            return from_tag.split_once("</summary>").map_or("", |(_, rest)| rest);
+        }
+        if from_tag.starts_with("figure") {
+            self.put(Block::Picture(describe_figure(from_tag)));
+            return from_tag.split_once("</figure>").map_or("", |(_, rest)| rest);
+        }
+        if from_tag.starts_with("/details") {
+            self.folded = false;
+        }
+
+        // A `<` that is followed by whitespace doesn't start a tag.
+        if from_tag.starts_with(char::is_whitespace) { from_tag } else { skip_tag(from_tag) }
     }
 }
 
@@ -347,15 +354,16 @@ mod tests {
             })
             .collect();
 
-        let line = |depth, marker, is_tight, text: &str| (depth, marker, is_tight, text.to_owned());
+        let after_blank = |depth, marker, words: &str| (depth, marker, false, words.to_owned());
+        let tight = |depth, marker, words: &str| (depth, marker, true, words.to_owned());
         assert_eq!(
             actual,
             [
-                line(0, "", false, "Before:"),
-                line(1, "1.", false, "one"),
-                line(1, "2.", true, "two"),
-                line(2, "-", true, "inner x"),
-                line(0, "", false, "After."),
+                after_blank(0, "", "Before:"),
+                after_blank(1, "1.", "one"),
+                tight(1, "2.", "two"),
+                tight(2, "-", "inner x"),
+                after_blank(0, "", "After."),
             ]
         );
     }

@@ -64,15 +64,26 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
         return lines;
     }
 
+    lines.extend(check_lines(model, width, symbols));
+    lines.extend(hint(model, width, symbols));
+    lines
+}
+
+/// Lists the step's checks with their results, and explains results that are pending or have changed.
+fn check_lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let step = model.step();
     let indent = || vec![("  ".to_owned(), theme::PLAIN)];
+
+    let mut lines = Vec::new();
     for (index, check) in step.checks.iter().enumerate() {
         // A check is shown as failing until it has a result, and in a read-only demo until the learner has run it.
         let status = match model.checks.get(index) {
             Some(report) if !is_unseen(step, model.state(model.at)) => report.status,
             _ => Status::Fail,
         };
-        let (sign, style) = sign(status, symbols);
-        lines.extend(wrap(&inline(&check.words, symbols), width, &vec![(format!("{sign} "), style)], &indent()));
+        let (symbol, style) = sign(status, symbols);
+        let bullet = vec![(format!("{symbol} "), style)];
+        lines.extend(wrap(&inline(&check.words, symbols), width, &bullet, &indent()));
     }
     if step.checks.is_empty() {
         lines.push(Line::styled("This step has no checks.", theme::FAINT));
@@ -85,7 +96,6 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
     if no_longer_passes && model.busy.is_none() {
         lines.extend(wrap(&[(MOVED_ON.to_owned(), theme::FAINT)], width, &indent(), &indent()));
     }
-    lines.extend(hint(model, width, symbols));
     lines
 }
 

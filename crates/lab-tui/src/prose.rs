@@ -70,16 +70,9 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
         }
 
         if let Block::Step(at) = item.block {
-            let head = sheet.lines.len();
-            if let Some(step) = lab.steps.get(at) {
-                sheet.lines.extend(self::step(lab, step, at, width, options));
-            }
-            let end = sheet.lines.len();
-            if let Some(lines) = sheet.steps.get_mut(at) {
-                *lines = StepLines { from: introduction_start.min(head), head, end };
-            }
+            push_step(&mut sheet, lab, at, introduction_start, options);
             // The next step's introduction starts after the blank line that follows this step.
-            introduction_start = end + 1;
+            introduction_start = sheet.lines.len() + 1;
         } else {
             sheet.lines.extend(block(item, width, options.symbols));
         }
@@ -93,6 +86,14 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
         }
     }
     sheet
+}
+
+/// Appends the step at index `at`, and records which lines it occupies.
+fn push_step(sheet: &mut Sheet, lab: &Lab, at: usize, introduction_start: usize, options: &LayoutOptions<'_>) {
+    let Some(step) = lab.steps.get(at) else { return };
+    let head = sheet.lines.len();
+    sheet.lines.extend(self::step(lab, step, at, options.width.min(MAX_WIDTH), options));
+    sheet.steps[at] = StepLines { from: introduction_start.min(head), head, end: sheet.lines.len() };
 }
 
 /// Lays out a Markdown fragment, such as a hint.

@@ -90,10 +90,10 @@ fn render(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> 
     let view = View { text: &sheet.lines, step: &step, shell: Some(&shell), symbols, colours: true };
 
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
-    let draw = |frame: &mut ratatui::Frame<'_>| {
+    let draw_frame = |frame: &mut ratatui::Frame<'_>| {
         draw(model, &areas, &view, frame.buffer_mut());
     };
-    terminal.draw(draw).unwrap();
+    terminal.draw(draw_frame).unwrap();
     terminal.backend().to_string()
 }
 

@@ -163,24 +163,24 @@ impl Workbook {
         let mut last_draw = Instant::now();
         self.draw(window)?;
 
-        loop {
-            let Ok(first) = receiver.recv() else { return Ok(()) };
-            let mut next = Some(first);
-            while let Some(event) = next {
-                if !self.handle(window, event) {
-                    return Ok(());
-                }
-                // Batch the events that arrive within one frame interval.
-                next = match receiver.recv_timeout(FRAME_INTERVAL.saturating_sub(last_draw.elapsed())) {
-                    Ok(event) => Some(event),
-                    Err(RecvTimeoutError::Timeout) => None,
-                    Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                };
-            }
-
+        while self.handle_batch(window, receiver, last_draw) {
             self.draw(window)?;
             last_draw = Instant::now();
         }
+        Ok(())
+    }
+
+    /// Waits for an event, and handles it and those that arrive until the next frame is due. Returns `false` to quit.
+    fn handle_batch(&mut self, window: &mut Window, receiver: &Receiver<Event>, last_draw: Instant) -> bool {
+        let Ok(mut event) = receiver.recv() else { return false };
+        while self.handle(window, event) {
+            event = match receiver.recv_timeout(FRAME_INTERVAL.saturating_sub(last_draw.elapsed())) {
+                Ok(next) => next,
+                Err(RecvTimeoutError::Timeout) => return true,
+                Err(RecvTimeoutError::Disconnected) => return false,
+            };
+        }
+        false
     }
 
     /// Handles an event. Returns `false` to quit.
@@ -340,17 +340,7 @@ impl Workbook {
         let width_before = self.layout_key.as_ref().map(|before| before.width);
 
         if self.layout_key.as_ref() != Some(&key) {
-            let state = |step: &lab::Step| key.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
-            let options = LayoutOptions {
-                width: key.width.into(),
-                symbols: &self.symbols,
-                fold: (!key.answers).then_some("Ctrl-G a"),
-                at: Some(key.at),
-                state: &state,
-                optional: &key.optional,
-                hidden: &key.hidden,
-            };
-            self.sheet = prose::lay_out(&self.chapter, &self.model.lab, &options);
+            self.sheet = self.new_sheet(&key);
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
@@ -364,6 +354,20 @@ impl Workbook {
 
         // Keep the position within the text, which may have become shorter.
         self.model.scroll(0);
+    }
+
+    fn new_sheet(&self, key: &LayoutKey) -> Sheet {
+        let state = |step: &lab::Step| key.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
+        let options = LayoutOptions {
+            width: key.width.into(),
+            symbols: &self.symbols,
+            fold: (!key.answers).then_some("Ctrl-G a"),
+            at: Some(key.at),
+            state: &state,
+            optional: &key.optional,
+            hidden: &key.hidden,
+        };
+        prose::lay_out(&self.chapter, &self.model.lab, &options)
     }
 }
 

@@ -15,16 +15,15 @@ pub fn columns(text: &str) -> usize {
 /// Wraps text at whitespace into lines of at most `width` columns. Longer words are split anywhere. The first line is
 /// prefixed with `first` and the others with `next`. Both prefixes count towards the width.
 pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pieces) -> Vec<Line<'static>> {
-    let mut out = Out { width: width.max(1), next: next.clone(), lines: Vec::new(), line: first.clone(), used: 0 };
-    out.used = measure(first);
+    let mut out =
+        Out { width: width.max(1), next: next.clone(), lines: Vec::new(), line: first.clone(), used: measure(first) };
 
     // Whitespace is held back until the next word, which turns it into one space or a line break.
     let mut gap: Option<Style> = None;
-    let mut has_word = false;
-    for word in words(pieces) {
+    let from_first_word = words(pieces).into_iter().skip_while(|word| matches!(word, Word::Blank(_)));
+    for word in from_first_word {
         match word {
-            Word::Blank(style) if has_word => gap = Some(style),
-            Word::Blank(_) => {}
+            Word::Blank(style) => gap = Some(style),
             Word::Solid(word) => {
                 if let Some(style) = gap.take() {
                     let fits = out.used + 1 + measure(&word) <= out.width;
@@ -33,7 +32,6 @@ pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pie
                 for (text, style) in word {
                     out.push(&text, style);
                 }
-                has_word = true;
             }
         }
     }
