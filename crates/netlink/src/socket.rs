@@ -269,6 +269,11 @@ impl Socket {
         end.write(&mut bytes, last_request.wrapping_add(1), false)?;
         self.send(&bytes)?;
 
+        self.receive_batch_result(begin_sequence, last_request)
+    }
+
+    /// Waits for the replies to the batch with these sequence numbers, and returns the first error.
+    fn receive_batch_result(&self, begin_sequence: u32, last_request: u32) -> Result<(), Error> {
         let mut first_failure = Ok(());
         self.receive(|part| {
             // This tests for `begin_sequence..=last_request`, even if the sequence numbers wrap around.

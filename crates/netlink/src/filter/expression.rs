@@ -240,16 +240,7 @@ impl Expression {
                 Self::Mask { at: register(1)?, mask: bytes(nfta::BITWISE_MASK)? }
             }
             "cmp" => Self::Compare { from: register(1)?, operator: number(2)?, value: bytes(nfta::CMP_DATA)? },
-            // Inverted lookups set a flag and aren't supported.
-            "lookup" if number(nfta::LOOKUP_FLAGS).unwrap_or(0) == 0 => {
-                let set = find(nfta::LOOKUP_SET).map(attributes::text)?;
-                let from = register(nfta::LOOKUP_SREG)?;
-                match number(nfta::LOOKUP_DREG) {
-                    Some(VERDICT_REGISTER) => Self::Choose { map: set, from },
-                    Some(to) => Self::Lookup { set, number: None, from, to: Some(word_of(to)?) },
-                    None => Self::Lookup { set, number: None, from, to: None },
-                }
-            }
+            "lookup" => Self::read_lookup(list)?,
             "immediate" if number(1)? == VERDICT_REGISTER => {
                 let verdict = attributes::find(find(nfta::IMMEDIATE_DATA)?, nfta::DATA_VERDICT)?;
                 Self::Decide(Verdict::read(verdict)?)
@@ -269,6 +260,22 @@ impl Expression {
             },
             "notrack" => Self::Untracked,
             _ => return None,
+        })
+    }
+
+    fn read_lookup(list: &[u8]) -> Option<Self> {
+        let number = |at| attributes::find(list, at).and_then(attributes::network_number);
+        // Inverted lookups set a flag and aren't supported.
+        if number(nfta::LOOKUP_FLAGS).unwrap_or(0) != 0 {
+            return None;
+        }
+
+        let set = attributes::find(list, nfta::LOOKUP_SET).map(attributes::text)?;
+        let from = word_of(number(nfta::LOOKUP_SREG)?)?;
+        Some(match number(nfta::LOOKUP_DREG) {
+            Some(VERDICT_REGISTER) => Self::Choose { map: set, from },
+            Some(to) => Self::Lookup { set, number: None, from, to: Some(word_of(to)?) },
+            None => Self::Lookup { set, number: None, from, to: None },
         })
     }
 }

@@ -232,6 +232,13 @@ pub fn add_periodic_rule(
     period: NonZeroU32,
     action: &[Expression],
 ) -> Request {
+    let conditions = conditions.iter().map(Expression::attributes);
+    let action = action.iter().map(Expression::attributes);
+    append_rule(table, chain, conditions.chain([statistic_match(period)]).chain(action))
+}
+
+/// Encodes the `statistic` match that selects the first of every `period` packets.
+fn statistic_match(period: NonZeroU32) -> Attributes {
     /// `XT_STATISTIC_MODE_NTH`
     const NTH: u16 = 1;
 
@@ -251,11 +258,7 @@ pub fn add_periodic_rule(
 
     // The attributes are the name, revision and data of the match.
     let parameters = Attributes::new().text(1, "statistic").network_number(2, 0).with(3, &info);
-    let statistic = Attributes::new().text(1, IPTABLES_MATCH).list(2, parameters);
-
-    let conditions = conditions.iter().map(Expression::attributes);
-    let action = action.iter().map(Expression::attributes);
-    append_rule(table, chain, conditions.chain([statistic]).chain(action))
+    Attributes::new().text(1, IPTABLES_MATCH).list(2, parameters)
 }
 
 /// Loads the kernel module that [`add_periodic_rule`] needs, by asking for the match's revision, as iptables does. Adding
