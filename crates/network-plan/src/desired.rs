@@ -62,6 +62,22 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
     let first_id = |list: &String| list.split(',').next().and_then(|id| id.trim().parse().ok());
     let vni = option(VXLAN_OPTION).and_then(first_id).ok_or(Unusable::NoVxlanId)?;
 
+    let encrypted = option(ENCRYPTED_OPTION).is_some();
+    let underlay_mtu: u32 = option(MTU_OPTION).and_then(|text| text.parse().ok()).unwrap_or(UNDERLAY_MTU);
+
+    Ok(OverlayNetwork {
+        id: network.id.to_string(),
+        vni,
+        subnets: parse_subnets(network)?,
+        mtu: overlay_mtu(underlay_mtu, encrypted),
+        load_balancer: attachment.map(|attachment| attachment.addresses.clone()).unwrap_or_default(),
+        ingress: network.spec.ingress,
+        encrypted,
+    })
+}
+
+/// Parses a network's subnets, of which there must be at least one.
+fn parse_subnets(network: &Network) -> Result<Vec<Subnet>, Unusable> {
     let mut subnets = Vec::new();
     for config in network.ipam.iter().flat_map(|ipam| &ipam.configs) {
         let subnet: Cidr = config.subnet.parse().map_err(|_| Unusable::Address(config.subnet.clone()))?;
@@ -72,21 +88,14 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
     if subnets.is_empty() {
         return Err(Unusable::NoSubnet);
     }
+    Ok(subnets)
+}
 
-    let encrypted = option(ENCRYPTED_OPTION).is_some();
-    let underlay: u32 = option(MTU_OPTION).and_then(|text| text.parse().ok()).unwrap_or(UNDERLAY_MTU);
-    let plain_mtu = underlay.saturating_sub(VXLAN_BYTES);
+/// Returns what is left of the underlay's MTU after the overhead of VXLAN and encryption.
+fn overlay_mtu(underlay_mtu: u32, encrypted: bool) -> u32 {
+    let plain_mtu = underlay_mtu.saturating_sub(VXLAN_BYTES);
     let encrypted_mtu = plain_mtu.saturating_sub(ESP_BYTES);
-
-    Ok(OverlayNetwork {
-        id: network.id.to_string(),
-        vni,
-        subnets,
-        mtu: if encrypted { encrypted_mtu - encrypted_mtu % ESP_ALIGNMENT } else { plain_mtu },
-        load_balancer: attachment.map(|attachment| attachment.addresses.clone()).unwrap_or_default(),
-        ingress: network.spec.ingress,
-        encrypted,
-    })
+    if encrypted { encrypted_mtu - encrypted_mtu % ESP_ALIGNMENT } else { plain_mtu }
 }
 
 /// Returns the endpoints on other nodes. Each one's MAC address is derived from its first IPv4 address.

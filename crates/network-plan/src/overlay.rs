@@ -381,14 +381,7 @@ fn remote_tables<'a>(
 
     let mut neighbors = BTreeSet::new();
     let mut forwarding = BTreeSet::new();
-    for peer in peers {
-        let has_usable_vtep =
-            peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
-        let is_multicast_mac = peer.mac.0[0] & 1 == 1;
-        let is_zero_mac = peer.mac.0 == [0; 6];
-        if !has_usable_vtep || is_multicast_mac || is_zero_mac {
-            continue;
-        }
+    for peer in peers.iter().filter(|peer| is_usable_peer(peer, data_path)) {
         let is_first_claim = taken_macs.insert(peer.mac);
         if !is_first_claim {
             continue;
@@ -405,6 +398,15 @@ fn remote_tables<'a>(
 
     plan.neighbors.insert(VXLAN.into(), neighbors);
     plan.forwarding.insert(VXLAN.into(), forwarding);
+}
+
+/// Returns whether a peer has a unicast MAC address, and a VTEP that this node can send to from `data_path`.
+fn is_usable_peer(peer: &RemotePort, data_path: IpAddr) -> bool {
+    let has_usable_vtep =
+        peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
+    let is_multicast_mac = peer.mac.0[0] & 1 == 1;
+    let is_zero_mac = peer.mac.0 == [0; 6];
+    has_usable_vtep && !is_multicast_mac && !is_zero_mac
 }
 
 fn is_remote_unicast(ip: IpAddr) -> bool {

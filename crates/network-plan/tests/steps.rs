@@ -26,28 +26,7 @@ fn advance(model: &mut ModelNamespace, plan: &NetPlan, limit: usize) -> usize {
 fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError> {
     let seen = model.observe(plan);
     for link in &plan.links {
-        let observed_link = seen.links.get(&link.name);
-        prop_assert!(observed_link.is_some(), "{} is missing", link.name);
-        let observed_link = observed_link.unwrap();
-        prop_assert!(observed_link.up);
-        prop_assert!(link.mac.is_none() || observed_link.mac == link.mac);
-        prop_assert!(link.mtu.is_none_or(|mtu| observed_link.mtu == mtu));
-
-        if link.master.is_some() {
-            prop_assert_eq!((&observed_link.master, observed_link.port), (&link.master, link.port));
-        }
-        if let LinkKind::Vxlan(vxlan) = link.kind {
-            prop_assert_eq!(observed_link.vxlan, Some(vxlan));
-        }
-
-        let wanted: BTreeSet<_> = link.addresses.iter().collect();
-        let has: BTreeSet<_> = observed_link.addresses.iter().collect();
-        prop_assert!(wanted.is_subset(&has), "{}: {wanted:?}, has {has:?}", link.name);
-        prop_assert!(!link.only_these_addresses || wanted == has, "{}: {wanted:?}, has {has:?}", link.name);
-
-        for (key, value) in &link.sysctls {
-            prop_assert_eq!(seen.sysctls.get(key), Some(value), "{}", key);
-        }
+        has_planned_link(&seen, link)?;
     }
 
     for (key, value) in &plan.sysctls {
@@ -60,6 +39,32 @@ fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError
     prop_assert!(plan.routes.iter().all(|route| seen.routes.contains(route)), "{:?}", seen.routes);
     prop_assert_eq!(&seen.neighbors, &plan.neighbors);
     prop_assert_eq!(&seen.forwarding, &plan.forwarding);
+    Ok(())
+}
+
+fn has_planned_link(seen: &Observed, link: &LinkPlan) -> Result<(), TestCaseError> {
+    let observed_link = seen.links.get(&link.name);
+    prop_assert!(observed_link.is_some(), "{} is missing", link.name);
+    let observed_link = observed_link.unwrap();
+    prop_assert!(observed_link.up);
+    prop_assert!(link.mac.is_none() || observed_link.mac == link.mac);
+    prop_assert!(link.mtu.is_none_or(|mtu| observed_link.mtu == mtu));
+
+    if link.master.is_some() {
+        prop_assert_eq!((&observed_link.master, observed_link.port), (&link.master, link.port));
+    }
+    if let LinkKind::Vxlan(vxlan) = link.kind {
+        prop_assert_eq!(observed_link.vxlan, Some(vxlan));
+    }
+
+    let wanted: BTreeSet<_> = link.addresses.iter().collect();
+    let has: BTreeSet<_> = observed_link.addresses.iter().collect();
+    prop_assert!(wanted.is_subset(&has), "{}: {wanted:?}, has {has:?}", link.name);
+    prop_assert!(!link.only_these_addresses || wanted == has, "{}: {wanted:?}, has {has:?}", link.name);
+
+    for (key, value) in &link.sysctls {
+        prop_assert_eq!(seen.sysctls.get(key), Some(value), "{}", key);
+    }
     Ok(())
 }
 

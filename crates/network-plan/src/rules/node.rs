@@ -178,17 +178,7 @@ fn published_maps(published: &[PublishedPort]) -> Vec<Set> {
 fn published_map(published: &[&PublishedPort], family: Family, binding: Binding) -> Set {
     let mut elements = BTreeMap::new();
     for port in published {
-        if Family::of(port.to.ip()) != family || port.host_ip.is_some_and(|host| Family::of(host) != family) {
-            continue;
-        }
-
-        let host = port.host_ip.filter(|address| !address.is_unspecified());
-        let mut key = match (binding, host) {
-            (Binding::OneAddress, Some(address)) => vec![Datum::Address(address)],
-            (Binding::AllAddresses, None) => Vec::new(),
-            _ => continue,
-        };
-        key.extend([Datum::Protocol(port.protocol), Datum::Port(port.host_port)]);
+        let Some(key) = published_element_key(port, family, binding) else { continue };
 
         let container = vec![Datum::Address(port.to.ip()), Datum::Port(port.to.port())];
         elements.entry(key).or_insert(Target::Values(container));
@@ -200,6 +190,22 @@ fn published_map(published: &[&PublishedPort], family: Family, binding: Binding)
         mapped: Mapped::Values(vec![Kind::Address(family), Kind::Port]),
         elements,
     }
+}
+
+/// Returns a port's key in the map for `family` and `binding`, or `None` if it doesn't belong in that map.
+fn published_element_key(port: &PublishedPort, family: Family, binding: Binding) -> Option<Vec<Datum>> {
+    if Family::of(port.to.ip()) != family || port.host_ip.is_some_and(|host| Family::of(host) != family) {
+        return None;
+    }
+
+    let host = port.host_ip.filter(|address| !address.is_unspecified());
+    let mut key = match (binding, host) {
+        (Binding::OneAddress, Some(address)) => vec![Datum::Address(address)],
+        (Binding::AllAddresses, None) => Vec::new(),
+        _ => return None,
+    };
+    key.extend([Datum::Protocol(port.protocol), Datum::Port(port.host_port)]);
+    Some(key)
 }
 
 /// Returns the packet fields by which a published port is looked up.
@@ -216,22 +222,8 @@ fn published_key(family: Family, binding: Binding) -> Vec<Field> {
 /// for IPv4.
 fn published(ingress: &[IpAddr], has_set: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
-    let port = [Field::Protocol, Field::Port(End::Destination)];
     for family in Family::ALL {
-        let mut family_rules = Vec::new();
-
-        // The routing mesh comes first, then the ports of individual containers.
-        if let Some(to) = ingress.iter().find(|to| Family::of(**to) == family) {
-            let matches = [Match::Family(family), Match::Member(port.into(), INGRESS.into())];
-            family_rules.push(Rule::new(matches, Action::Destination(*to)));
-        }
-        for binding in [Binding::OneAddress, Binding::AllAddresses] {
-            let map = published_map_name(family, binding);
-            if has_set(map) {
-                let fields = published_key(family, binding);
-                family_rules.push(Rule::new([Match::Family(family)], Action::Translate(family, fields, map.into())));
-            }
-        }
+        let family_rules = published_in_family(family, ingress, has_set);
 
         // Exempt `::1` ahead of any IPv6 rules.
         if family == Family::V6 && !family_rules.is_empty() {
@@ -239,6 +231,25 @@ fn published(ingress: &[IpAddr], has_set: &impl Fn(&str) -> bool) -> Vec<Rule> {
             rules.push(Rule::new([loopback], Action::Return));
         }
         rules.extend(family_rules);
+    }
+    rules
+}
+
+fn published_in_family(family: Family, ingress: &[IpAddr], has_set: &impl Fn(&str) -> bool) -> Vec<Rule> {
+    let mut rules = Vec::new();
+
+    // The routing mesh comes first, then the ports of individual containers.
+    if let Some(to) = ingress.iter().find(|to| Family::of(**to) == family) {
+        let port = [Field::Protocol, Field::Port(End::Destination)];
+        let matches = [Match::Family(family), Match::Member(port.into(), INGRESS.into())];
+        rules.push(Rule::new(matches, Action::Destination(*to)));
+    }
+    for binding in [Binding::OneAddress, Binding::AllAddresses] {
+        let map = published_map_name(family, binding);
+        if has_set(map) {
+            let fields = published_key(family, binding);
+            rules.push(Rule::new([Match::Family(family)], Action::Translate(family, fields, map.into())));
+        }
     }
     rules
 }

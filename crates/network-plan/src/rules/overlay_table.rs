@@ -248,17 +248,24 @@ fn postrouting(rules: &OverlayRules) -> Vec<Rule> {
 
         // With a single address, the fallback rule below is enough.
         if addresses.len() > 1 {
-            for address in &addresses {
-                for subnet in rules.subnets.iter().filter(|subnet| subnet.contains(*address)) {
-                    let (network, prefix) = network(*subnet);
-                    let matches = [Match::Network(End::Destination, network, prefix), Match::Translated];
-                    found.push(Rule::new(matches, Action::Source(*address)));
-                }
-            }
+            found.extend(snat_by_subnet(rules, &addresses));
         }
 
         if let Some(first) = addresses.first() {
             found.push(Rule::new([Match::Family(family), Match::Translated], Action::Source(*first)));
+        }
+    }
+    found
+}
+
+/// Returns the rules that make each address the source of translated connections to its own subnet.
+fn snat_by_subnet(rules: &OverlayRules, addresses: &[IpAddr]) -> Vec<Rule> {
+    let mut found = Vec::new();
+    for address in addresses {
+        for subnet in rules.subnets.iter().filter(|subnet| subnet.contains(*address)) {
+            let (base, prefix) = network(*subnet);
+            let matches = [Match::Network(End::Destination, base, prefix), Match::Translated];
+            found.push(Rule::new(matches, Action::Source(*address)));
         }
     }
     found

@@ -102,12 +102,10 @@ impl Display for Match {
             Self::Family(Family::V4) => write!(f, "meta nfproto ipv4"),
             Self::Family(Family::V6) => write!(f, "meta nfproto ipv6"),
             Self::Transport(protocols) => {
-                f.write_str("meta l4proto ")?;
-                if protocols.len() > 1 {
-                    f.write_str("{ ")?;
-                }
+                let (open, close) = if protocols.len() > 1 { ("{ ", " }") } else { ("", "") };
+                write!(f, "meta l4proto {open}")?;
                 joined(f, protocols.iter().map(|protocol| protocol_keyword(*protocol)), ", ")?;
-                if protocols.len() > 1 { f.write_str(" }") } else { Ok(()) }
+                f.write_str(close)
             }
             Self::Port(protocol, end, port) => write!(f, "{} {}port {port}", protocol_keyword(*protocol), end.letter()),
             Self::Network(end, address, prefix) => {
@@ -208,19 +206,24 @@ impl Display for Set {
             for (index, (key, target)) in self.elements.iter().enumerate() {
                 f.write_str(if index == 0 { "" } else { ",\n\t\t\t     " })?;
                 joined(f, key, " . ")?;
-                match target {
-                    Target::Nothing => {}
-                    Target::Chain(chain) => write!(f, " : goto {chain}")?,
-                    Target::Values(values) => {
-                        f.write_str(" : ")?;
-                        joined(f, values, " . ")?;
-                    }
-                }
+                write_target(f, target)?;
             }
             f.write_str(" }")?;
         }
 
         f.write_str("\n\t}\n")
+    }
+}
+
+/// Writes what follows an element's key, which is nothing unless the set is a map.
+fn write_target(f: &mut fmt::Formatter<'_>, target: &Target) -> fmt::Result {
+    match target {
+        Target::Nothing => Ok(()),
+        Target::Chain(chain) => write!(f, " : goto {chain}"),
+        Target::Values(values) => {
+            f.write_str(" : ")?;
+            joined(f, values, " . ")
+        }
     }
 }
 

@@ -225,26 +225,29 @@ fn an_out_of_range_loss_rate_is_clamped() {
 /// Returns the chains and sets that a table's rules and maps refer to.
 fn referenced(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
     use super::table::{Action, Match, Target};
-    let rules = || table.chains.iter().flat_map(|chain| &chain.rules);
-    let chains_in_jumps = rules().filter_map(|rule| match &rule.action {
-        Action::Jump(chain) => Some(chain.as_str()),
-        _ => None,
-    });
-    let chains_in_maps = table.sets.iter().flat_map(|set| set.elements.values()).filter_map(|target| match target {
-        Target::Chain(chain) => Some(chain.as_str()),
-        _ => None,
-    });
+    let mut chains = BTreeSet::new();
+    let mut sets = BTreeSet::new();
 
-    let sets_in_actions = rules().filter_map(|rule| match &rule.action {
-        Action::Choose(_, set) | Action::Translate(_, _, set) => Some(set.as_str()),
-        _ => None,
-    });
-    let sets_in_matches = rules().flat_map(|rule| &rule.matches).filter_map(|matched| match matched {
-        Match::Member(_, set) => Some(set.as_str()),
-        _ => None,
-    });
+    for rule in table.chains.iter().flat_map(|chain| &chain.rules) {
+        if let Action::Jump(chain) = &rule.action {
+            chains.insert(chain.as_str());
+        }
+        if let Action::Choose(_, set) | Action::Translate(_, _, set) = &rule.action {
+            sets.insert(set.as_str());
+        }
+        for condition in &rule.matches {
+            if let Match::Member(_, set) = condition {
+                sets.insert(set.as_str());
+            }
+        }
+    }
 
-    (chains_in_jumps.chain(chains_in_maps).collect(), sets_in_actions.chain(sets_in_matches).collect())
+    for target in table.sets.iter().flat_map(|set| set.elements.values()) {
+        if let Target::Chain(chain) = target {
+            chains.insert(chain.as_str());
+        }
+    }
+    (chains, sets)
 }
 
 /// Asserts that every reference resolves, every regular chain and set is referenced, and names are unique.
