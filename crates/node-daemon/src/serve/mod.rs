@@ -5,7 +5,7 @@ mod tests;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,12 +50,7 @@ async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
 async fn connection(stream: UnixStream, api: Arc<Api>) {
     // Handlers can ask whether the client has yet to read some of their output.
     let file = stream.as_raw_fd();
-    let unread = Unread(Arc::new(move || {
-        let mut bytes: nix::libc::c_int = 0;
-        // SAFETY: the caller keeps the connection open, and the kernel writes a single `int`.
-        let known = unsafe { nix::libc::ioctl(file, nix::libc::TIOCOUTQ, &raw mut bytes) } == 0;
-        known && bytes > 0
-    }));
+    let unread = Unread(Arc::new(move || has_unread_output(file)));
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(unread.clone());
         engine_api::answer(api.clone(), request).map(Ok::<_, Infallible>)
@@ -72,31 +67,40 @@ async fn connection(stream: UnixStream, api: Arc<Api>) {
     }
 }
 
+fn has_unread_output(connection: RawFd) -> bool {
+    let mut bytes: nix::libc::c_int = 0;
+    // SAFETY: the caller keeps the connection open, and the kernel writes a single `int`.
+    let known = unsafe { nix::libc::ioctl(connection, nix::libc::TIOCOUTQ, &raw mut bytes) } == 0;
+    known && bytes > 0
+}
+
 /// Starts serving metrics on `addr` in the background.
 pub async fn metrics(addr: SocketAddr, api: &Arc<Api>) -> std::io::Result<()> {
     let listener = TcpListener::bind(addr).await?;
     let metrics = Arc::new(Metrics::of(api).map_err(std::io::Error::other)?);
-    let permits = Arc::new(Semaphore::new(METRICS_CLIENTS));
-
-    tokio::spawn(async move {
-        loop {
-            let Ok(permit) = permits.clone().acquire_owned().await else { return };
-            let stream = match listener.accept().await {
-                Ok((stream, _)) => stream,
-                Err(error) => match wait_or_fail(error).await {
-                    Ok(()) => continue,
-                    Err(error) => return tracing::error!("stopped serving metrics: {error}"),
-                },
-            };
-
-            let metrics = metrics.clone();
-            tokio::spawn(async move {
-                metrics_connection(stream, &metrics).await;
-                drop(permit);
-            });
-        }
-    });
+    tokio::spawn(accept_metrics_clients(listener, metrics));
     Ok(())
+}
+
+/// Serves up to [`METRICS_CLIENTS`] connections at a time, until the listener fails.
+async fn accept_metrics_clients(listener: TcpListener, metrics: Arc<Metrics>) {
+    let permits = Arc::new(Semaphore::new(METRICS_CLIENTS));
+    loop {
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
+        let stream = match listener.accept().await {
+            Ok((stream, _)) => stream,
+            Err(error) => match wait_or_fail(error).await {
+                Ok(()) => continue,
+                Err(error) => return tracing::error!("stopped serving metrics: {error}"),
+            },
+        };
+
+        let metrics = metrics.clone();
+        tokio::spawn(async move {
+            metrics_connection(stream, &metrics).await;
+            drop(permit);
+        });
+    }
 }
 
 async fn metrics_connection(stream: TcpStream, metrics: &Metrics) {

@@ -101,17 +101,7 @@ impl EngineTasks {
             return Ok(id.to_string());
         }
 
-        // A failed pull matters only if the node doesn't have the image.
-        let image = &task.spec.container.image;
-        let login = task.spec.container.registry_login.as_ref().and_then(|login| Login::from_header(&login.0));
-        let pulled = self.engine.try_pull_for_task(image, login).await;
-        let is_builtin_image = match (self.engine.runtime().images().resolve(image), pulled) {
-            (Ok(found), _) => found.machine_userland,
-            // Docker 28 reports only "No such image", and Docker 29.7 only why the pull failed. The message has both
-            // parts, so that a search for either one finds it.
-            (Err(_), Err(why)) => return Err(refused(format!("No such image: {}: {why}", familiar(image)))),
-            (Err(_), Ok(())) => return Err(refused(format!("No such image: {}", familiar(image)))),
-        };
+        let is_builtin_image = self.pull_image(task).await?;
 
         let networks = task_networks(task, &inputs.networks).map_err(refused)?;
         let wanted_bridges = bridges::of(task, inputs);
@@ -131,6 +121,21 @@ impl EngineTasks {
                 files::remove(self.files.as_deref(), task.id);
                 Err(failed(error))
             }
+        }
+    }
+
+    /// Pulls a task's image, and returns whether it is one of swarmlab's own. A failed pull matters only if the node
+    /// doesn't have the image.
+    async fn pull_image(&self, task: &Task) -> Result<bool, RunnerError> {
+        let image = &task.spec.container.image;
+        let login = task.spec.container.registry_login.as_ref().and_then(|login| Login::from_header(&login.0));
+        let pulled = self.engine.try_pull_for_task(image, login).await;
+        match (self.engine.runtime().images().resolve(image), pulled) {
+            (Ok(found), _) => Ok(found.machine_userland),
+            // Docker 28 reports only "No such image", and Docker 29.7 only why the pull failed. The message has both
+            // parts, so that a search for either one finds it.
+            (Err(_), Err(why)) => Err(refused(format!("No such image: {}: {why}", familiar(image)))),
+            (Err(_), Ok(())) => Err(refused(format!("No such image: {}", familiar(image)))),
         }
     }
 
