@@ -92,21 +92,7 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
         assert_eq!(protocols, [ESP]);
         assert!(!readable);
 
-        // A packet that fills the containers' MTU must fit in one underlay packet.
-        let ns_a = encrypted_net[0].namespace();
-        let ns_b = encrypted_net[1].namespace();
-        let ip_and_udp_headers: usize = 28;
-        let max_payload = MTU as usize - ip_and_udp_headers;
-        // Discard the packets captured so far.
-        wire.packets();
-        udp_echo(&ns_b, &ns_a, places[1].v4(), max_payload).unwrap();
-        let sizes: Vec<usize> =
-            wire.packets().iter().filter(|packet| protocol(packet) == Some(ESP)).map(Vec::len).collect();
-        assert_eq!(sizes, [1500, 1500], "the request and its echo should each fill the underlay's MTU");
-        assert!(udp_echo(&ns_b, &ns_a, places[1].v4(), max_payload + 1).is_err());
-        tcp_echo(&ns_b, &ns_a, places[1].v4()).unwrap();
-        tcp_echo(&ns_a, &ns_b, places[0].v6()).unwrap();
-        assert_eq!(wire.udp_to(4789), 0, "no plain VXLAN packet should cross the underlay");
+        assert_full_packets_pass_unfragmented(&wire, &encrypted_net, &places);
 
         // The namespace for encryption (ESP) is removed with the last encrypted network, which is `NETWORK`.
         let pin = nodes[0].config.netns_dir.join(PIN);
@@ -116,6 +102,26 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
         nodes[0].driver.remove(NETWORK).await.unwrap();
         assert!(!pin.exists());
     });
+}
+
+/// Asserts that a packet that fills the containers' MTU fits in one ESP packet, and that none passes as plain VXLAN.
+fn assert_full_packets_pass_unfragmented(wire: &Capture, [a, b]: &[Container; 2], [place_a, place_b]: &[Place; 2]) {
+    let ns_a = a.namespace();
+    let ns_b = b.namespace();
+    let ip_and_udp_headers: usize = 28;
+    let max_payload = MTU as usize - ip_and_udp_headers;
+
+    // Discard the packets captured so far.
+    wire.packets();
+    udp_echo(&ns_b, &ns_a, place_b.v4(), max_payload).unwrap();
+    let sizes: Vec<usize> =
+        wire.packets().iter().filter(|packet| protocol(packet) == Some(ESP)).map(Vec::len).collect();
+    assert_eq!(sizes, [1500, 1500], "the request and its echo should each fill the underlay's MTU");
+    assert!(udp_echo(&ns_b, &ns_a, place_b.v4(), max_payload + 1).is_err());
+
+    tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+    tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap();
+    assert_eq!(wire.udp_to(4789), 0, "no plain VXLAN packet should cross the underlay");
 }
 
 #[test]

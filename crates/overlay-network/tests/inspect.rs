@@ -143,9 +143,14 @@ fn overlay_links_and_static_tables_are_listed() {
 
         let link = |name: &str| view.links.iter().find(|link| link.name == name).unwrap();
         let vxlan = link("vxlan0");
-        assert_eq!((vxlan.kind.as_str(), vxlan.master.as_deref(), vxlan.mtu), ("vxlan", Some("br0"), 1450));
+        assert_eq!(vxlan.kind.as_str(), "vxlan");
+        assert_eq!(vxlan.master.as_deref(), Some("br0"));
+        assert_eq!(vxlan.mtu, 1450);
+
         let details = vxlan.vxlan.as_ref().unwrap();
-        assert_eq!((details.vni, details.port, details.local), (4097, 4789, "10.99.0.1".parse().ok()));
+        assert_eq!(details.vni, 4097);
+        assert_eq!(details.port, 4789);
+        assert_eq!(details.local, "10.99.0.1".parse().ok());
         assert!(details.proxy && !details.learning);
 
         assert_eq!(link("br0").kind, "bridge");
@@ -156,11 +161,17 @@ fn overlay_links_and_static_tables_are_listed() {
         // The remote container has an entry in the bridge, one in the VXLAN link, and a neighbour entry.
         let mac = Mac::of_ip(remote_place.v4()).to_string();
         let of_bridge = view.forwarding.iter().find(|entry| entry.mac == mac && entry.bridge.is_some()).unwrap();
-        assert_eq!((of_bridge.dev.as_str(), of_bridge.bridge.as_deref()), ("vxlan0", Some("br0")));
-        let remote = view.forwarding.iter().find(|entry| entry.mac == mac && entry.bridge.is_none()).unwrap();
-        assert_eq!((remote.dev.as_str(), remote.remote, remote.state), ("vxlan0", "10.99.0.2".parse().ok(), "static"));
+        assert_eq!(of_bridge.dev.as_str(), "vxlan0");
+        assert_eq!(of_bridge.bridge.as_deref(), Some("br0"));
+
+        let of_vxlan = view.forwarding.iter().find(|entry| entry.mac == mac && entry.bridge.is_none()).unwrap();
+        assert_eq!(of_vxlan.dev.as_str(), "vxlan0");
+        assert_eq!(of_vxlan.remote, "10.99.0.2".parse().ok());
+        assert_eq!(of_vxlan.state, "static");
+
         let neighbor = view.neighbors.iter().find(|entry| entry.ip == remote_place.v4()).unwrap();
-        assert_eq!((neighbor.mac.as_deref(), neighbor.state), (Some(mac.as_str()), "permanent"));
+        assert_eq!(neighbor.mac.as_deref(), Some(mac.as_str()));
+        assert_eq!(neighbor.state, "permanent");
 
         // The local container is never forwarded to another node.
         let local_mac = Mac::of_ip(local_place.v4()).to_string();

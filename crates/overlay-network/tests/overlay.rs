@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use kernel::{Capture, EchoError, in_namespaces, ping, tcp_echo, udp_echo, until, within};
-use overlay_lab::{Lab, NETWORK, OTHER, Place, network, peers, place, two_nodes};
+use overlay_lab::{Lab, NETWORK, OTHER, OTHER_VNI, PLACE1, PLACE2, Place, VNI, connected_nodes, network, peers};
 use overlay_network::overlay::RemotePort;
 use overlay_network::plan::overlay::veth_name;
 use overlay_network::plan::{LinkKind, LinkPlan, Mac, Namespace, Neighbor, NetPlan};
@@ -25,22 +25,22 @@ fn endpoint_id(place: &Place) -> String {
 fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
     in_namespaces("containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6", async || {
         let lab = Lab::new().await;
-        let (_nodes, [place_a, place_b], [a, b]) = two_nodes(&lab).await;
-        let ns_a = a.namespace();
-        let ns_b = b.namespace();
+        let (_nodes, [container1, container2]) = connected_nodes(&lab).await;
+        let ns1 = container1.namespace();
+        let ns2 = container2.namespace();
 
         // The connection must work immediately, because the network doesn't wait for IPv6 duplicate address detection
         // or MAC address learning.
-        tcp_echo(&ns_b, &ns_a, place_b.v6()).unwrap();
-        tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap();
-        ping(&ns_a, place_b.v4()).unwrap();
-        ping(&ns_b, place_a.v4()).unwrap();
-        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
-        udp_echo(&ns_b, &ns_a, place_b.v4(), 100).unwrap();
-        udp_echo(&ns_a, &ns_b, place_a.v6(), 100).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v6()).unwrap();
+        tcp_echo(&ns1, &ns2, PLACE1.v6()).unwrap();
+        ping(&ns1, PLACE2.v4()).unwrap();
+        ping(&ns2, PLACE1.v4()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap();
+        udp_echo(&ns2, &ns1, PLACE2.v4(), 100).unwrap();
+        udp_echo(&ns1, &ns2, PLACE1.v6(), 100).unwrap();
 
         // The network's gateway exists on every node.
-        ping(&ns_a, Ipv4Addr::new(10, 0, 1, 1).into()).unwrap();
+        ping(&ns1, Ipv4Addr::new(10, 0, 1, 1).into()).unwrap();
     });
 }
 
@@ -48,16 +48,16 @@ fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
 fn an_unused_address_causes_no_traffic_between_nodes() {
     in_namespaces("an_unused_address_causes_no_traffic_between_nodes", async || {
         let lab = Lab::new().await;
-        let ([node1, _node2], [_, place_b], [a, b]) = two_nodes(&lab).await;
-        let a = a.namespace();
-        let b = b.namespace();
+        let ([node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
+        let ns1 = container1.namespace();
+        let ns2 = container2.namespace();
 
         let underlay = Capture::on(&node1.namespace, "eth0");
-        udp_echo(&b, &a, place_b.v4(), 10).unwrap();
+        udp_echo(&ns2, &ns1, PLACE2.v4(), 10).unwrap();
         assert!(underlay.udp_to(4789) >= 2, "the capture should see traffic to the other node");
 
         for unused in ["10.0.1.77", "fd00:1::77"] {
-            let result = within(&a, || {
+            let result = within(&ns1, || {
                 let unused: IpAddr = unused.parse().unwrap();
                 std::net::TcpStream::connect_timeout(&(unused, 80).into(), std::time::Duration::from_millis(500))
             });
@@ -66,7 +66,7 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
 
         // Send one broadcast and two multicast datagrams.
         for to in ["10.0.1.255:99", "224.0.0.251:5353", "[ff02::1%2]:99"] {
-            within(&a, || {
+            within(&ns1, || {
                 let any = if to.starts_with('[') { "[::]:0" } else { "0.0.0.0:0" };
                 let socket = std::net::UdpSocket::bind(any).unwrap();
                 socket.set_broadcast(true).unwrap();
@@ -75,7 +75,7 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
             });
         }
 
-        udp_echo(&b, &a, place_b.v4(), 10).unwrap();
+        udp_echo(&ns2, &ns1, PLACE2.v4(), 10).unwrap();
         assert_eq!(underlay.udp_to(4789), 2, "only the echo and its reply should cross the underlay");
     });
 }
@@ -84,21 +84,22 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
 fn containers_see_nothing_that_is_meant_for_others() {
     in_namespaces("containers_see_nothing_that_is_meant_for_others", async || {
         let lab = Lab::new().await;
-        let ([mut node1, _node2], [_, place_b], [a, b]) = two_nodes(&lab).await;
-        let observer = node1.run(NETWORK, &place(8, 1)).await;
+        let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
+        let observer_place = Place { number: 8, node: 1 };
+        let observer = node1.run(NETWORK, &observer_place).await;
         let seen = Capture::on(&observer.namespace(), "eth0");
         // Pick a free port.
         let port = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
-        let _listening = within(&b.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", port)).unwrap());
+        let _listening = within(&container2.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", port)).unwrap());
 
         // Add a neighbour entry for a MAC address that no container has.
         let unused: IpAddr = Ipv4Addr::new(10, 0, 1, 77).into();
         let known = BTreeSet::from([Neighbor { ip: unused, mac: Mac::of_ip(unused) }]);
         let plan = NetPlan { neighbors: BTreeMap::from([("eth0".into(), known)]), ..NetPlan::default() };
-        NetNamespace::at(&a.namespace()).unwrap().apply(&plan).await.unwrap();
+        NetNamespace::at(&container1.namespace()).unwrap().apply(&plan).await.unwrap();
 
-        for to in [place_b.v4(), unused] {
-            within(&a.namespace(), || {
+        for to in [PLACE2.v4(), unused] {
+            within(&container1.namespace(), || {
                 let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
                 socket.send_to(b"for one only", (to, port)).unwrap();
             });
@@ -106,9 +107,9 @@ fn containers_see_nothing_that_is_meant_for_others() {
 
         // Finally, send a datagram to the observing container itself. By the time it arrives, any leaked datagrams
         // would have arrived too.
-        within(&a.namespace(), || {
+        within(&container1.namespace(), || {
             let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
-            socket.send_to(b"for you", (place(8, 1).v4(), port)).unwrap();
+            socket.send_to(b"for you", (observer_place.v4(), port)).unwrap();
         });
         let mut count = 0;
         until("the observer receives its own datagram", || {
@@ -125,7 +126,7 @@ fn the_underlay_may_be_ipv6() {
         let lab = Lab::new().await;
         let mut nodes = [lab.node(1).await, lab.node(2).await];
         let vteps = [1, 2].map(|n| format!("fd99::{n}").parse::<IpAddr>().unwrap());
-        let places = [place(3, 1), place(4, 2)];
+        let places = [PLACE1, PLACE2];
 
         let mut containers = Vec::new();
         for (index, node) in nodes.iter_mut().enumerate() {
@@ -136,7 +137,7 @@ fn the_underlay_may_be_ipv6() {
             node.config.data_path = vteps[index];
             node.restart().await;
 
-            let mut network = network(NETWORK, 4097, places[index].node);
+            let mut network = network(NETWORK, VNI, places[index].node);
             // The outer IPv6 header takes 20 bytes more than an IPv4 header.
             network.mtu = 1430;
             node.driver.ensure(&network).await.unwrap();
@@ -149,11 +150,11 @@ fn the_underlay_may_be_ipv6() {
             assert_eq!(node.missing(NETWORK).await, 0);
         }
 
-        let [ns_a, ns_b] = [containers[0].namespace(), containers[1].namespace()];
-        tcp_echo(&ns_b, &ns_a, places[1].v4()).unwrap();
-        tcp_echo(&ns_a, &ns_b, places[0].v6()).unwrap();
+        let [ns1, ns2] = [containers[0].namespace(), containers[1].namespace()];
+        tcp_echo(&ns2, &ns1, places[1].v4()).unwrap();
+        tcp_echo(&ns1, &ns2, places[0].v6()).unwrap();
         // With its 28 bytes of IP and UDP headers, this datagram fills the MTU.
-        udp_echo(&ns_b, &ns_a, places[1].v4(), 1430 - 28).unwrap();
+        udp_echo(&ns2, &ns1, places[1].v4(), 1430 - 28).unwrap();
     });
 }
 
@@ -161,15 +162,15 @@ fn the_underlay_may_be_ipv6() {
 fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
     in_namespaces("packets_of_1450_bytes_pass_whole_and_larger_ones_do_not", async || {
         let lab = Lab::new().await;
-        let (_nodes, [_, place_b], [a, b]) = two_nodes(&lab).await;
-        let ns_a = a.namespace();
-        let ns_b = b.namespace();
+        let (_nodes, [container1, container2]) = connected_nodes(&lab).await;
+        let ns1 = container1.namespace();
+        let ns2 = container2.namespace();
 
         // The headers take 20 bytes for IPv4 or 40 for IPv6, plus 8 for UDP.
-        udp_echo(&ns_b, &ns_a, place_b.v4(), 1450 - 28).unwrap();
-        udp_echo(&ns_b, &ns_a, place_b.v6(), 1450 - 48).unwrap();
-        assert!(matches!(udp_echo(&ns_b, &ns_a, place_b.v4(), 1450 - 28 + 1), Err(EchoError::Send(_))));
-        assert!(matches!(udp_echo(&ns_b, &ns_a, place_b.v6(), 1450 - 48 + 1), Err(EchoError::Send(_))));
+        udp_echo(&ns2, &ns1, PLACE2.v4(), 1450 - 28).unwrap();
+        udp_echo(&ns2, &ns1, PLACE2.v6(), 1450 - 48).unwrap();
+        assert!(matches!(udp_echo(&ns2, &ns1, PLACE2.v4(), 1450 - 28 + 1), Err(EchoError::Send(_))));
+        assert!(matches!(udp_echo(&ns2, &ns1, PLACE2.v6(), 1450 - 48 + 1), Err(EchoError::Send(_))));
     });
 }
 
@@ -177,14 +178,14 @@ fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
 fn networks_do_not_see_each_other() {
     in_namespaces("networks_do_not_see_each_other", async || {
         let lab = Lab::new().await;
-        let ([mut node1, mut node2], [place_a, place_b], [_a, _b]) = two_nodes(&lab).await;
+        let ([mut node1, mut node2], [_container1, _container2]) = connected_nodes(&lab).await;
 
         // Create a second network with the same subnets.
-        node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
-        node2.driver.ensure(&network(OTHER, 4098, 2)).await.unwrap();
-        let client_place = place(5, 1);
-        let remote_place = place(6, 2);
-        let local_place = place(7, 1);
+        node1.driver.ensure(&network(OTHER, OTHER_VNI, 1)).await.unwrap();
+        node2.driver.ensure(&network(OTHER, OTHER_VNI, 2)).await.unwrap();
+        let client_place = Place { number: 5, node: 1 };
+        let remote_place = Place { number: 6, node: 2 };
+        let local_place = Place { number: 7, node: 1 };
         let client = node1.run(OTHER, &client_place).await;
         let remote_server = node2.run(OTHER, &remote_place).await;
         let local_server = node1.run(OTHER, &local_place).await;
@@ -195,7 +196,7 @@ fn networks_do_not_see_each_other() {
         tcp_echo(&local_server.namespace(), &client.namespace(), local_place.v4()).unwrap();
 
         // Containers of the first network must not answer at all, not even with a refusal.
-        for stranger in [place_b.v4(), place_b.v6(), place_a.v4()] {
+        for stranger in [PLACE2.v4(), PLACE2.v6(), PLACE1.v4()] {
             let connected = within(&client.namespace(), || {
                 std::net::TcpStream::connect_timeout(&(stranger, 80).into(), std::time::Duration::from_millis(300))
             });
@@ -209,15 +210,15 @@ fn networks_do_not_see_each_other() {
 fn repeating_a_call_needs_no_steps() {
     in_namespaces("repeating_a_call_needs_no_steps", async || {
         let lab = Lab::new().await;
-        let ([mut node1, _node2], [place_a, _], [a, _b]) = two_nodes(&lab).await;
+        let ([mut node1, _node2], [container1, _container2]) = connected_nodes(&lab).await;
         assert_eq!(node1.missing(NETWORK).await, 0);
-        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+        node1.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
+        node1.driver.attach(NETWORK, &PLACE1.port(container1.pid())).await.unwrap();
         assert_eq!(node1.missing(NETWORK).await, 0);
 
         node1.restart().await;
-        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+        node1.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
+        node1.driver.attach(NETWORK, &PLACE1.port(container1.pid())).await.unwrap();
         assert_eq!(node1.missing(NETWORK).await, 0);
     });
 }
@@ -226,22 +227,22 @@ fn repeating_a_call_needs_no_steps() {
 fn a_daemon_restart_does_not_disturb_containers() {
     in_namespaces("a_daemon_restart_does_not_disturb_containers", async || {
         let lab = Lab::new().await;
-        let ([mut node1, _node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
-        let ns_a = a.namespace();
-        let ns_b = b.namespace();
+        let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
+        let ns1 = container1.namespace();
+        let ns2 = container2.namespace();
 
         node1.restart().await;
-        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
-        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap();
+        node1.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
         // Traffic must still flow before the new daemon knows its peers.
-        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap();
 
-        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
-        tcp_echo(&ns_a, &ns_b, place_a.v4()).unwrap();
-        node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap();
-        tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap();
+        node1.driver.attach(NETWORK, &PLACE1.port(container1.pid())).await.unwrap();
+        tcp_echo(&ns1, &ns2, PLACE1.v4()).unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&PLACE2])).await.unwrap();
+        tcp_echo(&ns1, &ns2, PLACE1.v6()).unwrap();
         node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
-        tcp_echo(&ns_b, &ns_a, place_b.v6()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v6()).unwrap();
     });
 }
 
@@ -254,34 +255,34 @@ async fn links(namespace: &Path) -> Vec<String> {
 fn removing_leaves_nothing_behind() {
     in_namespaces("removing_leaves_nothing_behind", async || {
         let lab = Lab::new().await;
-        let ([mut node1, _node2], [place_a, place_b], [a, _b]) = two_nodes(&lab).await;
+        let ([mut node1, _node2], [container1, _container2]) = connected_nodes(&lab).await;
 
         let pin = node1.driver.pin(NETWORK);
         assert!(pin.ends_with("1-aaaaaaaaaa") && NetNamespace::is_pinned(&pin));
-        let veth = veth_name(&endpoint_id(&place_a));
+        let veth = veth_name(&endpoint_id(&PLACE1));
         assert_eq!(links(&pin).await, ["br0", "lo", &veth, "vxlan0"]);
 
-        node1.driver.detach(NETWORK, &endpoint_id(&place_a)).await.unwrap();
-        node1.driver.detach(NETWORK, &endpoint_id(&place_a)).await.unwrap();
+        node1.driver.detach(NETWORK, &endpoint_id(&PLACE1)).await.unwrap();
+        node1.driver.detach(NETWORK, &endpoint_id(&PLACE1)).await.unwrap();
         assert_eq!(links(&pin).await, ["br0", "lo", "vxlan0"]);
-        assert_eq!(links(&a.namespace()).await, ["lo"], "the container lost its interface");
+        assert_eq!(links(&container1.namespace()).await, ["lo"], "the container lost its interface");
 
         // Remove the network while another handle holds its namespace open and a container is still attached.
-        node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
+        node1.driver.attach(NETWORK, &PLACE1.port(container1.pid())).await.unwrap();
         let handle = std::fs::File::open(&pin).unwrap();
         node1.driver.remove(NETWORK).await.unwrap();
         node1.driver.remove(NETWORK).await.unwrap();
-        assert_eq!(links(&a.namespace()).await, ["lo"]);
+        assert_eq!(links(&container1.namespace()).await, ["lo"]);
         assert_eq!(std::fs::read_dir(&node1.config.netns_dir).unwrap().count(), 0);
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap();
         assert!(!mounts.contains(node1.config.netns_dir.to_str().unwrap()));
         assert_eq!(links(&node1.namespace).await, ["eth0", "lo"]);
 
-        let error = node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap_err();
+        let error = node1.driver.set_peers(NETWORK, &peers([&PLACE2])).await.unwrap_err();
         assert!(error.to_string().contains("not set up on this node"), "{error}");
 
         // The network can be recreated immediately with the same VXLAN ID.
-        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
         drop(handle);
     });
 }
@@ -291,7 +292,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
     in_namespaces("retain_removes_networks_of_previous_daemons_too", async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
-        for (id, vni) in [(NETWORK, 4097), (OTHER, 4098), ("ccccccccccccccccccccccccc", 4099)] {
+        for (id, vni) in [(NETWORK, VNI), (OTHER, OTHER_VNI), ("ccccccccccccccccccccccccc", 4099)] {
             node1.driver.ensure(&network(id, vni, 1)).await.unwrap();
         }
 
@@ -301,7 +302,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
 
         // The new daemon knows only `OTHER`, but keeps only `NETWORK`, whose namespace is named `1-aaaaaaaaaa`.
         node1.restart().await;
-        node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
+        node1.driver.ensure(&network(OTHER, OTHER_VNI, 1)).await.unwrap();
         node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
         let mut left: Vec<_> =
             std::fs::read_dir(&node1.config.netns_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
@@ -311,7 +312,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
 
         // A new network reuses the VXLAN ID of a network that a previous daemon left behind.
         node1.restart().await;
-        node1.driver.ensure(&network(OTHER, 4097, 1)).await.unwrap();
+        node1.driver.ensure(&network(OTHER, VNI, 1)).await.unwrap();
         assert!(!NetNamespace::is_pinned(&node1.driver.pin(NETWORK)));
     });
 }
@@ -320,26 +321,26 @@ fn retain_removes_networks_of_previous_daemons_too() {
 fn external_damage_is_repaired() {
     in_namespaces("external_damage_is_repaired", async || {
         let lab = Lab::new().await;
-        let ([mut node1, _node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
-        let ns_a = a.namespace();
-        let ns_b = b.namespace();
+        let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
+        let ns1 = container1.namespace();
+        let ns2 = container2.namespace();
         let pin = node1.driver.pin(NETWORK);
         let inside = NetNamespace::at(&pin).unwrap();
-        let desired = network(NETWORK, 4097, 1);
-        let veth = veth_name(&endpoint_id(&place_a));
+        let desired = network(NETWORK, VNI, 1);
+        let veth = veth_name(&endpoint_id(&PLACE1));
 
         // Delete each link in turn. After the repair, no step of the plan may be missing.
         for link in ["vxlan0", "br0", veth.as_str()] {
             inside.delete_link(link).await.unwrap();
             node1.driver.ensure(&desired).await.unwrap();
-            tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
-            tcp_echo(&ns_a, &ns_b, place_a.v6()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
+            tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
+            tcp_echo(&ns1, &ns2, PLACE1.v6()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
             assert_eq!(node1.missing(NETWORK).await, 0);
         }
 
         inside.set_up("vxlan0", false).await.unwrap();
         node1.driver.ensure(&desired).await.unwrap();
-        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap();
 
         // Delete all neighbour and forwarding entries. Then add a peer and remove it again, which must make the driver
         // restore the entries.
@@ -352,22 +353,22 @@ fn external_damage_is_repaired() {
             3,
             "expected steps for the neighbours, the VXLAN FDB and the container's FDB entry"
         );
-        node1.driver.set_peers(NETWORK, &peers([&place_b, &place(9, 2)])).await.unwrap();
-        node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&PLACE2, &Place { number: 9, node: 2 }])).await.unwrap();
+        node1.driver.set_peers(NETWORK, &peers([&PLACE2])).await.unwrap();
         assert_eq!(node1.missing(NETWORK).await, 0);
-        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap();
 
         // Bring down the container's end of the veth pair.
-        let container = NetNamespace::at(&ns_a).unwrap();
+        let container = NetNamespace::at(&ns1).unwrap();
         container.set_up("eth0", false).await.unwrap();
         node1.driver.ensure(&desired).await.unwrap();
-        tcp_echo(&ns_b, &ns_a, place_b.v6()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v6()).unwrap();
 
         // Remove the namespace's pin (its bind mount). The daemon's handle keeps the namespace alive.
         NetNamespace::unpin(&pin).unwrap();
         node1.driver.ensure(&desired).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
-        tcp_echo(&ns_b, &ns_a, place_b.v4()).unwrap();
+        tcp_echo(&ns2, &ns1, PLACE2.v4()).unwrap();
     });
 }
 
@@ -380,7 +381,7 @@ fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
         std::fs::create_dir_all(pin.parent().unwrap()).unwrap();
         std::fs::write(&pin, "").unwrap();
         std::fs::write(node1.driver.pin(OTHER), "").unwrap();
-        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
         node1.driver.retain(&BTreeSet::from([NETWORK.to_owned()])).await.unwrap();
         assert!(!node1.driver.pin(OTHER).exists());
@@ -391,81 +392,87 @@ fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
 fn setup_recovers_from_a_crash_at_any_step() {
     in_namespaces("setup_recovers_from_a_crash_at_any_step", async || {
         let lab = Lab::new().await;
-        let ([mut node1, node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
+        let ([mut node1, node2], [container1, container2]) = connected_nodes(&lab).await;
         let full_plan = node1.driver.plan(NETWORK).unwrap();
-        let desired = network(NETWORK, 4097, 1);
+        let desired = network(NETWORK, VNI, 1);
         let underlay = NetNamespace::at(&node1.namespace).unwrap();
 
         // Simulate a daemon crash at each stage of the setup: after the namespace is bind-mounted, and after each link
         // is created. In every case, the peers haven't been set yet.
         for links_created in 0..=full_plan.links.len() {
             node1.driver.remove(NETWORK).await.unwrap();
-            let mut partial_plan = NetPlan { links: full_plan.links.clone(), ..NetPlan::default() };
-            partial_plan.links.truncate(links_created);
-            // The newest link was created, but not yet configured.
-            if let Some(last) = partial_plan.links.last_mut() {
-                last.master = None;
-                last.mac = None;
-                last.mtu = None;
-            }
+            let partial_plan = interrupted_after(links_created, &full_plan);
             let namespace = NetNamespace::pinned(&node1.driver.pin(NETWORK), None).unwrap();
             namespace.apply_over(&partial_plan, &underlay).await.unwrap();
 
             if links_created == full_plan.links.len() {
-                // Leave a veth pair that has no bridge or addresses.
-                let port = place_a.port(a.pid());
-                let kind = LinkKind::Veth {
-                    peer: port.interface.clone(),
-                    peer_mac: None,
-                    peer_namespace: Namespace::Pid(port.pid),
-                };
-                let links = vec![LinkPlan::new(veth_name(&port.endpoint), kind)];
-                namespace.apply(&NetPlan { links, ..NetPlan::default() }).await.unwrap();
+                leave_bare_veth(&namespace, &PLACE1, container1.pid()).await;
             }
 
             // The next daemon completes the setup.
             node1.restart().await;
             node1.driver.ensure(&desired).await.unwrap();
-            node1.driver.attach(NETWORK, &place_a.port(a.pid())).await.unwrap();
-            node1.driver.set_peers(NETWORK, &peers([&place_b])).await.unwrap();
-            tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
+            node1.driver.attach(NETWORK, &PLACE1.port(container1.pid())).await.unwrap();
+            node1.driver.set_peers(NETWORK, &peers([&PLACE2])).await.unwrap();
+            tcp_echo(&container2.namespace(), &container1.namespace(), PLACE2.v4()).unwrap();
             assert_eq!(node1.missing(NETWORK).await, 0);
         }
         assert_eq!(node2.missing(NETWORK).await, 0);
     });
 }
 
+/// Creates a container's veth pair without a bridge or addresses.
+async fn leave_bare_veth(namespace: &NetNamespace, container: &Place, pid: u32) {
+    let port = container.port(pid);
+    let kind =
+        LinkKind::Veth { peer: port.interface.clone(), peer_mac: None, peer_namespace: Namespace::Pid(port.pid) };
+    let links = vec![LinkPlan::new(veth_name(&port.endpoint), kind)];
+    namespace.apply(&NetPlan { links, ..NetPlan::default() }).await.unwrap();
+}
+
+/// Returns the first `links_created` links of a plan. The newest one was created, but not yet configured.
+fn interrupted_after(links_created: usize, full_plan: &NetPlan) -> NetPlan {
+    let mut partial_plan = NetPlan { links: full_plan.links.clone(), ..NetPlan::default() };
+    partial_plan.links.truncate(links_created);
+    if let Some(last) = partial_plan.links.last_mut() {
+        last.master = None;
+        last.mac = None;
+        last.mtu = None;
+    }
+    partial_plan
+}
+
 #[test]
 fn a_container_that_moves_is_found_at_once() {
     in_namespaces("a_container_that_moves_is_found_at_once", async || {
         let lab = Lab::new().await;
-        let ([mut node1, mut node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
-        tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
+        let ([mut node1, mut node2], [container1, container2]) = connected_nodes(&lab).await;
+        tcp_echo(&container2.namespace(), &container1.namespace(), PLACE2.v4()).unwrap();
 
         // Move the container from the second node to the first, keeping its address. The first node still has a peer
         // record that places the address on the second node.
-        node2.driver.detach(NETWORK, &endpoint_id(&place_b)).await.unwrap();
-        drop(b);
-        let moved = Place { node: 1, ..place_b };
-        let b = node1.run(NETWORK, &moved).await;
+        node2.driver.detach(NETWORK, &endpoint_id(&PLACE2)).await.unwrap();
+        drop(container2);
+        let moved = Place { node: 1, ..PLACE2 };
+        let container2 = node1.run(NETWORK, &moved).await;
         assert_eq!(node1.missing(NETWORK).await, 0, "the local endpoint should override the stale peer record");
-        tcp_echo(&b.namespace(), &a.namespace(), moved.v4()).unwrap();
+        tcp_echo(&container2.namespace(), &container1.namespace(), moved.v4()).unwrap();
 
         // A new container on the second node reaches the moved one too.
-        let place_c = Place { number: 5, node: 2 };
-        node2.driver.set_peers(NETWORK, &peers([&place_a, &moved])).await.unwrap();
-        let c = node2.run(NETWORK, &place_c).await;
-        node1.driver.set_peers(NETWORK, &peers([&place_c])).await.unwrap();
-        tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
+        let place3 = Place { number: 5, node: 2 };
+        node2.driver.set_peers(NETWORK, &peers([&PLACE1, &moved])).await.unwrap();
+        let container3 = node2.run(NETWORK, &place3).await;
+        node1.driver.set_peers(NETWORK, &peers([&place3])).await.unwrap();
+        tcp_echo(&container2.namespace(), &container3.namespace(), moved.v4()).unwrap();
 
         // Move the container back to its original node while the other containers still have its MAC address cached.
         node1.driver.detach(NETWORK, &endpoint_id(&moved)).await.unwrap();
-        drop(b);
-        let b = node2.run(NETWORK, &place_b).await;
-        node1.driver.set_peers(NETWORK, &peers([&place_b, &place_c])).await.unwrap();
-        node2.driver.set_peers(NETWORK, &peers([&place_a])).await.unwrap();
-        tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
-        tcp_echo(&b.namespace(), &c.namespace(), place_b.v6()).unwrap();
+        drop(container2);
+        let container2 = node2.run(NETWORK, &PLACE2).await;
+        node1.driver.set_peers(NETWORK, &peers([&PLACE2, &place3])).await.unwrap();
+        node2.driver.set_peers(NETWORK, &peers([&PLACE1])).await.unwrap();
+        tcp_echo(&container2.namespace(), &container1.namespace(), PLACE2.v4()).unwrap();
+        tcp_echo(&container2.namespace(), &container3.namespace(), PLACE2.v6()).unwrap();
     });
 }
 
@@ -473,15 +480,15 @@ fn a_container_that_moves_is_found_at_once() {
 fn an_existing_interface_name_is_rejected() {
     in_namespaces("an_existing_interface_name_is_rejected", async || {
         let lab = Lab::new().await;
-        let ([mut node1, _node2], [place_a, place_b], [a, b]) = two_nodes(&lab).await;
-        node1.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
-        let error = node1.driver.attach(OTHER, &place_a.port(a.pid())).await.unwrap_err();
+        let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
+        node1.driver.ensure(&network(OTHER, OTHER_VNI, 1)).await.unwrap();
+        let error = node1.driver.attach(OTHER, &PLACE1.port(container1.pid())).await.unwrap_err();
         assert!(error.to_string().contains("already has another interface named eth0"), "{error}");
 
-        let mut second = place_a.port(a.pid());
+        let mut second = PLACE1.port(container1.pid());
         second.interface = "eth1".into();
         node1.driver.attach(OTHER, &second).await.unwrap();
-        tcp_echo(&b.namespace(), &a.namespace(), place_b.v4()).unwrap();
+        tcp_echo(&container2.namespace(), &container1.namespace(), PLACE2.v4()).unwrap();
 
         for bad in ["", "a b", "sixteen-and-more", "../up"] {
             second.interface = bad.into();
@@ -506,7 +513,7 @@ fn reconciling_many_containers_and_peers_is_cheap() {
     in_namespaces("reconciling_many_containers_and_peers_is_cheap", async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
-        let mut wide = network(NETWORK, 4097, 1);
+        let mut wide = network(NETWORK, VNI, 1);
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
 
         let begin = std::time::Instant::now();
@@ -517,7 +524,7 @@ fn reconciling_many_containers_and_peers_is_cheap() {
         let mut containers = Vec::new();
         let begin = std::time::Instant::now();
         for number in 10..50 {
-            containers.push(node1.run(NETWORK, &place(number, 1)).await);
+            containers.push(node1.run(NETWORK, &Place { number, node: 1 }).await);
         }
         eprintln!("measured: 40 containers started and attached in {:?}", begin.elapsed());
 
@@ -535,7 +542,7 @@ fn updating_a_thousand_peers_is_fast() {
     in_namespaces("updating_a_thousand_peers_is_fast", async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
-        let mut wide = network(NETWORK, 4097, 1);
+        let mut wide = network(NETWORK, VNI, 1);
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
         node1.driver.ensure(&wide).await.unwrap();
         let many = thousand_peers();

@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use kernel::{Server, ask, in_namespaces, is_silent, ping, tcp_echo, within};
-use overlay_lab::{Lab, NETWORK, Node, network, peers, place, two_nodes};
+use overlay_lab::{Lab, NETWORK, Node, PLACE1, PLACE2, Place, VNI, connected_nodes, network, peers};
 use overlay_network::NetNamespace;
 use overlay_network::overlay::{IngressLink, RemotePort};
 use overlay_network::plan::{BridgePort, LinkKind, LinkPlan, Mac, NetPlan};
@@ -61,12 +61,12 @@ fn replies_by_server(client: &std::path::Path, at: SocketAddr, times: usize) -> 
 fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
     in_namespaces("a_virtual_address_leads_to_tasks_of_all_nodes_in_turn", async || {
         let lab = Lab::new().await;
-        let ([mut node1, mut node2], [place1, place2], [task1, task2]) = two_nodes(&lab).await;
-        let client_place = place(7, 1);
+        let ([mut node1, mut node2], [task1, task2]) = connected_nodes(&lab).await;
+        let client_place = Place { number: 7, node: 1 };
         let client = node1.run(NETWORK, &client_place).await;
-        exchange_peers([&mut node1, &mut node2], &peers([&place1, &client_place]), &peers([&place2])).await;
+        exchange_peers([&mut node1, &mut node2], &peers([&PLACE1, &client_place]), &peers([&PLACE2])).await;
 
-        let web = service(&[place1.v4(), place2.v4()], vec![]);
+        let web = service(&[PLACE1.v4(), PLACE2.v4()], vec![]);
         for node in [&mut node1, &mut node2] {
             node.driver.set_services(NETWORK, std::slice::from_ref(&web)).await.unwrap();
             assert_eq!(node.missing(NETWORK).await, 0);
@@ -95,7 +95,7 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
 
         // A new daemon keeps the old state until the services are set again.
         node1.restart().await;
-        node1.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
+        node1.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
         ping(&client.namespace(), VIRTUAL).unwrap();
         node1.driver.set_services(NETWORK, &[web]).await.unwrap();
         assert_eq!(replies_by_server(&client.namespace(), at, 4).len(), 2);
@@ -103,7 +103,7 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         // Removing the service also removes its virtual IP.
         node1.driver.set_services(NETWORK, &[]).await.unwrap();
         assert!(is_silent(&client.namespace(), VIRTUAL));
-        tcp_echo(&task2.namespace(), &task1.namespace(), place2.v4()).unwrap();
+        tcp_echo(&task2.namespace(), &task1.namespace(), PLACE2.v4()).unwrap();
     });
 }
 
@@ -119,14 +119,14 @@ fn round_trip(asking: &mut TcpStream, answering: &mut TcpStream) -> std::io::Res
 fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
     in_namespaces("connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone", async || {
         let lab = Lab::new().await;
-        let ([mut node1, mut node2], [place1, place2], [task1, task2]) = two_nodes(&lab).await;
-        let client_place = place(7, 1);
+        let ([mut node1, mut node2], [task1, task2]) = connected_nodes(&lab).await;
+        let client_place = Place { number: 7, node: 1 };
         let client = node1.run(NETWORK, &client_place).await;
         let peers_on_node2 =
-            exchange_peers([&mut node1, &mut node2], &peers([&place1, &client_place]), &peers([&place2])).await;
+            exchange_peers([&mut node1, &mut node2], &peers([&PLACE1, &client_place]), &peers([&PLACE2])).await;
 
         // Test with a backend on another node, and then with a backend on the client's node.
-        for (container, place, replacement) in [(&task2, &place2, &place1), (&task1, &place1, &place2)] {
+        for (container, place, replacement) in [(&task2, &PLACE2, &PLACE1), (&task1, &PLACE1, &PLACE2)] {
             node1.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
             let listener = within(&container.namespace(), || TcpListener::bind("0.0.0.0:80").unwrap());
             let mut client_end = within(&client.namespace(), || TcpStream::connect((VIRTUAL, 80)).unwrap());
@@ -141,7 +141,7 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
             // Once the backend leaves the network too, the connection is reset.
             let is_local_backend = place.node == client_place.node;
             if is_local_backend {
-                node1.driver.detach(NETWORK, &place1.port(task1.pid()).endpoint).await.unwrap();
+                node1.driver.detach(NETWORK, &PLACE1.port(task1.pid()).endpoint).await.unwrap();
             } else {
                 node1.driver.set_peers(NETWORK, &BTreeSet::from([balancer_peer(2)])).await.unwrap();
             }
@@ -160,49 +160,53 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
 fn updates_by_difference_leave_the_kernel_as_planned() {
     in_namespaces("updates_by_difference_leave_the_kernel_as_planned", async || {
         let lab = Lab::new().await;
-        let ([mut node1, mut node2], [place1, place2], [client, server]) = two_nodes(&lab).await;
-        let peers_on_node2 = exchange_peers([&mut node1, &mut node2], &peers([&place1]), &peers([&place2])).await;
+        let ([mut node1, mut node2], [client, server]) = connected_nodes(&lab).await;
+        let peers_on_node2 = exchange_peers([&mut node1, &mut node2], &peers([&PLACE1]), &peers([&PLACE2])).await;
         let _server = Server::start(&server.namespace(), 80, "two");
-        let other = place(9, 2);
-        // The server's address, but on a third node.
-        let moved = place(4, 3);
 
-        for (peers, services) in [
-            // A new peer becomes the backend.
-            (peers([&place2, &other]), vec![service(&[other.v4()], vec![])]),
-            // The server moves, and the service is removed.
-            (peers([&moved]), vec![]),
-            // All peers leave, and the service returns without backends.
-            (BTreeSet::new(), vec![service(&[], vec![])]),
-            // The original peers return, with the server as the backend.
-            (peers_on_node2, vec![service(&[place2.v4()], vec![])]),
-        ] {
-            node1.driver.update(NETWORK, &peers, &services).await.unwrap();
-            assert_eq!(node1.missing(NETWORK).await, 0, "{peers:?} {services:?}");
-        }
+        // A new peer becomes the backend.
+        let new_peer = Place { number: 9, node: 2 };
+        assert_update_applies(&mut node1, &peers([&PLACE2, &new_peer]), &[service(&[new_peer.v4()], vec![])]).await;
 
-        assert_eq!(ask(&client.namespace(), (VIRTUAL, 80).into()).unwrap().0, "two");
+        // The server moves to a third node, and the service is removed.
+        let moved_server = Place { node: 3, ..PLACE2 };
+        assert_update_applies(&mut node1, &peers([&moved_server]), &[]).await;
+
+        // All peers leave, and the service returns without backends.
+        assert_update_applies(&mut node1, &BTreeSet::new(), &[service(&[], vec![])]).await;
+
+        // The original peers return, with the server as the backend.
+        assert_update_applies(&mut node1, &peers_on_node2, &[service(&[PLACE2.v4()], vec![])]).await;
+
+        let (answered_by, _) = ask(&client.namespace(), (VIRTUAL, 80).into()).unwrap();
+        assert_eq!(answered_by, "two");
     });
+}
+
+/// Updates a node's peers and services, and asserts that its kernel then matches the plan.
+async fn assert_update_applies(node: &mut Node, remotes: &BTreeSet<RemotePort>, services: &[VirtualService]) {
+    node.driver.update(NETWORK, remotes, services).await.unwrap();
+    assert_eq!(node.missing(NETWORK).await, 0, "{remotes:?} {services:?}");
 }
 
 #[test]
 fn a_balancers_address_may_change() {
     in_namespaces("a_balancers_address_may_change", async || {
         let lab = Lab::new().await;
-        let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
-        let mut moved = network(NETWORK, 4097, 1);
+        let ([mut node1, mut node2], [client, server]) = connected_nodes(&lab).await;
+        let mut moved = network(NETWORK, VNI, 1);
         moved.load_balancer = vec![Cidr { address: balancer(9), prefix: 24 }];
-        one.driver.set_services(NETWORK, &[service(&[there.v4()], vec![])]).await.unwrap();
-        one.driver.ensure(&moved).await.unwrap();
+        node1.driver.set_services(NETWORK, &[service(&[PLACE2.v4()], vec![])]).await.unwrap();
+        node1.driver.ensure(&moved).await.unwrap();
 
         let vtep = Ipv4Addr::new(10, 99, 0, 1).into();
-        let mut of_one = peers([&here]);
+        let mut of_one = peers([&PLACE1]);
         of_one.insert(RemotePort { addresses: vec![balancer(9)], mac: Mac::of_ip(balancer(9)), vtep });
-        two.driver.set_peers(NETWORK, &of_one).await.unwrap();
+        node2.driver.set_peers(NETWORK, &of_one).await.unwrap();
 
-        let _server = Server::start(&b.namespace(), 80, "two");
-        assert_eq!(ask(&a.namespace(), (VIRTUAL, 80).into()).unwrap(), ("two".into(), balancer(9)));
-        assert_eq!(one.missing(NETWORK).await, 0);
+        let _server = Server::start(&server.namespace(), 80, "two");
+        assert_eq!(ask(&client.namespace(), (VIRTUAL, 80).into()).unwrap(), ("two".into(), balancer(9)));
+        assert_eq!(node1.missing(NETWORK).await, 0);
     });
 }
 
@@ -229,17 +233,22 @@ async fn publish_on(node: &mut Node, number: u8, backend: IpAddr) {
     node.driver.connect_ingress(NETWORK, &link).await.unwrap();
     node.driver.set_services(NETWORK, &[service(&[backend], vec![port])]).await.unwrap();
 
+    let rules = rules_for_port_8080(link.address.address);
+    inside.apply_node_rules(&rules).await.unwrap();
+}
+
+/// Returns the node rules that send TCP port 8080 to the ingress network's address on `docker_gwbridge`.
+fn rules_for_port_8080(ingress_address: IpAddr) -> NodeRules {
     let gwbridge = BridgeRules {
         name: "docker_gwbridge".into(),
         subnets: vec!["172.18.0.0/16".parse().unwrap()],
         masquerade: true,
         internal: false,
     };
-    let to = vec![link.address.address];
+    let to = vec![ingress_address];
     let ports = BTreeSet::from([(Protocol::Tcp, 8080)]);
     let ingress = Some(IngressRules { bridge: "docker_gwbridge".into(), to, ports });
-    let rules = NodeRules { bridges: vec![gwbridge], published: vec![], ingress };
-    inside.apply_node_rules(&rules).await.unwrap();
+    NodeRules { bridges: vec![gwbridge], published: vec![], ingress }
 }
 
 #[test]
@@ -247,7 +256,7 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
     in_namespaces("a_published_port_of_any_node_leads_to_a_task_of_any_node", async || {
         let lab = Lab::new().await;
         let mut nodes = [lab.node(1).await, lab.node(2).await];
-        let task_place = place(4, 2);
+        let task_place = PLACE2;
         for (node, number) in nodes.iter_mut().zip(1..) {
             publish_on(node, number, task_place.v4()).await;
         }
@@ -266,27 +275,32 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
             assert_eq!(ask(&outside.namespace, at).unwrap(), ("task".into(), balancer(node)), "through node {node}");
         }
 
-        // The node's end of the ingress veth pair is an isolated bridge port.
-        let veth = overlay_network::plan::overlay::ingress_veth_name(NETWORK);
-        let node = NetNamespace::at(&nodes[0].namespace).unwrap();
-        let port = &node.observe(&NetPlan::default()).await.unwrap().links[&veth];
-        assert_eq!(port.port, BridgePort { isolated: true, ..BridgePort::default() });
-
-        // Break the ingress veth pair, first at the node's end and then at the end in the ingress namespace.
-        let ingress = NetNamespace::at(&nodes[0].driver.pin(NETWORK)).unwrap();
-        let mut desired = network(NETWORK, 4096, 1);
-        desired.ingress = true;
-        let at = (Ipv4Addr::new(10, 99, 0, 1), 8080).into();
-
-        node.delete_link(&veth).await.unwrap();
-        nodes[0].driver.ensure(&desired).await.unwrap();
-        ask(&outside.namespace, at).unwrap();
-
-        ingress.set_up("eth1", false).await.unwrap();
-        nodes[0].driver.ensure(&desired).await.unwrap();
-        ask(&outside.namespace, at).unwrap();
-
-        nodes[0].driver.remove(NETWORK).await.unwrap();
-        assert!(!node.observe(&NetPlan::default()).await.unwrap().links.contains_key(&veth));
+        assert_ingress_veth_is_maintained(&mut nodes[0], &outside).await;
     });
+}
+
+/// Asserts that node 1 isolates its ingress veth pair, repairs it, and removes it with the network.
+async fn assert_ingress_veth_is_maintained(node1: &mut Node, outside: &Node) {
+    // The node's end of the ingress veth pair is an isolated bridge port.
+    let veth = overlay_network::plan::overlay::ingress_veth_name(NETWORK);
+    let node_namespace = NetNamespace::at(&node1.namespace).unwrap();
+    let node_end = &node_namespace.observe(&NetPlan::default()).await.unwrap().links[&veth];
+    assert_eq!(node_end.port, BridgePort { isolated: true, ..BridgePort::default() });
+
+    // Break the ingress veth pair, first at the node's end and then at the end in the ingress namespace.
+    let ingress = NetNamespace::at(&node1.driver.pin(NETWORK)).unwrap();
+    let mut desired = network(NETWORK, 4096, 1);
+    desired.ingress = true;
+    let at = (Ipv4Addr::new(10, 99, 0, 1), 8080).into();
+
+    node_namespace.delete_link(&veth).await.unwrap();
+    node1.driver.ensure(&desired).await.unwrap();
+    ask(&outside.namespace, at).unwrap();
+
+    ingress.set_up("eth1", false).await.unwrap();
+    node1.driver.ensure(&desired).await.unwrap();
+    ask(&outside.namespace, at).unwrap();
+
+    node1.driver.remove(NETWORK).await.unwrap();
+    assert!(!node_namespace.observe(&NetPlan::default()).await.unwrap().links.contains_key(&veth));
 }

@@ -121,15 +121,20 @@ fn owned_by(users: &File) -> Result<File, Error> {
 
     // Wait for the child's result, and open its namespace while it is still alive.
     drop(status_write);
-    let mut status = [0; 4];
-    let read = File::from(status_read).read_exact(&mut status);
-    let file = match i32::from_ne_bytes(status) {
-        0 => read.and_then(|()| File::open(format!("/proc/{child}/ns/net"))),
-        errno => Err(Error::from_raw_os_error(errno)),
-    };
+    let file = read_child_status(status_read.into()).and_then(|()| File::open(format!("/proc/{child}/ns/net")));
 
     // Let the child exit.
     drop(done_write);
     let _ = nix::sys::wait::waitpid(child, None);
     file
+}
+
+/// Reads the error number that the child sends, which is 0 on success.
+fn read_child_status(mut pipe: File) -> Result<(), Error> {
+    let mut status = [0; 4];
+    let read = pipe.read_exact(&mut status);
+    match i32::from_ne_bytes(status) {
+        0 => read,
+        errno => Err(Error::from_raw_os_error(errno)),
+    }
 }

@@ -144,13 +144,8 @@ impl PortAllocator {
             return Ok(first);
         }
 
-        // Try each port once, starting after the one that was given out last and wrapping around.
-        let count = u32::from(last.saturating_sub(first)) + 1;
-        let previous_port = ports.last_allocated.get(&(first, last));
-        let start_offset = previous_port.map_or(0, |port| u32::from(port.saturating_sub(first)) + 1);
-        for step in 0..count {
-            let offset = u16::try_from((start_offset + step) % count).unwrap_or(0);
-            let port = first.saturating_add(offset);
+        let previous = ports.last_allocated.get(&(first, last)).copied();
+        for port in ports_after(previous, first, last) {
             match ports.take(owner, protocol, addresses, port) {
                 Ok(()) => {
                     ports.last_allocated.insert((first, last), port);
@@ -244,6 +239,16 @@ fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, 
         listen(&fd.as_fd(), Backlog::new(128)?)?;
     }
     Ok(Some(fd))
+}
+
+/// Yields each port from `first` to `last` once, starting after `previous` and wrapping around.
+fn ports_after(previous: Option<u16>, first: u16, last: u16) -> impl Iterator<Item = u16> {
+    let count = u32::from(last.saturating_sub(first)) + 1;
+    let start_offset = previous.map_or(0, |port| u32::from(port.saturating_sub(first)) + 1);
+    (0..count).map(move |step| {
+        let offset = u16::try_from((start_offset + step) % count).unwrap_or(0);
+        first.saturating_add(offset)
+    })
 }
 
 fn ephemeral() -> (u16, u16) {
@@ -355,8 +360,11 @@ mod tests {
 
         ports.release("a");
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("the port should be free immediately");
+    }
 
-        // The same works for UDP, where the reply must come from the published port.
+    #[tokio::test]
+    async fn a_forwarded_udp_port_replies_from_the_published_port() {
+        let ports = PortAllocator::default();
         let echo = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         let port = ports.reserve("a", PortProtocol::Udp, &LOCAL, HostPorts::Any).unwrap();
         ports.forward("a", PortProtocol::Udp, port, echo.local_addr().unwrap());

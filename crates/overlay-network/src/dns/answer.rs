@@ -143,9 +143,9 @@ fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotat
         _ => return None,
     };
 
-    let text = text(name)?;
-    let mut addresses = names.resolve(view, &text, family)?;
-    rotation.turn(&text, family, &mut addresses);
+    let host = text(name)?;
+    let mut addresses = names.resolve(view, &host, family)?;
+    rotation.turn(&host, family, &mut addresses);
     Some(addresses.into_iter().map(Data::address).collect())
 }
 

@@ -50,27 +50,30 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
         };
 
         match tokio::time::timeout(TIMEOUT, exchange).await {
-            Ok(Ok(mut reply)) => {
-                // The response code is the low half of the fourth byte.
-                let code = reply.get(3).map_or(0, |byte| byte & 0xf);
-                if code == ResponseCode::ServFail.low() || code == ResponseCode::Refused.low() {
-                    continue;
-                }
-
-                // Restore the client's ID.
-                if let Some(id) = query.get(..2)
-                    && let Some(reply_id) = reply.get_mut(..2)
-                {
-                    reply_id.copy_from_slice(id);
-                }
-                return Some(reply);
-            }
+            Ok(Ok(reply)) if is_servfail_or_refused(&reply) => {}
+            Ok(Ok(reply)) => return Some(with_id_of(query, reply)),
             Ok(Err(error)) => tracing::debug!(%server, %error, "upstream DNS server failed"),
             Err(_) => tracing::debug!(%server, "upstream DNS server timed out"),
         }
     }
 
     failure(query, ResponseCode::ServFail)
+}
+
+fn is_servfail_or_refused(reply: &[u8]) -> bool {
+    // The response code is the low half of the fourth byte.
+    let code = reply.get(3).map_or(0, |byte| byte & 0xf);
+    code == ResponseCode::ServFail.low() || code == ResponseCode::Refused.low()
+}
+
+/// Gives `reply` the ID of `query`, which is a message's first two bytes.
+fn with_id_of(query: &[u8], mut reply: Vec<u8>) -> Vec<u8> {
+    if let Some(id) = query.get(..2)
+        && let Some(reply_id) = reply.get_mut(..2)
+    {
+        reply_id.copy_from_slice(id);
+    }
+    reply
 }
 
 /// Copies the query and gives the copy a new random ID. Returns the copy and its ID.

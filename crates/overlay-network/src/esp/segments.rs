@@ -514,8 +514,13 @@ mod tests {
         assert!(!merges_after(&|next| next[tcp_start + 1] ^= 1), "the TCP port differs");
         assert!(!merges_after(&|next| *next = pieces[2].clone()), "a segment is missing");
         assert!(!merges_after(&|next| next.push(1)), "the segment is longer than the first");
+    }
 
-        // Nothing is merged with a packet of another protocol, or when coalescing is disabled.
+    #[test]
+    fn nothing_is_coalesced_across_protocols_or_when_disabled() {
+        let (whole, offload) = datagram(false, 3, &[1; 300], ACK);
+        let pieces = segments_of(&whole, Offload { segment: 100, ..offload });
+
         let mut coalescer = Coalescer::new(0, true);
         assert!(coalescer.take(FROM, PARTIAL_CHECKSUM, &pieces[0]) && !coalescer.take(FROM, UDP, &pieces[1]));
         let mut disabled = Coalescer::new(0, false);

@@ -40,15 +40,16 @@ fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
     }
 
     let rules = socket.rules(found)?;
-    let chains = socket.chains(found)?.into_iter().map(|chain| {
-        let rules = rules.iter().filter(|rule| rule.chain == chain.name);
-        Chain {
+    let is_ours = found.name.starts_with(OVERLAY_TABLE);
+    let mut chains = Vec::new();
+    for chain in socket.chains(found)? {
+        let rules_in_chain = rules.iter().filter(|rule| rule.chain == chain.name);
+        chains.push(Chain {
             base: chain.hook.as_ref().map(|hook| base(hook, chain.drops)),
-            rules: chain_rules(rules, &anonymous, found.name.starts_with(OVERLAY_TABLE)),
+            rules: chain_rules(rules_in_chain, &anonymous, is_ours),
             name: chain.name,
-        }
-    });
-    let chains = chains.collect();
+        });
+    }
 
     Ok(Table { family: family(found.family), name: found.name.clone(), sets, chains })
 }
@@ -95,18 +96,20 @@ fn chain_rules<'r>(
     anonymous: &AnonymousSets,
     is_ours: bool,
 ) -> Vec<String> {
+    // A stand-in parses as a rule that balances over one backend.
+    let parse_stand_in = |loaded: &filter::Rule| raise::turn(&loaded.expressions, anonymous);
+
     let mut rules = rules.peekable();
     let mut lines = Vec::new();
     while let Some(current) = rules.next() {
-        // A stand-in parses as a rule that balances over one backend. Any other rule is shown unchanged.
-        let stand_in = if is_ours { raise::turn(&current.expressions, anonymous) } else { None };
+        let stand_in = if is_ours { parse_stand_in(current) } else { None };
         let Some(Rule { matches, action: Action::Balance(mut backends, port) }) = stand_in else {
             lines.push(rule(&current.expressions, anonymous));
             continue;
         };
 
         // Merge in the backends of the following stand-ins that have the same conditions.
-        while let Some(following) = rules.peek().and_then(|rule| raise::turn(&rule.expressions, anonymous))
+        while let Some(following) = rules.peek().copied().and_then(parse_stand_in)
             && following.matches == matches
             && let Action::Balance(more_backends, _) = following.action
         {

@@ -111,17 +111,7 @@ impl OverlayDriver {
         network.validate().map_err(|error| NetError::Invalid(error.to_string()))?;
         let mut joined = self.take_or_join(network).await?;
 
-        // "Already exists" means that another namespace holds the VXLAN ID.
-        let mut result = joined.settle(&self.config).await;
-        if result.as_ref().is_err_and(NetError::is_already_exists) {
-            result = match self.free_vni(network).await {
-                Ok(()) => self.settle_when_vni_is_free(&joined).await,
-                Err(error) => Err(error),
-            };
-        }
-        if result.is_ok() {
-            result = joined.repair(&self.config, &self.node).await;
-        }
+        let result = self.settle_and_repair(&mut joined, network).await;
 
         // Keep the network even if that failed, so that the next call can repair it.
         self.joined.insert(network.id.clone(), joined);
@@ -133,6 +123,19 @@ impl OverlayDriver {
             ))),
             result => result,
         }
+    }
+
+    /// Applies a network's desired state, freeing its VXLAN ID if necessary.
+    async fn settle_and_repair(&self, joined: &mut Joined, network: &OverlayNetwork) -> Result<(), NetError> {
+        match joined.settle(&self.config).await {
+            // Another namespace holds the VXLAN ID.
+            Err(error) if error.is_already_exists() => {
+                self.free_vni(network).await?;
+                self.settle_when_vni_is_free(joined).await?;
+            }
+            result => result?,
+        }
+        joined.repair(&self.config, &self.node).await
     }
 
     /// Takes the network out of the driver and updates its configuration, or opens its namespace if it is new.

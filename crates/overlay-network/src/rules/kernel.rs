@@ -158,13 +158,13 @@ impl NetNamespace {
             Some(table) if missing.fib => Some(table.with_local_addresses(&self.local_addresses()?)),
             _ => None,
         };
-        let table = adapted.as_ref().or(table);
+        let wanted = adapted.as_ref().or(table);
 
-        let comment = match table {
+        let comment = match wanted {
             Some(table) => format!("{COMMENT_PREFIX} {:032x}{note}", digest(&table.to_string())),
             None => String::new(),
         };
-        self.commit(name, table, &comment, balancer)
+        self.commit(name, wanted, &comment, balancer)
     }
 
     fn local_addresses(&self) -> Result<Vec<IpAddr>, NetError> {

@@ -15,6 +15,13 @@ use crate::kernel::Container;
 
 pub const NETWORK: &str = "aaaaaaaaaaaaaaaaaaaaaaaaa";
 pub const OTHER: &str = "bbbbbbbbbbbbbbbbbbbbbbbbb";
+/// The usual VXLAN IDs of [`NETWORK`] and [`OTHER`].
+pub const VNI: u32 = 4097;
+pub const OTHER_VNI: u32 = 4098;
+
+/// The places of the first container on node 1 and on node 2.
+pub const PLACE1: Place = Place { number: 3, node: 1 };
+pub const PLACE2: Place = Place { number: 4, node: 2 };
 
 /// A bridge in the test's namespace, on which node N has the address 10.99.0.N.
 pub struct Lab {
@@ -144,16 +151,20 @@ pub fn network(id: &str, vni: u32, node: u8) -> OverlayNetwork {
     }
 }
 
-/// Sets up two nodes that share a network, with one container each.
+/// Like [`connected_nodes`], for tests that name the containers' places by their roles.
 pub async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [Container; 2]) {
+    let (nodes, containers) = connected_nodes(lab).await;
+    (nodes, [PLACE1, PLACE2], containers)
+}
+
+/// Sets up two nodes that share [`NETWORK`], with containers at [`PLACE1`] and [`PLACE2`].
+pub async fn connected_nodes(lab: &Lab) -> ([Node; 2], [Container; 2]) {
     let mut one = lab.node(1).await;
     let mut two = lab.node(2).await;
-    let here = place(3, 1);
-    let there = place(4, 2);
-    one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-    two.driver.ensure(&network(NETWORK, 4097, 2)).await.unwrap();
-    let containers = [one.run(NETWORK, &here).await, two.run(NETWORK, &there).await];
-    one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
-    two.driver.set_peers(NETWORK, &peers([&here])).await.unwrap();
-    ([one, two], [here, there], containers)
+    one.driver.ensure(&network(NETWORK, VNI, 1)).await.unwrap();
+    two.driver.ensure(&network(NETWORK, VNI, 2)).await.unwrap();
+    let containers = [one.run(NETWORK, &PLACE1).await, two.run(NETWORK, &PLACE2).await];
+    one.driver.set_peers(NETWORK, &peers([&PLACE2])).await.unwrap();
+    two.driver.set_peers(NETWORK, &peers([&PLACE1])).await.unwrap();
+    ([one, two], containers)
 }

@@ -125,31 +125,7 @@ fn the_loss_rate_matches_the_configured_percentage() {
         let node = Node::new();
         for v4 in FAMILIES {
             for percent in [0.0, 25.0, 100.0] {
-                node.net.faults(&[FaultRule::Loss { peer: Some(outside_address(v4)), percent }]);
-                let to = (node_address(v4), 9999).into();
-                let receiver = node.net.run(|| std::net::UdpSocket::bind(to).unwrap());
-                let sender = node.outside.udp(to);
-                receiver.set_nonblocking(true).unwrap();
-
-                let mut arrived = 0;
-                for _ in 0..PACKETS {
-                    sender.send(b"x").unwrap();
-                    // Read the packets that have arrived so far. A veth pair delivers each packet before `send`
-                    // returns, or shortly afterwards.
-                    while receiver.recv(&mut [0; 8]).is_ok() {
-                        arrived += 1;
-                    }
-                }
-
-                // Remove the fault and send a final marker datagram. Every packet that wasn't dropped arrives before
-                // the marker.
-                node.net.faults(&[]);
-                sender.send(b"last").unwrap();
-                receiver.set_nonblocking(false).unwrap();
-                receiver.set_read_timeout(Some(TIMEOUT)).unwrap();
-                while receiver.recv(&mut [0; 8]).unwrap() == b"x".len() {
-                    arrived += 1;
-                }
+                let arrived = count_arrivals(&node, v4, percent, PACKETS);
 
                 let loss = percent / 100.0;
                 let expected = f64::from(PACKETS) * (1.0 - loss);
@@ -164,6 +140,36 @@ fn the_loss_rate_matches_the_configured_percentage() {
         // The node answers again once the faults are removed.
         assert!(ask(&node.outside.udp((node_address(true), NODE_PORT).into()), TIMEOUT).is_ok());
     });
+}
+
+/// Sends datagrams from outside while the node drops `percent` of them. Returns how many arrived.
+fn count_arrivals(node: &Node, v4: bool, percent: f64, packets: u32) -> u32 {
+    node.net.faults(&[FaultRule::Loss { peer: Some(outside_address(v4)), percent }]);
+    let to = (node_address(v4), 9999).into();
+    let receiver = node.net.run(|| std::net::UdpSocket::bind(to).unwrap());
+    let sender = node.outside.udp(to);
+    receiver.set_nonblocking(true).unwrap();
+
+    let mut arrived = 0;
+    for _ in 0..packets {
+        sender.send(b"x").unwrap();
+        // Read the packets that have arrived so far. A veth pair delivers each packet before `send`
+        // returns, or shortly afterwards.
+        while receiver.recv(&mut [0; 8]).is_ok() {
+            arrived += 1;
+        }
+    }
+
+    // Remove the fault and send a final marker datagram. Every packet that wasn't dropped arrives before
+    // the marker.
+    node.net.faults(&[]);
+    sender.send(b"last").unwrap();
+    receiver.set_nonblocking(false).unwrap();
+    receiver.set_read_timeout(Some(TIMEOUT)).unwrap();
+    while receiver.recv(&mut [0; 8]).unwrap() == b"x".len() {
+        arrived += 1;
+    }
+    arrived
 }
 
 #[test]

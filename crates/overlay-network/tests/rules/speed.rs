@@ -230,7 +230,7 @@ fn throughput_through_a_virtual_address() {
 fn through_the_ingress_network() {
     in_namespaces("speed::through_the_ingress_network", || {
         let node = Node::new();
-        let (net, mut rules) = ingress(&node, 1);
+        let (net, rules) = ingress(&node, 1);
         let task = &net.containers[0];
         // Port 90 measures throughput, and port 91 measures the connection rate.
         sink(task, 90);
@@ -242,29 +242,8 @@ fn through_the_ingress_network() {
         node.net.ip("link set veth-task master docker_gwbridge");
         task.ip("address add 172.18.0.3/16 dev eth1\nroute add 192.0.2.0/24 via 172.18.0.1");
 
-        // Publish both servers twice: through the routing mesh (809x) and as host ports (909x).
-        rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8090));
-        rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8091));
-
-        let port = |host_port, port| PublishedPort {
-            protocol: Protocol::Tcp,
-            host_ip: None,
-            host_port,
-            to: ([172, 18, 0, 3], port).into(),
-            bridge: "docker_gwbridge".into(),
-        };
-        rules.published = vec![port(9090, 90), port(9091, 91)];
-        node.net.node(&rules);
-
-        let service = |name: &str, published, target| VirtualService {
-            name: name.into(),
-            virtual_ips: Vec::new(),
-            backends: vec![overlay::address(true, 0)],
-            ports: vec![ServicePort { protocol: Protocol::Tcp, published, target }],
-        };
-        let mut services = overlay::rules(vec![service("sink", 8090, 90), service("greet", 8091, 91)]);
-        services.ingress_interface = Some("eth1".into());
-        net.balancer.overlay(&services);
+        // The routing mesh gets ports 809x, and the host ports are 909x.
+        publish_both_ways(&node, &net, rules);
 
         let at = |port| SocketAddr::new(node_address(true), port);
         let out = &node.outside;
@@ -285,4 +264,30 @@ fn through_the_ingress_network() {
         let rate = median((0..9).map(|_| connections(out, direct(91)).by_cpu).collect());
         println!("note: without any rules, per CPU second: {gigabits:.1} Gbit, {rate:.1} connections");
     });
+}
+
+/// Publishes the first container's ports 90 and 91 through the routing mesh (809x) and as host ports (909x).
+fn publish_both_ways(node: &Node, net: &Overlay, mut rules: NodeRules) {
+    rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8090));
+    rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8091));
+
+    let port = |host_port, target| PublishedPort {
+        protocol: Protocol::Tcp,
+        host_ip: None,
+        host_port,
+        to: ([172, 18, 0, 3], target).into(),
+        bridge: "docker_gwbridge".into(),
+    };
+    rules.published = vec![port(9090, 90), port(9091, 91)];
+    node.net.node(&rules);
+
+    let service = |name: &str, published, target| VirtualService {
+        name: name.into(),
+        virtual_ips: Vec::new(),
+        backends: vec![overlay::address(true, 0)],
+        ports: vec![ServicePort { protocol: Protocol::Tcp, published, target }],
+    };
+    let mut services = overlay::rules(vec![service("sink", 8090, 90), service("greet", 8091, 91)]);
+    services.ingress_interface = Some("eth1".into());
+    net.balancer.overlay(&services);
 }

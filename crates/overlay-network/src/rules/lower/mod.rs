@@ -68,12 +68,9 @@ fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError
             if balancer == Balancer::Statistic
                 && let Action::Balance(backends, port) = &rule.action
             {
-                // Each backend gets its own rule, which takes an equal share of what the earlier rules left. Of three
-                // backends, the first takes every third connection, the next every second, and the last all the rest.
+                // Each backend gets its own rule, which takes an equal share of the connections.
                 for (index, backend) in backends.iter().enumerate() {
-                    let remaining = u32::try_from(backends.len() - index).ok().and_then(NonZeroU32::new);
-                    let period = remaining.ok_or_else(|| invalid("too many backends"))?;
-
+                    let period = statistic_period(index, backends.len())?;
                     let conditions = Lowering::conditions(&rule.matches, &mut anonymous);
                     let action = expressions::to_backend(*backend, *port);
                     requests.append(&mut anonymous.requests);
@@ -87,6 +84,13 @@ fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError
         }
     }
     Ok(requests)
+}
+
+/// Returns N such that the rule for backend `index` takes every Nth connection that the earlier rules left. Of three
+/// backends, the first takes every third connection, the next every second, and the last all the rest.
+fn statistic_period(index: usize, backend_count: usize) -> Result<NonZeroU32, NetError> {
+    let remaining = u32::try_from(backend_count - index).ok().and_then(NonZeroU32::new);
+    remaining.ok_or_else(|| invalid("too many backends"))
 }
 
 /// Returns the nft data type and size of a field.
