@@ -106,19 +106,27 @@ impl Part<'_> {
 
         let mut body = response.into_body();
         while self.received < self.blob.size {
-            let frame = timeout(READ_TIMEOUT, body.frame()).await;
-            let frame = frame.map_err(|_| request.failed("timeout awaiting more of the response body"))?;
-            let Some(Ok(frame)) = frame else { return Err(request.failed("unexpected EOF")) };
+            let frame = match timeout(READ_TIMEOUT, body.frame()).await {
+                Ok(Some(Ok(frame))) => frame,
+                Ok(_) => return Err(request.failed("unexpected EOF")),
+                Err(_) => return Err(request.failed("timeout awaiting more of the response body")),
+            };
             let Ok(piece) = frame.into_data() else { continue };
-            if self.received + piece.len() as u64 > self.blob.size {
-                return Err(Error::Damaged(format!("{} is longer than {} bytes", self.blob.digest, self.blob.size)));
-            }
-
-            self.file.write_all(&piece).map_err(|error| local_error(self.blob, &error))?;
-            self.hash.update(&piece);
-            self.received += piece.len() as u64;
+            self.append(&piece)?;
             progress(self.received);
         }
+        Ok(())
+    }
+
+    /// Writes and hashes the blob's next bytes, unless they exceed its declared size.
+    fn append(&mut self, piece: &[u8]) -> Result<()> {
+        if self.received + piece.len() as u64 > self.blob.size {
+            return Err(Error::Damaged(format!("{} is longer than {} bytes", self.blob.digest, self.blob.size)));
+        }
+
+        self.file.write_all(piece).map_err(|error| local_error(self.blob, &error))?;
+        self.hash.update(piece);
+        self.received += piece.len() as u64;
         Ok(())
     }
 }

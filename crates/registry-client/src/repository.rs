@@ -226,8 +226,7 @@ impl Repository {
     async fn send(&self, request: &mut Request) -> Result<Response<Incoming>> {
         let mut logged_in = false;
         for _ in 0..MAX_REQUESTS {
-            let is_registry = request.uri.scheme_str() == Some(self.server.scheme())
-                && request.uri.authority().is_some_and(|authority| self.server.is_at(authority));
+            let is_registry = self.is_registry(&request.uri);
             request.headers.remove(AUTHORIZATION);
             // Only send credentials to the registry itself, never to a redirect target.
             if is_registry
@@ -251,6 +250,11 @@ impl Repository {
         Err(request.failed(format_args!("stopped after {MAX_REQUESTS} redirects")))
     }
 
+    fn is_registry(&self, uri: &Uri) -> bool {
+        uri.scheme_str() == Some(self.server.scheme())
+            && uri.authority().is_some_and(|authority| self.server.is_at(authority))
+    }
+
     /// Returns the `Authorization` header that answers the registry's challenge.
     async fn authorize(&self, request: &Request, response: Response<Incoming>) -> Result<HeaderValue> {
         let values = response.headers().get_all(WWW_AUTHENTICATE);
@@ -272,30 +276,34 @@ impl Repository {
 
     /// Builds the request to the token server at `realm`, for a token that authorizes `request`.
     fn token_request(&self, request: &Request, realm: &str, service: &str, scope: &str) -> Result<Request> {
-        // An identity token is exchanged with an OAuth 2 form.
         if let Some(token) = self.login.as_ref().and_then(Login::identity_token) {
-            let mut post = Request::new(Method::POST, parse(request, realm)?);
-            self.check_token_server(&post)?;
-
-            let grant = [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "swarmlab")];
-            let form = query(grant.into_iter().chain([("service", service), ("scope", scope)]));
-            post.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
-            post.body = Body::Bytes(form.into());
-            return Ok(post);
+            return self.oauth_request(parse(request, realm)?, token, service, scope);
         }
 
         let user = self.login.as_ref().map_or("", |login| &login.user);
         // A challenge separates several scopes with spaces, but this form of request needs a parameter for each.
         let scopes = scope.split(' ').map(|scope| ("scope", scope));
-        let query = query([("account", user), ("service", service)].into_iter().chain(scopes));
+        let parameters = query([("account", user), ("service", service)].into_iter().chain(scopes));
         let separator = if realm.contains('?') { '&' } else { '?' };
 
-        let mut get = Request::new(Method::GET, parse(request, &format!("{realm}{separator}{query}"))?);
+        let mut get = Request::new(Method::GET, parse(request, &format!("{realm}{separator}{parameters}"))?);
         self.check_token_server(&get)?;
         if let Some(login) = &self.login {
             get.headers.insert(AUTHORIZATION, sensitive_header(request, login.basic())?);
         }
         Ok(get)
+    }
+
+    /// Builds the OAuth 2 request that exchanges an identity token for an access token.
+    fn oauth_request(&self, realm: Uri, token: &str, service: &str, scope: &str) -> Result<Request> {
+        let mut post = Request::new(Method::POST, realm);
+        self.check_token_server(&post)?;
+
+        let grant = [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "swarmlab")];
+        let form = query(grant.into_iter().chain([("service", service), ("scope", scope)]));
+        post.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
+        post.body = Body::Bytes(form.into());
+        Ok(post)
     }
 
     /// Requires HTTPS, unless the registry uses plain HTTP and the token server is the registry itself or on loopback.

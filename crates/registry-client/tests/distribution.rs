@@ -55,21 +55,10 @@ impl Drop for Process {
 /// Answers one request for a token. As on Docker Hub, anyone may pull from `library/`, and a token is issued even if it
 /// grants nothing. Ann, with her password or her identity token, may do everything.
 fn issue_token(mut stream: TcpStream, identity: &Identity) {
-    let mut reader = BufReader::new(&stream);
-    let head: Vec<String> = (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
-    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
-
-    // The parameters are in the body of a POST, or in the query of a GET.
-    let mut form = vec![0; header("content-length: ").map_or(0, |length| length.parse().unwrap())];
-    reader.read_exact(&mut form).unwrap();
-    if head[0].starts_with("GET") {
-        // The request line is `GET PATH?QUERY HTTP/1.1`.
-        let query = head[0].split([' ', '?']).nth(2).unwrap_or_default();
-        form.extend(query.bytes());
-    }
+    let (head, form) = read_head_and_form(&stream);
     let values = |name| form_urlencoded::parse(&form).filter(move |(key, _)| key == name).map(|(_, value)| value);
 
-    let basic_login = header("authorization: Basic ").map(|login| STANDARD.decode(login).unwrap());
+    let basic_login = header(&head, "authorization: Basic ").map(|login| STANDARD.decode(login).unwrap());
     let identity_token = values("refresh_token").next().map(|token| token.as_bytes().to_vec());
     let is_ann = match basic_login.or(identity_token).as_deref() {
         None => false,
@@ -83,6 +72,26 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
     let access: Vec<_> = values("scope").map(|scope| grant(&scope, is_ann)).collect();
     let body = json!({ "access_token": signed_token(&access, identity) }).to_string();
     write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+}
+
+/// Reads a request, and returns the lines of its head and its URL-encoded parameters.
+fn read_head_and_form(stream: &TcpStream) -> (Vec<String>, Vec<u8>) {
+    let mut reader = BufReader::new(stream);
+    let head: Vec<String> = (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+
+    // The parameters are in the body of a POST, or in the query of a GET.
+    let mut form = vec![0; header(&head, "content-length: ").map_or(0, |length| length.parse().unwrap())];
+    reader.read_exact(&mut form).unwrap();
+    if head[0].starts_with("GET") {
+        // The request line is `GET PATH?QUERY HTTP/1.1`.
+        let query = head[0].split([' ', '?']).nth(2).unwrap_or_default();
+        form.extend(query.bytes());
+    }
+    (head, form)
+}
+
+fn header<'a>(head: &'a [String], prefix: &str) -> Option<&'a str> {
+    head.iter().find_map(|line| line.strip_prefix(prefix))
 }
 
 /// Returns the access that a user gets to the repository in `scope`.

@@ -128,15 +128,7 @@ async fn answer_once(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
 async fn serve_once(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let name = listener.local_addr().unwrap().to_string();
-    let acceptor = certificate.map(|certified| {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let key = rustls::pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
-        let config =
-            rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
-        let config =
-            config.with_no_client_auth().with_single_cert(vec![certified.cert.der().clone()], key.into()).unwrap();
-        tokio_rustls::TlsAcceptor::from(Arc::new(config))
-    });
+    let acceptor = certificate.map(tls_acceptor);
 
     tokio::spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
@@ -150,6 +142,14 @@ async fn serve_once(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) ->
         }
     });
     name
+}
+
+fn tls_acceptor(certified: rcgen::CertifiedKey<rcgen::KeyPair>) -> tokio_rustls::TlsAcceptor {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let key = rustls::pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
+    let config = rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+    let config = config.with_no_client_auth().with_single_cert(vec![certified.cert.der().clone()], key.into()).unwrap();
+    tokio_rustls::TlsAcceptor::from(Arc::new(config))
 }
 
 #[tokio::test]
