@@ -255,13 +255,7 @@ impl Replica {
 
         // Earlier versions are still missing, so remember the range for later.
         if after > self.complete {
-            if self.ahead.len() >= MAX_AHEAD && !self.ahead.contains_key(&after) {
-                return false;
-            }
-            let known_end = self.ahead.entry(after).or_insert(after);
-            let extends_range = through > *known_end;
-            *known_end = through.max(*known_end);
-            return extends_range;
+            return self.remember_ahead(after, through);
         }
 
         // The range may have closed the gap before ranges that arrived early.
@@ -273,6 +267,17 @@ impl Replica {
             self.complete = self.complete.max(range.remove());
         }
         true
+    }
+
+    /// Remembers a range that arrived early. Returns `false` if it adds nothing or too many ranges are waiting.
+    fn remember_ahead(&mut self, after: u64, through: u64) -> bool {
+        if self.ahead.len() >= MAX_AHEAD && !self.ahead.contains_key(&after) {
+            return false;
+        }
+        let known_end = self.ahead.entry(after).or_insert(after);
+        let extends_range = through > *known_end;
+        *known_end = through.max(*known_end);
+        extends_range
     }
 
     /// Discards tombstones up to version `floor`. The owner has reported that no live member needs them.

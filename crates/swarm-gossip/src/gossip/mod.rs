@@ -297,29 +297,37 @@ impl Gossip {
             self.answered.insert(addr, from.node());
         }
 
-        // Correct the sender if it knows a later identity of this node, or thinks that this node is down or suspect.
-        let me = self.membership.me();
-        if let Some(seen) = view_of_us
-            && seen.node == me.node()
-        {
-            let is_current = seen.epoch == me.epoch;
-            if seen.epoch > me.epoch || (is_current && seen.state == MemberState::Down) {
-                self.renew_beyond(seen.epoch);
-            } else if is_current && seen.state == MemberState::Suspect {
-                self.membership.refute(self.now, from, seen.incarnation);
-            }
+        if let Some(seen) = view_of_us {
+            self.correct_view_of_us(from, seen);
         }
 
         let is_new = !self.live.contains_key(&from.node());
         let is_live = self.learn(from);
-        if is_live && is_new {
-            self.membership.ask_for_members(self.now, from);
-        }
-
         if !is_live {
             self.ask_to_renew(from);
-        } else if wants_reply {
+            return;
+        }
+
+        if is_new {
+            self.membership.ask_for_members(self.now, from);
+        }
+        if wants_reply {
             self.reply_with_hello(from, false);
+        }
+    }
+
+    /// Corrects a sender that knows a later identity of this node, or thinks that this node is down or suspect.
+    fn correct_view_of_us(&mut self, from: &Identity, seen: MemberStatus) {
+        let me = self.membership.me();
+        if seen.node != me.node() {
+            return;
+        }
+
+        let is_current = seen.epoch == me.epoch;
+        if seen.epoch > me.epoch || (is_current && seen.state == MemberState::Down) {
+            self.renew_beyond(seen.epoch);
+        } else if is_current && seen.state == MemberState::Suspect {
+            self.membership.refute(self.now, from, seen.incarnation);
         }
     }
 

@@ -72,6 +72,28 @@ impl Gossip {
     /// nodes then exchange the changes that either of them lacks.
     pub(super) fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, wants_reply: bool) {
         let sender = from.node();
+        let outdated_owners = self.compare_summaries(sender, summaries);
+
+        // SWIM sends each membership update to random members a limited number of times, so a member can miss an
+        // update. Detect and repair that here.
+        let local_digest = self.members_digest();
+        let members_differ = members.is_some_and(|remote| remote != local_digest);
+        if members_differ {
+            self.membership.ask_for_members(self.now, from);
+        }
+
+        // Ask for the changes that we lack by replying with our own summaries.
+        if wants_reply && (members_differ || !outdated_owners.is_empty()) {
+            let summaries = outdated_owners.into_iter().filter_map(|owner| self.summary(owner)).collect();
+            self.send(
+                sender,
+                Body::Digest { summaries, members: members_differ.then_some(local_digest), answer: false },
+            );
+        }
+    }
+
+    /// Relays the changes that `sender` lacks. Returns the owners for which `sender` is ahead of this node.
+    fn compare_summaries(&mut self, sender: NodeId, summaries: &[Summary]) -> Vec<NodeId> {
         let mut outdated_owners = Vec::new();
         for remote in summaries {
             if remote.owner == self.membership.me().node() {
@@ -96,23 +118,7 @@ impl Gossip {
                 self.relay(sender, remote.owner, remote.complete);
             }
         }
-
-        // SWIM sends each membership update to random members a limited number of times, so a member can miss an
-        // update. Detect and repair that here.
-        let local_digest = self.members_digest();
-        let members_differ = members.is_some_and(|remote| remote != local_digest);
-        if members_differ {
-            self.membership.ask_for_members(self.now, from);
-        }
-
-        // Ask for the changes that we lack by replying with our own summaries.
-        if wants_reply && (members_differ || !outdated_owners.is_empty()) {
-            let summaries = outdated_owners.into_iter().filter_map(|owner| self.summary(owner)).collect();
-            self.send(
-                sender,
-                Body::Digest { summaries, members: members_differ.then_some(local_digest), answer: false },
-            );
-        }
+        outdated_owners
     }
 
     /// Processes a member's report of how far it has replicated this node's own records.
@@ -248,15 +254,19 @@ impl Gossip {
             sizes = entries.iter().map(encoded_len).collect();
         }
 
-        let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
-        // Reserve two extra bytes for the array's length prefix, which takes one byte in this empty frame but can grow
-        // to three.
-        let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2);
-
+        let room = self.datagram_room(&head);
         let total: usize = sizes.iter().sum();
         let use_datagrams = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
         let parts = if use_datagrams { split(head, entries, &sizes, room) } else { vec![Delta { entries, ..head }] };
         parts.into_iter().filter_map(|delta| self.encode(Body::Delta(delta))).collect()
+    }
+
+    /// Returns how many bytes of entries fit in one datagram with `head`, a delta without entries.
+    fn datagram_room(&self, head: &Delta) -> usize {
+        let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
+        // Reserve two extra bytes for the array's length prefix, which takes one byte in this empty frame but can grow
+        // to three.
+        MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2)
     }
 
     fn summary(&self, owner: NodeId) -> Option<Summary> {
@@ -303,8 +313,10 @@ impl Gossip {
 
 /// Splits a delta into parts whose entries take at most `room` bytes each.
 fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<Delta> {
+    let empty_part_after = |after| Delta { after, entries: Vec::new(), ..head };
+
     let mut parts = Vec::new();
-    let mut part = Delta { entries: Vec::new(), ..head };
+    let mut part = empty_part_after(head.after);
     let mut used = 0;
     for (entry, size) in entries.into_iter().zip(sizes) {
         if used + size > room
@@ -313,8 +325,9 @@ fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<
             // The part is full. Its version range ends at its last entry, where the next part's range begins. Entries
             // may be newer than `head.through`, but no range may extend past it.
             let boundary = last.version.min(head.through);
-            parts.push(Delta { through: boundary, ..part });
-            part = Delta { after: boundary, entries: Vec::new(), ..head };
+            part.through = boundary;
+            parts.push(part);
+            part = empty_part_after(boundary);
             used = 0;
         }
 

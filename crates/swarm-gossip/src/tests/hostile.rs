@@ -96,15 +96,7 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     let honest = || identity(1, current_generation);
     let delta_of = |entries| delta(1, current_generation, entries);
 
-    let mut long_id = record("a", 0);
-    long_id.id = "x".repeat(limits::MAX_ID + 1);
-    let mut long_name = record("a", 0);
-    long_name.name = "x".repeat(limits::MAX_NAME + 1);
-    let mut many_aliases = record("a", 0);
-    many_aliases.aliases = vec!["x".into(); 1000];
-    let mut many_addresses = record("a", 0);
-    many_addresses.addresses = vec![addr(0).ip(); 1000];
-    for bad in [long_id, long_name, many_aliases, many_addresses] {
+    for bad in oversized_records() {
         let entries = vec![Entry { version: 1, update: Update::Here(bad) }];
         assert_refused(&mut net, Body::Delta(delta_of(entries)), honest());
     }
@@ -124,16 +116,29 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     assert_refused(&mut net, Body::Digest { summaries: vec![summary; 100], members: None, answer: true }, honest());
 
     // Senders with an impossible generation, address or name.
-    assert_refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, 0));
-    assert_refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, u64::MAX));
+    let hello = || Body::Hello { you: None, answer: true };
+    assert_refused(&mut net, hello(), identity(1, 0));
+    assert_refused(&mut net, hello(), identity(1, u64::MAX));
     for bad in ["0.0.0.0:7946", "224.0.0.1:7946", "255.255.255.255:7946", "10.0.0.1:0"] {
         let mut from = identity(5, current_generation);
         from.peer.addr = bad.parse().unwrap();
-        assert_refused(&mut net, Body::Hello { you: None, answer: true }, from);
+        assert_refused(&mut net, hello(), from);
     }
     let mut from = identity(5, current_generation);
     from.peer.name = "x".repeat(100);
-    assert_refused(&mut net, Body::Hello { you: None, answer: true }, from);
+    assert_refused(&mut net, hello(), from);
+}
+
+fn oversized_records() -> [swarm_types::EndpointRecord; 4] {
+    let mut long_id = record("a", 0);
+    long_id.id = "x".repeat(limits::MAX_ID + 1);
+    let mut long_name = record("a", 0);
+    long_name.name = "x".repeat(limits::MAX_NAME + 1);
+    let mut many_aliases = record("a", 0);
+    many_aliases.aliases = vec!["x".into(); 1000];
+    let mut many_addresses = record("a", 0);
+    many_addresses.addresses = vec![addr(0).ip(); 1000];
+    [long_id, long_name, many_aliases, many_addresses]
 }
 
 /// Asserts that node 0 counts a frame as malformed and ignores it.
@@ -234,6 +239,12 @@ fn honest_payloads() -> Vec<Vec<u8>> {
         .map(|body| wire::frame_payload(&Frame { from: identity(1, generation), body }).unwrap())
         .collect();
 
+    payloads.push(wire::swim_payload(&honest_swim_packet(generation)));
+    payloads
+}
+
+/// Returns a SWIM packet from node 1 to node 0 with two membership updates.
+fn honest_swim_packet(generation: u64) -> Vec<u8> {
     let header = foca::Header {
         src: identity(1, generation),
         src_incarnation: 3,
@@ -248,8 +259,7 @@ fn honest_payloads() -> Vec<Vec<u8>> {
         let member = foca::Member::new(identity(n, generation), 1, state);
         foca::Codec::encode_member(&mut crate::packet::SwimCodec, &member, &mut packet).unwrap();
     }
-    payloads.push(wire::swim_payload(&packet));
-    payloads
+    packet
 }
 
 #[test]
