@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use swarm_types::{NetworkId, NodeId};
+use swarm_types::{EndpointRecord, NetworkId, NodeId};
 
 use crate::gossip::GossipSim;
 
@@ -28,17 +28,9 @@ impl Disputes {
     /// A task that runs on two nodes counts as two endpoints. This happens when a restored manager reschedules a task
     /// that was pending in the backup.
     pub fn find(gossip_sim: &GossipSim) -> Self {
-        let published = gossip_sim
-            .members
-            .iter()
-            .flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
-        let replicated =
-            gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
-        let records = published.chain(replicated.map(|(node, record)| (Some(node), record)));
-
         let mut owners = BTreeMap::new();
         let mut disputed = BTreeSet::new();
-        for (node, record) in records {
+        for (node, record) in all_records(gossip_sim) {
             let endpoint = Owner::Endpoint(record.id.as_str(), node);
             let own_addresses = record.addresses.iter().map(|ip| (ip, endpoint));
             let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, Owner::AnyService));
@@ -66,4 +58,13 @@ impl Disputes {
     pub fn affect(&self, network: NetworkId, addresses: &[IpAddr]) -> bool {
         addresses.iter().any(|ip| self.contains(network, *ip))
     }
+}
+
+/// Returns the records that hosts publish and their copies on all hosts, each with its owner's node.
+fn all_records(gossip_sim: &GossipSim) -> impl Iterator<Item = (Option<NodeId>, &EndpointRecord)> {
+    let members = &gossip_sim.members;
+    let published =
+        members.iter().flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
+    let replicated = members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
+    published.chain(replicated.map(|(node, record)| (Some(node), record)))
 }

@@ -8,7 +8,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use swarm_sim::{Scenario, run};
+use swarm_sim::{Report, Scenario, run};
 
 const USAGE: &str = "usage: cargo sim -- --hours N [--seed N] [--time SECONDS]
        cargo sim -- --seed N [--count N] [--time SECONDS] [--day] [--trace]
@@ -44,19 +44,7 @@ fn main() -> ExitCode {
 
         match run(&scenario, &mut trace) {
             Ok(report) => {
-                let _ = writeln!(
-                    out,
-                    "seed {seed}: ok, {} managers, {} workers, {} operations, {} events in {:.1} s, {} requests, digest {:016x}, gossip {:016x}, data planes {:016x}",
-                    scenario.managers,
-                    scenario.workers,
-                    scenario.acts.len(),
-                    report.steps,
-                    report.time.as_secs_f64(),
-                    report.acknowledged,
-                    report.digest,
-                    report.gossip,
-                    report.data_planes
-                );
+                let _ = writeln!(out, "seed {seed}: ok, {}", summary(&scenario, &report));
             }
             Err(violation) => {
                 let _ = writeln!(out, "seed {seed}: FAILED {violation}");
@@ -65,6 +53,21 @@ fn main() -> ExitCode {
         }
     }
     ExitCode::SUCCESS
+}
+
+fn summary(scenario: &Scenario, report: &Report) -> String {
+    format!(
+        "{} managers, {} workers, {} operations, {} events in {:.1} s, {} requests, digest {:016x}, gossip {:016x}, data planes {:016x}",
+        scenario.managers,
+        scenario.workers,
+        scenario.acts.len(),
+        report.steps,
+        report.time.as_secs_f64(),
+        report.acknowledged,
+        report.digest,
+        report.gossip,
+        report.data_planes
+    )
 }
 
 struct Arguments {

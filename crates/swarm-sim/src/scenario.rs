@@ -162,23 +162,8 @@ impl Scenario {
         let hosts = managers + workers;
         let end_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
 
-        // Client requests arrive throughout the run.
         let mut acts = Vec::new();
-        let mut at = 500;
-        while at < end_ms {
-            acts.push((at, Op::Request(draw(1_000_000))));
-            at += 200 + draw(4_000);
-        }
-
-        // Each slow user reads a service and writes it back later.
-        for user in 0..SLOW_USERS {
-            let mut at = draw(8_000);
-            while at < end_ms {
-                let write = at + draw(4_000);
-                acts.extend([(at, Op::Read { user, choice: draw(1_000) }), (write, Op::Write { user })]);
-                at = write + draw(8_000);
-            }
-        }
+        add_requests(&mut acts, &mut draw, end_ms);
 
         // One scenario in ten has no faults, to expose bugs that occur in normal operation.
         if draw(10) != 0 {
@@ -209,20 +194,7 @@ impl Scenario {
             }
         }
 
-        // A scenario has at most one disaster: either a permanent loss of quorum or a restore from a backup.
-        match draw(10) {
-            0 => {
-                let at = draw(end_ms);
-                let survivor = index(draw(managers as u64));
-                acts.push((at, Op::LoseMajority { survivor, patience: draw(20_000) }));
-            }
-            1 => {
-                let copied = draw(end_ms / 2);
-                let lost = copied + draw(end_ms / 2);
-                acts.extend([(copied, Op::BackUp { host: index(draw(managers as u64)) }), (lost, Op::Restore)]);
-            }
-            _ => {}
-        }
+        maybe_add_disaster(&mut acts, &mut draw, end_ms, managers);
 
         acts.sort_by_key(|(at, _)| *at);
         Self { seed, managers, workers, acts, pace: 1 }
@@ -244,6 +216,42 @@ impl Scenario {
 
 fn index(number: u64) -> usize {
     usize::try_from(number).unwrap_or(0)
+}
+
+/// Adds client requests throughout the run.
+fn add_requests(acts: &mut Vec<(u64, Op)>, draw: &mut impl FnMut(u64) -> u64, end_ms: u64) {
+    let mut at = 500;
+    while at < end_ms {
+        acts.push((at, Op::Request(draw(1_000_000))));
+        at += 200 + draw(4_000);
+    }
+
+    // Each slow user reads a service and writes it back later.
+    for user in 0..SLOW_USERS {
+        let mut at = draw(8_000);
+        while at < end_ms {
+            let write = at + draw(4_000);
+            acts.extend([(at, Op::Read { user, choice: draw(1_000) }), (write, Op::Write { user })]);
+            at = write + draw(8_000);
+        }
+    }
+}
+
+/// Adds at most one disaster: either a permanent loss of quorum or a restore from a backup.
+fn maybe_add_disaster(acts: &mut Vec<(u64, Op)>, draw: &mut impl FnMut(u64) -> u64, end_ms: u64, managers: usize) {
+    match draw(10) {
+        0 => {
+            let at = draw(end_ms);
+            let survivor = index(draw(managers as u64));
+            acts.push((at, Op::LoseMajority { survivor, patience: draw(20_000) }));
+        }
+        1 => {
+            let copied = draw(end_ms / 2);
+            let lost = copied + draw(end_ms / 2);
+            acts.extend([(copied, Op::BackUp { host: index(draw(managers as u64)) }), (lost, Op::Restore)]);
+        }
+        _ => {}
+    }
 }
 
 /// Generates a random fault.

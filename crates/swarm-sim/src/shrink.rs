@@ -17,17 +17,8 @@ pub fn shrink(scenario: &Scenario, mut tries: usize, fails: &mut dyn FnMut(&Scen
     // Remove chunks of `size` operations, halving the size until no single operation can be removed.
     let mut size = best.acts.len().div_ceil(2).max(1);
     loop {
-        let mut chunk_start = 0;
         let length_before = best.acts.len();
-        while chunk_start < best.acts.len() {
-            let mut shorter = best.clone();
-            let chunk_end = (chunk_start + size).min(best.acts.len());
-            shorter.acts.drain(chunk_start..chunk_end);
-            match find_failing_seed(&shorter, &mut tries, fails) {
-                Some(failing) => best = failing,
-                None => chunk_start += size,
-            }
-        }
+        best = remove_chunks(best, size, &mut tries, fails);
 
         if size == 1 && best.acts.len() == length_before {
             break;
@@ -40,6 +31,26 @@ pub fn shrink(scenario: &Scenario, mut tries: usize, fails: &mut dyn FnMut(&Scen
         let candidate = Scenario { workers: best.workers - 1, ..best.clone() };
         let Some(smaller) = find_failing_seed(&candidate, &mut tries, fails) else { break };
         best = smaller;
+    }
+    best
+}
+
+/// Removes each chunk of `size` operations without which the scenario still fails.
+fn remove_chunks(
+    mut best: Scenario,
+    size: usize,
+    tries: &mut usize,
+    fails: &mut dyn FnMut(&Scenario) -> bool,
+) -> Scenario {
+    let mut chunk_start = 0;
+    while chunk_start < best.acts.len() {
+        let mut shorter = best.clone();
+        let chunk_end = (chunk_start + size).min(best.acts.len());
+        shorter.acts.drain(chunk_start..chunk_end);
+        match find_failing_seed(&shorter, tries, fails) {
+            Some(failing) => best = failing,
+            None => chunk_start += size,
+        }
     }
     best
 }

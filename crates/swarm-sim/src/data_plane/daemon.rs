@@ -267,26 +267,16 @@ impl Reconciler<'_> {
 
     /// Connects a container to a network's bridge with a veth pair.
     fn attach(&mut self, id: NetworkId, port: &OverlayPort) -> Result<(), Stop> {
-        // Delete a leftover veth that leads somewhere else.
-        let name = veth_name(&port.endpoint);
-        if !self.kernel.is_pair(id, &name, port.pid, &port.interface) {
-            let inside = self.kernel.containers.get(&port.pid);
-            if inside.is_some_and(|inside| inside.namespace.links().any(|link| link == port.interface)) {
-                return Err(Stop::Invalid(format!(
-                    "{} already has a different interface named {}",
-                    port.endpoint, port.interface
-                )));
-            }
-            self.count_step_or_crash()?;
-            self.kernel.delete_link(id, &name);
-        }
+        self.remove_stale_veth(id, port)?;
 
         // Set up the veth pair from the network's side, and then the interface inside the container.
         let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
         let veth = overlay::veth(&desired.network, port);
         let interface = overlay::interface(&desired.network, port);
-        let Some(overlay) = self.kernel.overlays.get(&id) else { return Ok(()) };
-        self.execute(id, &diff(&overlay.namespace.observe(&veth), &veth))?;
+
+        let Some(outside) = self.kernel.overlays.get(&id) else { return Ok(()) };
+        self.execute(id, &diff(&outside.namespace.observe(&veth), &veth))?;
+
         let Some(inside) = self.kernel.containers.get(&port.pid) else { return Ok(()) };
         for step in diff(&inside.namespace.observe(&interface), &interface) {
             self.count_step_or_crash()?;
@@ -301,6 +291,25 @@ impl Reconciler<'_> {
         if has_new_addresses && desired.is_claimed(port) {
             self.apply_plan(id)?;
         }
+        Ok(())
+    }
+
+    /// Deletes a leftover veth that leads somewhere other than the port's interface.
+    fn remove_stale_veth(&mut self, id: NetworkId, port: &OverlayPort) -> Result<(), Stop> {
+        let name = veth_name(&port.endpoint);
+        if self.kernel.is_pair(id, &name, port.pid, &port.interface) {
+            return Ok(());
+        }
+
+        let inside = self.kernel.containers.get(&port.pid);
+        if inside.is_some_and(|inside| inside.namespace.links().any(|link| link == port.interface)) {
+            return Err(Stop::Invalid(format!(
+                "{} already has a different interface named {}",
+                port.endpoint, port.interface
+            )));
+        }
+        self.count_step_or_crash()?;
+        self.kernel.delete_link(id, &name);
         Ok(())
     }
 

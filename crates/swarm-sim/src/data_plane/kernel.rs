@@ -85,14 +85,8 @@ impl Kernel {
 
     /// Executes a step in a network's namespace.
     pub fn execute(&mut self, network: NetworkId, step: &Step) -> Result<(), StepError> {
-        if let Step::Create(link) = step
-            && let LinkKind::Vxlan(wanted) = &link.kind
-        {
-            let holder =
-                self.overlays.iter().find(|(id, overlay)| **id != network && overlay.vni() == Some(wanted.vni));
-            if let Some((holder, _)) = holder {
-                return Err(StepError::VniTaken(*holder));
-            }
+        if let Some(holder) = self.vni_conflict(network, step) {
+            return Err(StepError::VniTaken(holder));
         }
 
         let wrong = |why: String| StepError::Invalid(format!("network {network}: {why}: {step:?}"));
@@ -109,6 +103,14 @@ impl Kernel {
             return Ok(());
         }
         overlay.namespace.execute(step).map_err(wrong)
+    }
+
+    /// If `step` creates a VXLAN link, returns the other network that already has its VXLAN ID.
+    fn vni_conflict(&self, network: NetworkId, step: &Step) -> Option<NetworkId> {
+        let Step::Create(link) = step else { return None };
+        let LinkKind::Vxlan(wanted) = &link.kind else { return None };
+        let holder = self.overlays.iter().find(|(id, overlay)| **id != network && overlay.vni() == Some(wanted.vni));
+        holder.map(|(id, _)| *id)
     }
 
     /// Executes a step in a container's namespace.

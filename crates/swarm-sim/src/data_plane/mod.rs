@@ -136,7 +136,7 @@ impl FaultInjector<'_> {
 impl Plane {
     /// Runs one reconciliation pass on a host, possibly after injecting a manual change or a daemon crash.
     fn run_pass(&mut self, pass: &Pass<'_>, injector: &mut FaultInjector<'_>) -> Result<(), PlaneError> {
-        let Pass { number, host, member, now, at_rest } = *pass;
+        let Pass { number, host, member, now, .. } = *pass;
         let local = self.sync_with_host(host, member);
         let Some(gossip) = &member.gossip else {
             self.reconciled = false;
@@ -146,14 +146,7 @@ impl Plane {
             self.drift(injector.random);
         }
 
-        // A daemon that has just started handles only containers. Later it handles networks too, with periodic audits.
-        let scope = if now.since(member.since) < STARTUP_HOLD {
-            Scope::Containers
-        } else if at_rest || now.since(self.audited) >= AUDIT_INTERVAL {
-            Scope::Audit
-        } else {
-            Scope::Networks
-        };
+        let scope = self.scope_of(pass);
 
         // Skip the pass if no input has changed and nothing else is due.
         let change_counters = (host.runtime.changes(), host.facts.changes, member.events_received);
@@ -190,6 +183,17 @@ impl Plane {
         // the same way (see "Differences" in docs/compatibility.md).
         self.drifted.retain(|network| !host.facts.networks.contains_key(network));
         Ok(())
+    }
+
+    /// A daemon that has just started handles only containers. Later it handles networks too, with periodic audits.
+    fn scope_of(&self, pass: &Pass<'_>) -> Scope {
+        if pass.now.since(pass.member.since) < STARTUP_HOLD {
+            Scope::Containers
+        } else if pass.at_rest || pass.now.since(self.audited) >= AUDIT_INTERVAL {
+            Scope::Audit
+        } else {
+            Scope::Networks
+        }
     }
 
     /// Runs part of a pass and then restarts the daemon, which leaves the kernel half configured.

@@ -271,6 +271,10 @@ impl Planes {
         disputes: &Disputes,
         in_sync: &dyn Fn(usize, usize) -> bool,
     ) -> Result<(), PathError> {
+        let must_be_reachable = |Published { record, since }: &Published, network: NetworkId| {
+            record.network == network && now.since(*since) >= grace && !disputes.affect(network, &record.addresses)
+        };
+
         for (from, host) in hosts.iter().enumerate() {
             let Some(plane) = self.hosts.get(from).filter(|plane| plane.reconciled) else { continue };
             for id in host.facts.networks.keys().filter(|id| plane.is_steady(**id)) {
@@ -282,11 +286,8 @@ impl Planes {
                         continue;
                     }
 
-                    for Published { record, since } in member.published.values() {
-                        let has_spread = now.since(*since) >= grace;
-                        if record.network == *id && has_spread && !disputes.affect(*id, &record.addresses) {
-                            self.reaches(from, to, record)?;
-                        }
+                    for published in member.published.values().filter(|published| must_be_reachable(published, *id)) {
+                        self.reaches(from, to, &published.record)?;
                     }
                 }
             }

@@ -27,8 +27,6 @@ pub(crate) struct Checker {
 impl Checker {
     /// Checks the events of one Raft entry that a manager applied, and that all managers get the same events for it.
     pub fn applied(&mut self, host: usize, events: &[Event], store: &Store) -> Result<(), InvariantError> {
-        let mut index = 0;
-        let mut digest = Digest::default();
         for event in events {
             match event {
                 Event::Updated { old: Object::Task(old), new: Object::Task(new) } => check_task_progress(old, new)?,
@@ -37,15 +35,24 @@ impl Checker {
                 }
                 _ => {}
             }
-
-            if !matches!(event, Event::Removed(_)) {
-                index = index.max(event.object().meta().version.0);
-            }
-            digest.event(event);
         }
 
         if events.iter().any(addresses::concerns) {
             addresses::check(store).map_err(|cause| InvariantError::OnHost { host, source: Box::new(cause.into()) })?;
+        }
+
+        self.check_same_events(host, events)
+    }
+
+    /// Checks that the managers that applied this Raft entry earlier got the same events.
+    fn check_same_events(&mut self, host: usize, events: &[Event]) -> Result<(), InvariantError> {
+        let mut index = 0;
+        let mut digest = Digest::default();
+        for event in events {
+            if !matches!(event, Event::Removed(_)) {
+                index = index.max(event.object().meta().version.0);
+            }
+            digest.event(event);
         }
 
         // The Raft index is the version of the written objects, so it's unknown if the entry only removed objects.
@@ -190,6 +197,7 @@ fn check_service_runs(
     let name = &service.spec.annotations.name;
     let wanted: Vec<_> =
         store.service_tasks(service.id).filter(|t| t.desired_state <= DesiredState::Complete).collect();
+
     // A global service's tasks all have slot 0 and differ by node.
     let mut slots = BTreeSet::new();
     for task in &wanted {
@@ -205,21 +213,22 @@ fn check_service_runs(
     }
 
     for task in wanted.iter().filter(|task| well_behaved(task)) {
-        if task.desired_state != DesiredState::Running || task.status.state != TaskState::Running {
-            let state = task.status.state;
-            let desired = task.desired_state;
-            return Err(InvariantError::TaskNotRunning {
-                task: task.name(),
-                state,
-                desired,
-                err: task.status.err.clone(),
-            });
-        }
+        check_task_runs(world, task)?;
+    }
+    Ok(())
+}
 
-        let host = task.node_id.and_then(|node| world.host_of(node)).ok_or(InvariantError::TaskOnUnknownNode)?;
-        if !world.hosts[host].runtime.running().any(|id| id == task.id) {
-            return Err(InvariantError::NoContainer { task: task.name(), host });
-        }
+/// Checks that a task is running, both in the store and on its host.
+fn check_task_runs(world: &World<'_>, task: &Task) -> Result<(), InvariantError> {
+    if task.desired_state != DesiredState::Running || task.status.state != TaskState::Running {
+        let state = task.status.state;
+        let desired = task.desired_state;
+        return Err(InvariantError::TaskNotRunning { task: task.name(), state, desired, err: task.status.err.clone() });
+    }
+
+    let host = task.node_id.and_then(|node| world.host_of(node)).ok_or(InvariantError::TaskOnUnknownNode)?;
+    if !world.hosts[host].runtime.running().any(|id| id == task.id) {
+        return Err(InvariantError::NoContainer { task: task.name(), host });
     }
     Ok(())
 }

@@ -49,8 +49,7 @@ fn a_dead_leader_is_marked_down_within_a_minute() {
         let leader = world.leader().unwrap();
         let dead = world.hosts[leader].node;
         let alive = world.hosts[4].node;
-        world.hosts[leader].kill();
-        world.break_connections_to(leader);
+        kill(&mut world, leader);
 
         let seen = watch_node(&mut world, dead, Duration::from_secs(120));
         // Check only the last two states. Before them, the store still holds the node state that the old leader wrote.
@@ -76,8 +75,7 @@ fn a_new_leader_marks_a_previously_dead_node_down() {
         let worker = 4;
         let dead = world.hosts[worker].node;
         for host in [worker, leader] {
-            world.hosts[host].kill();
-            world.break_connections_to(host);
+            kill(&mut world, host);
         }
 
         let seen = watch_node(&mut world, dead, Duration::from_secs(120));
@@ -94,28 +92,15 @@ fn a_new_leader_marks_a_previously_dead_node_down() {
 fn a_second_leader_change_delays_marking_a_dead_node_down() {
     for seed in 0..3 {
         let mut silent = |_: &str| {};
-        let mut world = World::of(IdSource::from_seed(seed), 5, 2, &mut silent);
+        let managers = 5;
+        let workers = 2;
+        let mut world = World::of(IdSource::from_seed(seed), managers, workers, &mut silent);
         world.form_swarm().unwrap();
         let leader = world.leader().unwrap();
-        let worker = 6;
+        let worker = managers + workers - 1;
         let node = world.hosts[worker].node;
 
-        let web = ServiceSpec {
-            annotations: Annotations::named("web"),
-            task: TaskSpec {
-                container: ContainerSpec { image: STEADY.to_owned(), ..ContainerSpec::default() },
-                ..TaskSpec::default()
-            }
-            .into(),
-            mode: ServiceMode::Replicated { replicas: 7 },
-            update: None,
-            rollback: None,
-            endpoint: None,
-        };
-        let create = ControlRequest::CreateService(Box::new(web));
-        world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
-        let deadline = world.now.plus(Duration::from_secs(30));
-        world.until("a task on every node", deadline, |world| running(world).len() == 7).unwrap();
+        run_seven_replicas(&mut world, leader);
         assert!(running(&world).contains(&node));
 
         let died = world.now;
@@ -149,6 +134,25 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
     }
 }
 
+fn run_seven_replicas(world: &mut World<'_>, leader: usize) {
+    let web = ServiceSpec {
+        annotations: Annotations::named("web"),
+        task: TaskSpec {
+            container: ContainerSpec { image: STEADY.to_owned(), ..ContainerSpec::default() },
+            ..TaskSpec::default()
+        }
+        .into(),
+        mode: ServiceMode::Replicated { replicas: 7 },
+        update: None,
+        rollback: None,
+        endpoint: None,
+    };
+    let create = ControlRequest::CreateService(Box::new(web));
+    world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
+    let deadline = world.now.plus(Duration::from_secs(30));
+    world.until("a task on every node", deadline, |world| running(world).len() == 7).unwrap();
+}
+
 /// Returns the node of each running task, according to the leader.
 fn running(world: &World<'_>) -> Vec<NodeId> {
     let Some(store) = world.leader_store() else { return Vec::new() };
@@ -170,6 +174,11 @@ fn cut_power(world: &mut World<'_>, host: usize, seed: u64) {
     world.break_connections_to(host);
 }
 
+fn kill(world: &mut World<'_>, host: usize) {
+    world.hosts[host].kill();
+    world.break_connections_to(host);
+}
+
 /// Runs `docker swarm ca --rotate` while a worker is down, and then kills the leader.
 #[test]
 fn ca_rotation_waits_for_all_nodes_across_a_leader_change() {
@@ -179,31 +188,16 @@ fn ca_rotation_waits_for_all_nodes_across_a_leader_change() {
         let mut world = swarm(seed, &mut silent);
         let leader = world.leader().unwrap();
         let away = 4;
-        world.hosts[away].kill();
-        world.break_connections_to(away);
+        kill(&mut world, away);
 
         let before = cluster(&world).unwrap();
-        let root = RootRotation {
-            certificate: "second root".to_owned(),
-            digest: format!("sha256:{}", "01".repeat(32)),
-            public_key: b"second root".to_vec(),
-            replaces: before.root_ca.digest.clone(),
-            ..RootRotation::default()
-        };
-        let update = ControlRequest::UpdateCluster {
-            version: before.meta.version,
-            spec: Box::new(ClusterSpec { ca_force_rotate: 1, ..before.spec.clone() }),
-            rotate: Rotate::default(),
-            fresh: Some(super::certificates::secrets_with(root, 2)),
-        };
-        world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
+        request_second_root(&mut world, leader, &before);
         let deadline = world.now.plus(Duration::from_secs(30));
         let renewed = |world: &World<'_>| (0..away).all(|host| world.hosts[host].credentials.issuer == b"second root");
         world.until("new certificates for all running nodes", deadline, renewed).unwrap();
 
         // A new leader keeps waiting for the missing worker.
-        world.hosts[leader].kill();
-        world.break_connections_to(leader);
+        kill(&mut world, leader);
         wait_for_successor(&mut world, leader);
         let missing = world.hosts[away].node;
         watch_node(&mut world, missing, Duration::from_secs(30));
@@ -219,6 +213,23 @@ fn ca_rotation_waits_for_all_nodes_across_a_leader_change() {
         world.until("the rotation to complete", deadline, over).unwrap();
         assert_ne!(cluster(&world).unwrap().root_ca.join_tokens, before.root_ca.join_tokens);
     }
+}
+
+fn request_second_root(world: &mut World<'_>, leader: usize, cluster: &Cluster) {
+    let root = RootRotation {
+        certificate: "second root".to_owned(),
+        digest: format!("sha256:{}", "01".repeat(32)),
+        public_key: b"second root".to_vec(),
+        replaces: cluster.root_ca.digest.clone(),
+        ..RootRotation::default()
+    };
+    let update = ControlRequest::UpdateCluster {
+        version: cluster.meta.version,
+        spec: Box::new(ClusterSpec { ca_force_rotate: 1, ..cluster.spec.clone() }),
+        rotate: Rotate::default(),
+        fresh: Some(super::certificates::secrets_with(root, 2)),
+    };
+    world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
 }
 
 #[test]
@@ -248,8 +259,7 @@ fn a_manager_is_not_removed_until_nodes_know_its_successor() {
         let members = |world: &World<'_>| world.hosts[0].manager.as_ref().map_or(0, |m| m.members().len());
         world.until("a second manager", due, |world| members(world) == 2).unwrap();
 
-        world.hosts[0].kill();
-        world.break_connections_to(0);
+        kill(&mut world, 0);
         world.start(0).unwrap();
         world.until("a leader", due, |world| world.leader().is_some()).unwrap();
 
@@ -439,21 +449,7 @@ fn update_while_the_leader_dies(seed: u64, order: UpdateOrder, min_running: usiz
     let mut world = swarm(seed, &mut silent);
     let leader = world.leader().unwrap();
 
-    let mut spec = service("web", STEADY, ServiceMode::Replicated { replicas: 10 });
-    let delay = Duration::from_secs(1);
-    let monitor = Some(Duration::from_secs(1));
-    spec.update = Some(UpdateConfig { parallelism: 2, delay, order, monitor, ..UpdateConfig::default() });
-    let create = ControlRequest::CreateService(Box::new(spec.clone()));
-    world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
-    let due = world.now.plus(Duration::from_secs(30));
-    world.until("ten tasks", due, |world| progress(world, "web").is_some_and(|(running, ..)| running == 10)).unwrap();
-
-    std::sync::Arc::make_mut(&mut spec.task).force_update += 1;
-    let store = world.hosts[leader].manager.as_ref().unwrap().store();
-    let version = store.services().by_name("web").unwrap().meta.version;
-    let update =
-        ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec), rollback: false };
-    world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
+    start_rolling_update(&mut world, leader, order);
 
     // Check the update's limits after every event, and kill the leader partway through.
     let began = world.now;
@@ -482,6 +478,25 @@ fn update_while_the_leader_dies(seed: u64, order: UpdateOrder, min_running: usiz
         }
     }
     assert!(leader_died, "seed {seed}, {order:?}: the update completed before the leader died");
+}
+
+/// Runs ten replicas of `web`, and starts replacing them two at a time.
+fn start_rolling_update(world: &mut World<'_>, leader: usize, order: UpdateOrder) {
+    let mut spec = service("web", STEADY, ServiceMode::Replicated { replicas: 10 });
+    let delay = Duration::from_secs(1);
+    let monitor = Some(Duration::from_secs(1));
+    spec.update = Some(UpdateConfig { parallelism: 2, delay, order, monitor, ..UpdateConfig::default() });
+    let create = ControlRequest::CreateService(Box::new(spec.clone()));
+    world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
+    let due = world.now.plus(Duration::from_secs(30));
+    world.until("ten tasks", due, |world| progress(world, "web").is_some_and(|(running, ..)| running == 10)).unwrap();
+
+    std::sync::Arc::make_mut(&mut spec.task).force_update += 1;
+    let store = world.hosts[leader].manager.as_ref().unwrap().store();
+    let version = store.services().by_name("web").unwrap().meta.version;
+    let update =
+        ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec), rollback: false };
+    world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
 }
 
 #[test]

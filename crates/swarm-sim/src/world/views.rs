@@ -308,7 +308,7 @@ pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), ViewError>
 /// Checks that a running task's host publishes it, as serving, on each of the task's overlay networks.
 fn check_task_published(world: &World<'_>, store: &Store, task: &Task) -> Result<(), ViewError> {
     let host = task.node_id.and_then(|node| world.host_of(node)).ok_or(ViewError::TaskOnUnknownNode)?;
-    let published = &world.gossip_sim.members.get(host).ok_or(ViewError::NoGossipState)?.published;
+    let member = world.gossip_sim.members.get(host).ok_or(ViewError::NoGossipState)?;
     let service = task.service_id.and_then(|id| store.services().get(id));
 
     for attachment in &task.networks {
@@ -316,11 +316,9 @@ fn check_task_published(world: &World<'_>, store: &Store, task: &Task) -> Result
             continue;
         };
 
-        let record = published.values().map(|published| &published.record).find(|record| {
-            record.network == network.id && record.kind != EndpointKind::LoadBalancer && record.name == task.name()
-        });
+        let found = published_record(member, task, network.id);
         let addresses = endpoints::addresses(&attachment.addresses);
-        let Some(record) = record.filter(|record| record.addresses == addresses) else {
+        let Some(record) = found.filter(|record| record.addresses == addresses) else {
             return Err(ViewError::TaskNotPublished { host, task: task.name(), addresses });
         };
         if !record.serving {
@@ -329,14 +327,24 @@ fn check_task_published(world: &World<'_>, store: &Store, task: &Task) -> Result
 
         // A task with an older spec keeps the virtual IPs that it was created with.
         let Some(service) = service.filter(|service| service.spec_version == task.spec_version) else { continue };
-        let vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
-        let vips = vips.filter(|vip| vip.network_id == network.id).map(|vip| vip.address.address);
-        let vips: Vec<IpAddr> = vips.collect();
+        let vips = virtual_ips_on(service, network.id);
         if record.service.as_ref().is_none_or(|binding| binding.virtual_ips != vips) {
             return Err(ViewError::WrongPublishedVirtualIps { task: task.name(), vips });
         }
     }
     Ok(())
+}
+
+fn published_record<'a>(member: &'a HostGossip, task: &Task, network: NetworkId) -> Option<&'a EndpointRecord> {
+    let mut records = member.published.values().map(|published| &published.record);
+    records.find(|record| {
+        record.network == network && record.kind != EndpointKind::LoadBalancer && record.name == task.name()
+    })
+}
+
+fn virtual_ips_on(service: &Service, network: NetworkId) -> Vec<IpAddr> {
+    let all = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
+    all.filter(|vip| vip.network_id == network).map(|vip| vip.address.address).collect()
 }
 
 fn is_running(task: &Task) -> bool {
