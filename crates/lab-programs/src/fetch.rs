@@ -90,19 +90,8 @@ pub(crate) fn send(
 /// and write.
 pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit: Duration) -> io::Result<Reply> {
     let end = Instant::now() + limit;
-    let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-
-    let (mut stream, host, port): (Box<dyn Stream>, _, _) = match server {
-        Server::Socket(path) => (Box::new(UnixStream::connect(path)?), "docker".to_owned(), 80),
-        Server::Through(connect) => (Box::new(connect()?), "docker".to_owned(), 80),
-        Server::Host(server) => {
-            let (host, port) = address(server)?;
-            let found = Resolver::new().addresses(&host, None);
-            let address = found.first().ok_or_else(|| io::Error::other(format!("could not resolve host {host}")))?;
-            (Box::new(TcpStream::connect_timeout(&SocketAddr::new(*address, port), left())?), host, port)
-        }
-    };
-    stream.limit(Some(left()))?;
+    let (mut stream, host, port) = connect(server, end)?;
+    stream.limit(Some(time_left(end)))?;
 
     let mut headers = vec!["User-Agent: swarmlab".to_owned()];
     headers.extend_from_slice(client_request.headers);
@@ -116,6 +105,26 @@ pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit:
     let mut reader = BufReader::new(stream);
     let head = http::read_head(&mut reader, client_request.method)?;
     Ok(Reply { code: head.code, body: head.body, reader })
+}
+
+/// Connects to a server. Also returns the host and port that the request should name.
+fn connect(server: Server<'_>, end: Instant) -> io::Result<(Box<dyn Stream>, String, u16)> {
+    match server {
+        Server::Socket(path) => Ok((Box::new(UnixStream::connect(path)?), "docker".to_owned(), 80)),
+        Server::Through(open_stream) => Ok((Box::new(open_stream()?), "docker".to_owned(), 80)),
+        Server::Host(authority) => {
+            let (host, port) = address(authority)?;
+            let found = Resolver::new().addresses(&host, None);
+            let ip = found.first().ok_or_else(|| io::Error::other(format!("could not resolve host {host}")))?;
+            let stream = TcpStream::connect_timeout(&SocketAddr::new(*ip, port), time_left(end))?;
+            Ok((Box::new(stream), host, port))
+        }
+    }
+}
+
+/// Returns the time until `end`, but never zero, which sockets reject as a timeout.
+fn time_left(end: Instant) -> Duration {
+    end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1))
 }
 
 /// Parses `host`, `host:port` or `[::1]:port`.

@@ -96,18 +96,10 @@ impl Proxy {
             }
         }
 
-        // Try each address once, starting with the one whose turn it is.
-        for offset in 0..tcp_addresses.len() {
-            let address = &tcp_addresses[(turn + offset) % tcp_addresses.len()];
-            match TcpStream::connect_timeout(address, CONNECT_TIMEOUT) {
-                Ok(server) => {
-                    let note =
-                        if skipped.is_empty() { String::new() } else { format!(" (skipped {})", skipped.join(" ")) };
-                    println!("{client_ip} -> {address}{note}");
-                    return copy_bidirectional(client, &server);
-                }
-                Err(_) => skipped.push(address.to_string()),
-            }
+        if let Some((address, server)) = connect_in_turn(&tcp_addresses, turn, &mut skipped) {
+            let note = if skipped.is_empty() { String::new() } else { format!(" (skipped {})", skipped.join(" ")) };
+            println!("{client_ip} -> {address}{note}");
+            return copy_bidirectional(client, &server);
         }
 
         println!("{client_ip} -> no backend available (skipped {})", skipped.join(" "));
@@ -117,6 +109,22 @@ impl Proxy {
 /// Connects to a Unix socket. `TcpStream` can wrap it, because read, write and shutdown are the same system calls.
 fn connect_unix(path: &str) -> std::io::Result<TcpStream> {
     Ok(OwnedFd::from(UnixStream::connect(path)?).into())
+}
+
+/// Tries each address once, starting with the one whose turn it is. Adds those that fail to `skipped`.
+fn connect_in_turn(
+    addresses: &[SocketAddr],
+    turn: usize,
+    skipped: &mut Vec<String>,
+) -> Option<(SocketAddr, TcpStream)> {
+    for offset in 0..addresses.len() {
+        let address = addresses[(turn + offset) % addresses.len()];
+        match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+            Ok(server) => return Some((address, server)),
+            Err(_) => skipped.push(address.to_string()),
+        }
+    }
+    None
 }
 
 /// Resolves `host:port`. The addresses are sorted so that the round-robin order doesn't depend on the DNS server's

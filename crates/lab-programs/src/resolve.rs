@@ -361,20 +361,11 @@ mod tests {
         let tcp = std::net::TcpListener::bind(server).unwrap();
 
         std::thread::spawn(move || {
-            // Over UDP, answer a different question and then send a truncated response.
-            let mut query = [0; 512];
-            let (length, from) = udp.recv_from(&mut query).unwrap();
-            let mut other_question = reply_to(&query);
-            // The name's first letter follows the 12-byte header and a length byte.
-            other_question[13] = b'x';
-            udp.send_to(&other_question, from).unwrap();
-            let mut truncated = query[..length].to_vec();
-            // These flags mark a response with the TC (truncated) bit set.
-            truncated[2..4].copy_from_slice(&[0x83, 0x80]);
-            udp.send_to(&truncated, from).unwrap();
+            let length = answer_wrongly_then_truncated(&udp);
 
             // Over TCP, send the full response. Each message starts with a two-byte length.
             let (mut stream, _) = tcp.accept().unwrap();
+            let mut query = [0; 512];
             stream.read_exact(&mut query[..2 + length]).unwrap();
             let reply = reply_to(&query[2..]);
             stream.write_all(&(reply.len() as u16).to_be_bytes()).unwrap();
@@ -383,6 +374,23 @@ mod tests {
 
         let reply = ask(server, "alias", Kind::A).unwrap();
         assert_eq!((reply.records.len(), reply.truncated), (3, false));
+    }
+
+    /// Receives a query, answers a different question, and then sends a truncated response. Returns the query's length.
+    fn answer_wrongly_then_truncated(udp: &UdpSocket) -> usize {
+        let mut query = [0; 512];
+        let (length, from) = udp.recv_from(&mut query).unwrap();
+
+        let mut other_question = reply_to(&query);
+        // The name's first letter follows the 12-byte header and a length byte.
+        other_question[13] = b'x';
+        udp.send_to(&other_question, from).unwrap();
+
+        let mut truncated = query[..length].to_vec();
+        // These flags mark a response with the TC (truncated) bit set.
+        truncated[2..4].copy_from_slice(&[0x83, 0x80]);
+        udp.send_to(&truncated, from).unwrap();
+        length
     }
 
     #[test]

@@ -103,13 +103,13 @@ fn look_up(
     let mut first_responder = None;
 
     for name in names {
-        let mut sections = String::new();
+        let mut records_text = String::new();
         for kind in kinds {
             // If no server responds, querying the other record type is pointless.
             let Some((server, reply)) = ask(name, *kind) else { break };
             first_responder.get_or_insert(server);
 
-            sections.push_str(&section(&reply));
+            records_text.push_str(&section(&reply));
             if let Some(failure) = failure(name, &reply)
                 && !failures.contains(&failure)
             {
@@ -118,18 +118,21 @@ fn look_up(
         }
 
         // The first name with records ends the search, and hides the earlier failures.
-        if !sections.is_empty()
+        if !records_text.is_empty()
             && let Some(server) = first_responder
         {
-            return (head(server) + &sections, true);
+            return (head(server) + &records_text, true);
         }
     }
 
-    match (first_responder, servers.first()) {
-        (Some(server), _) => (head(server) + &failures.concat() + "\n", false),
-        (None, Some(server)) => (head(*server) + ";; connection timed out; no servers could be reached\n\n", false),
-        (None, None) => (";; no servers are configured\n\n".to_owned(), false),
-    }
+    let text = if let Some(server) = first_responder {
+        head(server) + &failures.concat() + "\n"
+    } else if let Some(server) = servers.first() {
+        head(*server) + ";; connection timed out; no servers could be reached\n\n"
+    } else {
+        ";; no servers are configured\n\n".to_owned()
+    };
+    (text, false)
 }
 
 /// Returns the line to print for a reply without records.

@@ -292,7 +292,7 @@ impl Hub {
         let target = format!("/events{}", query(&[("filters", &filters.to_string())]));
         let engine = self.engine();
         let client_request = ClientRequest { method: "GET", target: &target, headers: &[], body: b"" };
-        let mut reply = fetch::open(engine.server(), client_request, TIMEOUT)?;
+        let reply = fetch::open(engine.server(), client_request, TIMEOUT)?;
         if reply.code != 200 {
             return Ok(());
         }
@@ -301,15 +301,19 @@ impl Hub {
         reply.reader.get_ref().limit(None)?;
         self.refresh();
 
-        // Each line is one event.
-        let mut rest = Vec::new();
+        self.read_events(reply)
+    }
+
+    /// Handles each line of the response's body as one event.
+    fn read_events(&self, mut reply: fetch::Reply) -> std::io::Result<()> {
+        let mut unparsed = Vec::new();
         let copied = http::copy(&mut reply.reader, reply.body, |bytes| {
-            rest.extend_from_slice(bytes);
-            while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-                let line: Vec<u8> = rest.drain(..=end).collect();
+            unparsed.extend_from_slice(bytes);
+            while let Some(end) = unparsed.iter().position(|byte| *byte == b'\n') {
+                let line: Vec<u8> = unparsed.drain(..=end).collect();
                 self.handle_event(&line);
             }
-            if rest.len() > MAX_EVENT_LENGTH { Err(std::io::ErrorKind::InvalidData.into()) } else { Ok(()) }
+            if unparsed.len() > MAX_EVENT_LENGTH { Err(std::io::ErrorKind::InvalidData.into()) } else { Ok(()) }
         });
         copied.map_err(|_| std::io::ErrorKind::UnexpectedEof.into())
     }

@@ -78,16 +78,10 @@ fn line(text: &str, errors: bool) -> Value {
 /// Removes ECMA-48 escape sequences and replaces other control characters.
 pub fn clean(text: &str) -> String {
     let mut clean = String::new();
-    let mut all = text.trim_end_matches(['\n', '\r']).chars().take(MAX_LINE_CHARS).peekable();
-    while let Some(c) = all.next() {
+    let mut chars = text.trim_end_matches(['\n', '\r']).chars().take(MAX_LINE_CHARS);
+    while let Some(c) = chars.next() {
         match c {
-            '\u{1b}' => match all.next() {
-                // Skip a CSI sequence up to its final byte.
-                Some('[') => drop(all.by_ref().find(|c| matches!(c, '@'..='~'))),
-                // Skip a control string, such as a title or link, up to BEL or the string terminator.
-                Some(']' | 'P' | '_' | '^' | 'X') => drop(all.by_ref().find(|c| matches!(c, '\u{7}' | '\\'))),
-                _ => {}
-            },
+            '\u{1b}' => skip_escape_sequence(&mut chars),
             '\t' => clean.push_str("    "),
             c if c.is_control() => clean.push(char::REPLACEMENT_CHARACTER),
             // Unicode bidirectional control characters could make the following text display in reverse.
@@ -96,6 +90,17 @@ pub fn clean(text: &str) -> String {
         }
     }
     clean
+}
+
+/// Consumes the rest of an escape sequence whose ESC has been read.
+fn skip_escape_sequence(chars: &mut impl Iterator<Item = char>) {
+    let _terminator = match chars.next() {
+        // A CSI sequence ends with its final byte.
+        Some('[') => chars.find(|c| matches!(c, '@'..='~')),
+        // A control string, such as a title or link, ends with BEL or the string terminator.
+        Some(']' | 'P' | '_' | '^' | 'X') => chars.find(|c| matches!(c, '\u{7}' | '\\')),
+        _ => None,
+    };
 }
 
 #[cfg(test)]

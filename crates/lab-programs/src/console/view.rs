@@ -127,23 +127,32 @@ pub fn node(node: &Value) -> Value {
 /// Returns the JSON that is sent to the browser for a service.
 pub fn service(service: &Value) -> Value {
     let spec = &service["Spec"];
-    let task = &spec["TaskTemplate"];
-
     let (mode, wanted) = mode_and_task_count(spec);
-
-    let ports = service["Endpoint"]["Ports"].as_array().into_iter().flatten().map(port);
-    // Older clients put the networks in the service's spec instead of the task's.
-    let networks = task["Networks"].as_array().filter(|all| !all.is_empty()).or_else(|| spec["Networks"].as_array());
-    let networks = networks.into_iter().flatten().map(|network| text(&network["Target"]));
+    let image_name = spec["TaskTemplate"]["ContainerSpec"]["Image"].as_str().unwrap_or_default();
+    let ports: Vec<Value> = service["Endpoint"]["Ports"].as_array().into_iter().flatten().map(port).collect();
 
     json!({
-        "name": text(&spec["Name"]), "mode": mode, "wanted": wanted, "labels": labels(&spec["Labels"]),
-        "image": image(task["ContainerSpec"]["Image"].as_str().unwrap_or_default()), "version": service["Version"]["Index"],
-        "ports": ports.collect::<Vec<_>>(), "networks": networks.collect::<Vec<_>>(),
-        "created": text(&service["CreatedAt"]), "updated": text(&service["UpdatedAt"]),
-        "update": text(&service["UpdateStatus"]["State"]), "why": text(&service["UpdateStatus"]["Message"]),
+        "name": text(&spec["Name"]),
+        "mode": mode,
+        "wanted": wanted,
+        "labels": labels(&spec["Labels"]),
+        "image": image(image_name),
+        "version": service["Version"]["Index"],
+        "ports": ports,
+        "networks": attached_networks(spec),
+        "created": text(&service["CreatedAt"]),
+        "updated": text(&service["UpdatedAt"]),
+        "update": text(&service["UpdateStatus"]["State"]),
+        "why": text(&service["UpdateStatus"]["Message"]),
         "back": service["PreviousSpec"].is_object(),
     })
+}
+
+fn attached_networks(spec: &Value) -> Vec<String> {
+    let of_task = spec["TaskTemplate"]["Networks"].as_array().filter(|all| !all.is_empty());
+    // Older clients put the networks in the service's spec instead of the task's.
+    let networks = of_task.or_else(|| spec["Networks"].as_array());
+    networks.into_iter().flatten().map(|network| text(&network["Target"])).collect()
 }
 
 /// Returns the name of a service's mode, and the number of tasks that the mode asks for.

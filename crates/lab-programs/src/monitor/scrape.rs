@@ -128,19 +128,24 @@ pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
     let mut rest = line[name_end..].trim_start();
 
     if let Some(inside) = rest.strip_prefix('{') {
-        rest = inside.trim_start();
-        while !rest.starts_with('}') {
-            let (label, after_equals) = rest.split_once('=')?;
-            let (value, after_value) = quoted(after_equals.trim_start())?;
-            labels.set(label.trim(), value);
-            rest = after_value.trim_start();
-            rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
-        }
-        rest = rest.strip_prefix('}')?.trim_start();
+        rest = read_labels(inside, &mut labels)?;
     }
 
     let value = rest.split_whitespace().next()?;
     Some((labels, value.parse().ok()?))
+}
+
+/// Adds the `label="value"` pairs at the start of `text` to `labels`. Returns the text after the closing brace.
+fn read_labels<'a>(text: &'a str, labels: &mut Labels) -> Option<&'a str> {
+    let mut rest = text.trim_start();
+    while !rest.starts_with('}') {
+        let (label, after_equals) = rest.split_once('=')?;
+        let (value, after_value) = quoted(after_equals.trim_start())?;
+        labels.set(label.trim(), value);
+        rest = after_value.trim_start();
+        rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
+    }
+    rest.strip_prefix('}')
 }
 
 /// Parses a quoted string and returns it with the remaining text. The escapes are `\\`, `\"` and `\n`.

@@ -315,24 +315,20 @@ impl Redeploy {
 
         // Once the tag has moved, that is remembered across polls until an update succeeds.
         let last = self.last_digests.get(&service.name);
-        let mut moved = last.is_some_and(|last| last.moved || last.digest != tag_digest);
+        let moved = last.is_some_and(|last| last.moved || last.digest != tag_digest);
         let step = service.step(tag_digest, &tasks, self.back, moved);
 
-        let mut message = describe(step, service, tag_digest);
-        let mut outcome = Outcome::of(step);
-        if step == Step::Update {
-            match self.update(service, tag_digest, credentials) {
-                Ok(()) => moved = false,
-                // Another client updated the service first. The next poll will see that change.
-                Err(api_error) if api_error.is_version_conflict() => return Outcome::InProgress,
-                Err(api_error) => {
-                    message = format!("failed to update to {}: {api_error}", shorten(tag_digest));
-                    outcome = Outcome::Failed;
-                }
-            }
-        }
+        let result = if step == Step::Update { self.update(service, tag_digest, credentials) } else { Ok(()) };
+        let updated = step == Step::Update && result.is_ok();
+        let (outcome, message) = match result {
+            Ok(()) => (Outcome::of(step), describe(step, service, tag_digest)),
+            // Another client updated the service first. The next poll will see that change.
+            Err(api_error) if api_error.is_version_conflict() => return Outcome::InProgress,
+            Err(api_error) => (Outcome::Failed, format!("failed to update to {}: {api_error}", shorten(tag_digest))),
+        };
 
-        self.last_digests.insert(service.name.clone(), LastDigest { digest: tag_digest.to_owned(), moved });
+        let remembered = LastDigest { digest: tag_digest.to_owned(), moved: moved && !updated };
+        self.last_digests.insert(service.name.clone(), remembered);
         self.log(&service.name, message);
         outcome
     }

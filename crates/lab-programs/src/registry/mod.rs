@@ -155,27 +155,32 @@ fn serve(registry: &Arc<Registry>, listener: &TcpListener, tls: Option<Arc<Serve
 
 fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
     server::set_timeouts(stream)?;
-    let consumed = match tls {
+    let read_whole_body = match tls {
         Some(config) => {
             let session = ServerConnection::new(config).map_err(io::Error::other)?;
             let mut secured = StreamOwned::new(session, stream.try_clone()?);
-            let consumed = exchange(registry, &mut secured, stream)?;
+            let read_whole_body = exchange(registry, &mut secured, stream)?;
             secured.conn.send_close_notify();
             secured.flush()?;
-            consumed
+            read_whole_body
         }
         None => exchange(registry, &mut stream.try_clone()?, stream)?,
     };
 
-    if !consumed {
-        // Read and discard the rest of the request before closing. If the connection closed while the client was still
-        // sending, the client could lose the response.
-        stream.shutdown(Shutdown::Write)?;
-        let end = Instant::now() + DRAIN_TIMEOUT;
-        let mut stream = stream.take(MAX_DRAIN_BYTES);
-        let mut piece = vec![0; 16 << 10];
-        while Instant::now() < end && stream.read(&mut piece)? > 0 {}
+    if !read_whole_body {
+        drain_request(stream)?;
     }
+    Ok(())
+}
+
+/// Reads and discards the rest of a request. If the connection closed while the client was still sending, the client
+/// could lose the response.
+fn drain_request(stream: &TcpStream) -> io::Result<()> {
+    stream.shutdown(Shutdown::Write)?;
+    let end = Instant::now() + DRAIN_TIMEOUT;
+    let mut stream = stream.take(MAX_DRAIN_BYTES);
+    let mut piece = vec![0; 16 << 10];
+    while Instant::now() < end && stream.read(&mut piece)? > 0 {}
     Ok(())
 }
 
@@ -213,17 +218,22 @@ fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStr
             if head.header("expect").is_some_and(|what| what.eq_ignore_ascii_case("100-continue")) {
                 stream.borrow_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
             }
-            match routes::handle(registry, &head, payload) {
-                Ok(response) => response,
-                Err(Failed::Client(response)) => *response,
-                Err(Failed::Internal(error)) => internal_error(&head, &error),
-            }
+            route(registry, &head, payload)
         }
     };
 
     println!("{}", access_log_line(peer, &head, response.status));
     response.write(*stream.borrow_mut(), head.method == "HEAD")?;
     Ok(authorized.is_ok() && payload.is_some_and(|payload| payload.consumed))
+}
+
+/// Handles an authorized request, and turns any failure into a response.
+fn route(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Response {
+    match routes::handle(registry, head, payload) {
+        Ok(response) => response,
+        Err(Failed::Client(response)) => *response,
+        Err(Failed::Internal(error)) => internal_error(head, &error),
+    }
 }
 
 impl Registry {

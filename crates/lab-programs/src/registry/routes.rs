@@ -252,17 +252,22 @@ fn put_manifest(
     };
 
     // Everything that the manifest refers to must have been pushed first.
-    for digest in &manifest.blobs {
-        if registry.store.blob(name, digest)?.is_none() {
-            return Ok(Code::ManifestBlobUnknown.about(json!({ "digest": digest.as_str() })));
-        }
-    }
-    if let Some(missing) = manifest.manifests.iter().find(|digest| !registry.store.has_manifest(name, digest)) {
+    if let Some(missing) = missing_reference(registry, name, &manifest)? {
         return Ok(Code::ManifestBlobUnknown.about(json!({ "digest": missing.as_str() })));
     }
 
     let digest = registry.store.put_manifest(name, tag, &bytes)?;
     Ok(Response::new(201).with("Location", format!("/v2/{name}/manifests/{digest}")).about(&digest))
+}
+
+/// Returns the first blob or manifest that `manifest` refers to and the repository lacks.
+fn missing_reference<'a>(registry: &Registry, name: &Name, manifest: &'a Manifest) -> Result<Option<&'a Digest>> {
+    for digest in &manifest.blobs {
+        if registry.store.blob(name, digest)?.is_none() {
+            return Ok(Some(digest));
+        }
+    }
+    Ok(manifest.manifests.iter().find(|digest| !registry.store.has_manifest(name, digest)))
 }
 
 fn read_manifest(payload: &mut Payload<'_>) -> Result<Vec<u8>> {

@@ -153,15 +153,19 @@ fn a_pushed_manifest_is_served_until_it_is_deleted() {
 #[test]
 fn blobs_support_chunked_uploads_and_range_requests() {
     let lab = Lab::new();
-    let place = lab.begin("shop");
-    let first = lab.ask("PATCH", &place, "Transfer-Encoding: chunked\r\n", b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n");
-    assert_eq!((first.code, first.header("Range").as_str()), (202, "0-4"));
-    let again = lab.ask("PATCH", &place, "Content-Range: 0-4\r\n", b"abcde");
-    assert_eq!((again.code, again.header("Range").as_str()), (416, "0-4"), "the chunk was already uploaded");
-    assert_eq!(lab.ask("PATCH", &place, "Content-Range: 5-6\r\n", b"fg").code, 202);
-    let digest = Digest::of(b"abcdefg");
-    assert_eq!(lab.ask("PUT", &format!("{place}?digest={digest}"), "", b"").code, 201);
+    let upload_url = lab.begin("shop");
 
+    // Upload "abcde" with chunked encoding, repeat it, and then append "fg".
+    let first = lab.ask("PATCH", &upload_url, "Transfer-Encoding: chunked\r\n", b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n");
+    assert_eq!((first.code, first.header("Range").as_str()), (202, "0-4"));
+    let again = lab.ask("PATCH", &upload_url, "Content-Range: 0-4\r\n", b"abcde");
+    assert_eq!((again.code, again.header("Range").as_str()), (416, "0-4"), "the chunk was already uploaded");
+    assert_eq!(lab.ask("PATCH", &upload_url, "Content-Range: 5-6\r\n", b"fg").code, 202);
+
+    let digest = Digest::of(b"abcdefg");
+    assert_eq!(lab.ask("PUT", &format!("{upload_url}?digest={digest}"), "", b"").code, 201);
+
+    // Download parts of the blob. An invalid range is ignored, and one past the end is refused.
     let blob = format!("/v2/shop/blobs/{digest}");
     for (range, code, body) in
         [("0-1", 206, "ab"), ("5-", 206, "fg"), ("-3", 206, "efg"), ("2-99", 206, "cdefg"), ("x", 200, "abcdefg")]

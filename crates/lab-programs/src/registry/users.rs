@@ -156,8 +156,16 @@ mod tests {
 
         fs::write(&path, line("other")).unwrap();
         assert!(!admits("alice:secret") && admits("alice:other"));
+    }
 
+    #[test]
+    fn a_missing_htpasswd_file_is_an_error() {
+        let folder = tempfile::tempdir().unwrap();
         assert!(Users::new("lab".into(), folder.path().join("none")).is_err());
+    }
+
+    #[test]
+    fn the_dummy_hash_is_valid() {
         assert!(
             bcrypt::verify("", DUMMY_HASH).is_ok(),
             "the dummy hash must be valid, or checking it would return early"

@@ -230,13 +230,7 @@ mod tests {
         let udp = ip(UDP, &[&udp_header[..], b"card 4711"].concat());
         assert_eq!(line_text(&udp), "IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9");
 
-        // Wrap that packet in an Ethernet frame, and put UDP and VXLAN headers in front of it.
-        let mac_addresses = vec![0; 12];
-        let ether_type_ipv4 = u16_fields(&[0x0800]);
-        let outer_udp_header = u16_fields(&[57845, 4789, 0, 0]);
-        let vxlan_flags = vec![0x08, 0, 0, 0];
-        let vni = (4097_u32 << 8).to_be_bytes().to_vec();
-        let vxlan = [outer_udp_header, vxlan_flags, vni, mac_addresses, ether_type_ipv4, udp].concat();
+        let vxlan = in_vxlan(4097, udp);
         assert_eq!(
             line_text(&ip(UDP, &vxlan)),
             "IP 10.0.1.3.57845 > 10.0.1.4.4789: VXLAN, flags [I] (0x08), vni 4097\n\
@@ -251,6 +245,16 @@ mod tests {
         let echo_header = u16_fields(&[0x0800, 0, 7, 1]);
         let echo = ip(ICMP, &[echo_header, vec![0; 56]].concat());
         assert_eq!(line_text(&echo), "IP 10.0.1.3 > 10.0.1.4: ICMP echo request, id 7, seq 1, length 64");
+    }
+
+    /// Wraps an IPv4 packet in an Ethernet frame, a VXLAN header, and a UDP header from port 57845 to 4789.
+    fn in_vxlan(vni: u32, packet: Vec<u8>) -> Vec<u8> {
+        let mac_addresses = vec![0; 12];
+        let ether_type_ipv4 = u16_fields(&[0x0800]);
+        let outer_udp_header = u16_fields(&[57845, 4789, 0, 0]);
+        let vxlan_flags = vec![0x08, 0, 0, 0];
+        let vni_field = (vni << 8).to_be_bytes().to_vec();
+        [outer_udp_header, vxlan_flags, vni_field, mac_addresses, ether_type_ipv4, packet].concat()
     }
 
     #[test]
