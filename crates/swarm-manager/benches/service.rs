@@ -58,18 +58,7 @@ impl Harness {
 /// time spent waiting for timers.
 fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
     let now = Timestamp::from_secs(1_000);
-    let config = || ManagerConfig { raft_id: 1, node_id: NodeId::from_bits(0), raft: RaftSpec::default(), seed: 1 };
-    let first = Node { role: NodeRole::Manager, ..node(0) };
-    let state = Manager::bootstrap_state(now, &config(), "127.0.0.1:2377".to_owned(), cluster(), first).unwrap();
-    let mut harness = Harness { manager: Manager::new(now, config(), state).unwrap(), now };
-    harness.settle();
-
-    for from in (1..nodes).step_by(BATCH_SIZE as usize) {
-        let batch = from..(from + BATCH_SIZE).min(nodes);
-        let creations = batch.map(|number| StoreAction::Create(Object::Node(node(number).into())));
-        harness.manager.write(now, creations.collect()).unwrap();
-        harness.settle();
-    }
+    let mut harness = swarm_of(nodes, now);
 
     let service = ServiceSpec {
         annotations: Annotations::named("web"),
@@ -102,6 +91,22 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
         );
         harness.manager.tick(harness.now).unwrap();
     }
+}
+
+fn swarm_of(nodes: u64, now: Timestamp) -> Harness {
+    let config = || ManagerConfig { raft_id: 1, node_id: NodeId::from_bits(0), raft: RaftSpec::default(), seed: 1 };
+    let first = Node { role: NodeRole::Manager, ..node(0) };
+    let state = Manager::bootstrap_state(now, &config(), "127.0.0.1:2377".to_owned(), cluster(), first).unwrap();
+    let mut harness = Harness { manager: Manager::new(now, config(), state).unwrap(), now };
+    harness.settle();
+
+    for from in (1..nodes).step_by(BATCH_SIZE as usize) {
+        let batch = from..(from + BATCH_SIZE).min(nodes);
+        let creations = batch.map(|number| StoreAction::Create(Object::Node(node(number).into())));
+        harness.manager.write(now, creations.collect()).unwrap();
+        harness.settle();
+    }
+    harness
 }
 
 fn node(number: u64) -> Node {

@@ -81,7 +81,10 @@ mod tests {
             "invalid CIDR: \"10.0.0.0/25\". Subnet size is too small for pool: 24"
         );
         assert_eq!(check(&[], 30), Ok(()), "without pools, the subnet size is ignored");
+    }
 
+    #[test]
+    fn a_data_path_port_must_be_unset_or_in_range() {
         assert!(check_data_path_port(0).is_ok() && check_data_path_port(7777).is_ok());
         assert_eq!(
             check_data_path_port(80).unwrap_err(),

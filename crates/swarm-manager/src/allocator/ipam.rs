@@ -166,19 +166,26 @@ mod tests {
             // The cursor lands in the middle half of the gap between .1 and .250.
             assert!((60..=190).contains(&last_octet), "{last_octet}");
         }
+    }
 
-        // The only free address is found wherever the cursor lands.
+    #[test]
+    fn the_only_free_address_is_found_wherever_the_cursor_lands() {
         let mut nearly_full = Pool::new("10.0.1.0/30".parse().unwrap(), None);
         nearly_full.claim(address("10.0.1.1"), Owner::Network);
         nearly_full.reposition_cursor(7);
         assert_eq!(all(&mut nearly_full), ["10.0.1.2"]);
+    }
 
+    #[test]
+    fn the_cursor_can_be_moved_in_a_pool_without_addresses() {
         // This range holds only the network address, which can't be allocated.
         let mut empty = Pool::new("10.0.1.0/24".parse().unwrap(), Some("10.0.1.0/32".parse().unwrap()));
         empty.reposition_cursor(7);
         assert_eq!(empty.free(|_| false), None);
+    }
 
-        // In a huge subnet, the cursor stays near the start.
+    #[test]
+    fn the_cursor_stays_near_the_start_of_a_huge_subnet() {
         let mut ipv6 = Pool::new("fd00::/64".parse().unwrap(), None);
         ipv6.reposition_cursor(7);
         let offset = Cidr::number(ipv6.free(|_| false).unwrap()) - Cidr::number(address("fd00::"));

@@ -197,18 +197,28 @@ impl Allocator {
         let old_ports = previous.map(|endpoint| endpoint.ports.as_slice()).unwrap_or_default();
         let ports = self.ports.allocate(service.id, &spec.ports, old_ports)?;
 
-        let mut fresh = NewAddresses::new();
-        if spec.mode != EndpointMode::Vip {
-            return Ok((ServiceEndpoint { spec, ports, virtual_ips: Vec::new() }, fresh));
-        }
+        let (virtual_ips, fresh) = if spec.mode == EndpointMode::Vip {
+            self.allocate_virtual_ips(service, store)?
+        } else {
+            (Vec::new(), NewAddresses::new())
+        };
+        Ok((ServiceEndpoint { spec, ports, virtual_ips }, fresh))
+    }
 
+    /// Returns a service's virtual IPs on all of its networks, and the addresses that were newly reserved for them.
+    fn allocate_virtual_ips(
+        &mut self,
+        service: &Service,
+        store: &Store,
+    ) -> Result<(Vec<VirtualIp>, NewAddresses), Blocked> {
         // Keep the existing virtual IPs, in the same order.
         let networks = service_networks(service, store)?;
-        let previous_vips = previous.into_iter().flat_map(|endpoint| &endpoint.virtual_ips);
+        let previous_vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
         let mut virtual_ips: Vec<VirtualIp> =
             previous_vips.filter(|vip| networks.iter().any(|network| network.id == vip.network_id)).cloned().collect();
 
         // Add virtual IPs on the remaining networks.
+        let mut fresh = NewAddresses::new();
         for network in networks {
             if virtual_ips.iter().any(|vip| vip.network_id == network.id) {
                 continue;
@@ -225,7 +235,7 @@ impl Allocator {
                 }
             }
         }
-        Ok((ServiceEndpoint { spec, ports, virtual_ips }, fresh))
+        Ok((virtual_ips, fresh))
     }
 
     fn roll_back(&mut self, fresh: &NewAddresses) {
@@ -266,13 +276,7 @@ impl Allocator {
         store: &Store,
         endpoints: &mut BTreeMap<ServiceId, Arc<ServiceEndpoint>>,
     ) -> Result<StoreAction, Blocked> {
-        let mut requests: Vec<AttachmentRequest<'_>> = Vec::new();
-        for config in &task.spec.networks {
-            let network = resolve(store, &config.target)?;
-            if !requests.iter().any(|request| request.network.id == network.id) {
-                requests.push(AttachmentRequest { network, aliases: &config.aliases, addresses: &config.addresses });
-            }
-        }
+        let mut requests = attachment_requests(task, store)?;
 
         // A service's task shares the service's endpoint, and joins the ingress network if it has ports there.
         let mut endpoint = task.endpoint.clone();
@@ -288,21 +292,7 @@ impl Allocator {
         }
 
         let attachments = self.allocate_attachments(&requests)?;
-
-        // A network attachment task belongs to a standalone container that is already on a node, so the task skips
-        // scheduling.
-        let (state, message) = match task.spec.attachment {
-            Some(_) => (TaskState::Assigned, "attached to networks"),
-            None => (TaskState::Pending, "pending task scheduling"),
-        };
-        let status = TaskStatus {
-            state,
-            message: message.to_owned(),
-            timestamp: now,
-            err: String::new(),
-            container: task.status.container.clone(),
-            host_ports: task.status.host_ports.clone(),
-        };
+        let status = allocated_status(task, now);
         Ok(StoreAction::AllocateTask { id: task.id, read: task.meta.version, networks: attachments, endpoint, status })
     }
 
@@ -584,4 +574,34 @@ fn service_networks<'a>(service: &Service, store: &'a Store) -> Result<Vec<&'a N
         }
     }
     Ok(networks)
+}
+
+/// Returns one request for each distinct network in a task's spec.
+fn attachment_requests<'a>(task: &'a Task, store: &'a Store) -> Result<Vec<AttachmentRequest<'a>>, Blocked> {
+    let mut requests: Vec<AttachmentRequest<'_>> = Vec::new();
+    for config in &task.spec.networks {
+        let network = resolve(store, &config.target)?;
+        if !requests.iter().any(|request| request.network.id == network.id) {
+            requests.push(AttachmentRequest { network, aliases: &config.aliases, addresses: &config.addresses });
+        }
+    }
+    Ok(requests)
+}
+
+/// Returns the status that a task gets along with its addresses.
+fn allocated_status(task: &Task, now: Timestamp) -> TaskStatus {
+    // A network attachment task belongs to a standalone container that is already on a node, so the task skips
+    // scheduling.
+    let (state, message) = match task.spec.attachment {
+        Some(_) => (TaskState::Assigned, "attached to networks"),
+        None => (TaskState::Pending, "pending task scheduling"),
+    };
+    TaskStatus {
+        state,
+        message: message.to_owned(),
+        timestamp: now,
+        err: String::new(),
+        container: task.status.container.clone(),
+        host_ports: task.status.host_ports.clone(),
+    }
 }

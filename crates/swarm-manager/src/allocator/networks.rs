@@ -193,6 +193,30 @@ impl Networks {
             return Ok(allocated);
         }
 
+        let (ipam, own_subnets) = self.complete_ipam(network, store, proposed)?;
+
+        // Record one VXLAN ID per IPv4 subnet in the driver's options.
+        let ipv4_subnets = own_subnets.iter().filter(|subnet| !subnet.is_ipv6()).count();
+        let ids = self.choose_vxlan_ids(network, ipv4_subnets, proposed)?;
+        let mut state = network.spec.driver.clone().unwrap_or_default();
+        state.name = "overlay".to_owned();
+        let list: Vec<String> = ids.iter().map(u32::to_string).collect();
+        state.options.insert(VXLAN_OPTION.to_owned(), list.join(","));
+
+        allocated.driver_state = Some(state);
+        allocated.ipam = Some(ipam);
+        proposed.subnets.extend(own_subnets);
+        proposed.vxlan_ids.extend(ids);
+        Ok(allocated)
+    }
+
+    /// Returns a network's IPAM options with all defaults filled in, and the subnets in them.
+    fn complete_ipam(
+        &self,
+        network: &Network,
+        store: &Store,
+        proposed: &Proposed,
+    ) -> Result<(IpamOptions, Vec<Cidr>), NetworkError> {
         let mut ipam = network.spec.ipam.clone().unwrap_or_default();
         if ipam.configs.len() > MAX_SUBNETS {
             return Err(NetworkError::TooManySubnets);
@@ -217,20 +241,7 @@ impl Networks {
         if ipam.driver.name.is_empty() {
             ipam.driver.name = "default".to_owned();
         }
-
-        // Record one VXLAN ID per IPv4 subnet in the driver's options.
-        let ipv4_subnets = own_subnets.iter().filter(|subnet| !subnet.is_ipv6()).count();
-        let ids = self.choose_vxlan_ids(network, ipv4_subnets, proposed)?;
-        let mut state = network.spec.driver.clone().unwrap_or_default();
-        state.name = "overlay".to_owned();
-        let list: Vec<String> = ids.iter().map(u32::to_string).collect();
-        state.options.insert(VXLAN_OPTION.to_owned(), list.join(","));
-
-        allocated.driver_state = Some(state);
-        allocated.ipam = Some(ipam);
-        proposed.subnets.extend(own_subnets);
-        proposed.vxlan_ids.extend(ids);
-        Ok(allocated)
+        Ok((ipam, own_subnets))
     }
 
     fn subnets<'a>(&'a self, proposed: &'a Proposed) -> impl Iterator<Item = Cidr> + 'a {

@@ -39,19 +39,15 @@ impl Allocator {
 
             let mut attachments = BTreeMap::new();
             for network in wanted(id, store) {
-                let attachment = match node.attachments.get(&network.id) {
-                    Some(existing) => existing.clone(),
-                    None => match self.networks.allocate(network, &[]) {
-                        Ok(addresses) => NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() },
-                        // No address could be allocated for the node. Its tasks still run, but they can't reach virtual
-                        // IPs on this network until a retry succeeds.
-                        Err(_) => {
-                            self.blocked_nodes.insert(id);
-                            continue;
-                        }
-                    },
-                };
-                attachments.insert(network.id, attachment);
+                if let Some(existing) = node.attachments.get(&network.id) {
+                    attachments.insert(network.id, existing.clone());
+                } else if let Ok(addresses) = self.networks.allocate(network, &[]) {
+                    let new = NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() };
+                    attachments.insert(network.id, new);
+                } else {
+                    // The node's tasks still run, but can't reach this network's virtual IPs until a retry succeeds.
+                    self.blocked_nodes.insert(id);
+                }
             }
 
             if attachments != node.attachments {

@@ -325,18 +325,18 @@ fn a_new_leader_does_not_reuse_recently_freed_addresses() {
     let mut swarm = Swarm::new(vec![front, Object::Service(web.clone().into())]);
     let mut freed = std::collections::BTreeSet::new();
 
-    for round in 0..4 {
-        let tasks = [10 * round + 1, 10 * round + 2, 10 * round + 3];
+    for tasks in [[1, 2, 3], [11, 12, 13], [21, 22, 23], [31, 32, 33]] {
         swarm.apply(tasks.map(|bits| StoreAction::Create(Object::Task(task(bits, &web).into()))).into());
         swarm.settle();
         let allocated = tasks.map(|bits| swarm.task(bits).networks[0].addresses[0]);
         assert!(allocated.iter().all(|address| !freed.contains(address)), "{allocated:?} of {freed:?}");
 
         // Remove the newest tasks so that the store has no record of their addresses.
-        swarm.apply(
-            tasks[1..].iter().map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(*bits)))).collect(),
-        );
-        freed.extend(allocated[1..].iter().copied());
+        let [_oldest, newest @ ..] = tasks;
+        freed.extend(newest.map(|bits| swarm.task(bits).networks[0].addresses[0]));
+        swarm.apply(newest.map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(bits)))).into());
+
+        // A new leader rebuilds its state from the store.
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
         swarm.settle();
     }
@@ -375,47 +375,49 @@ fn run(swarm: &mut Swarm, bits: u128, owner: &Service) -> Cidr {
 /// were still serving traffic for that virtual IP.
 #[test]
 fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
-    for remove_service in [false, true] {
-        // Use a tiny subnet so that the network fills up.
-        let mut front = network(2, "front");
-        let configs = vec![IpamConfig { subnet: "10.0.1.0/29".into(), ..IpamConfig::default() }];
-        front.spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
-        let web = service(1, "web", Vec::new(), &["front"]);
-        let task_of_web = Object::Task(task(1, &web).into());
-        let mut swarm = Swarm::new(vec![Object::Network(front.into()), Object::Service(web.into()), task_of_web]);
-        let vip = swarm.endpoint(1).virtual_ips[0].address;
-        assert_eq!(swarm.task(1).endpoint.as_ref().unwrap().virtual_ips[0].address, vip);
+    assert_vip_outlives(|web| StoreAction::Remove(ObjectId::Service(web.id)));
+    assert_vip_outlives(|web| {
+        let mut detached = web.clone();
+        Arc::make_mut(&mut detached.spec.task).networks.clear();
+        StoreAction::Update(Object::Service(detached.into()))
+    });
+}
 
-        let leave_network = if remove_service {
-            StoreAction::Remove(ObjectId::Service(ServiceId::from_bits(1)))
-        } else {
-            let mut web = (**swarm.store.services().get(ServiceId::from_bits(1)).unwrap()).clone();
-            Arc::make_mut(&mut web.spec.task).networks.clear();
-            StoreAction::Update(Object::Service(web.into()))
-        };
-        swarm.apply(vec![leave_network]);
-        swarm.settle();
+/// Checks that a service's virtual IP stays reserved after `leave_network`, until the service's task is removed.
+fn assert_vip_outlives(leave_network: fn(&Service) -> StoreAction) {
+    // Use a tiny subnet so that the network fills up.
+    let mut front = network(2, "front");
+    let configs = vec![IpamConfig { subnet: "10.0.1.0/29".into(), ..IpamConfig::default() }];
+    front.spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
+    let web = service(1, "web", Vec::new(), &["front"]);
+    let task_of_web = Object::Task(task(1, &web).into());
+    let mut swarm = Swarm::new(vec![Object::Network(front.into()), Object::Service(web.into()), task_of_web]);
+    let vip = swarm.endpoint(1).virtual_ips[0].address;
+    assert_eq!(swarm.task(1).endpoint.as_ref().unwrap().virtual_ips[0].address, vip);
 
-        // A new leader must also keep the virtual IP reserved.
-        swarm.allocator.start(Timestamp::ZERO, &swarm.store);
+    let action = leave_network(swarm.store.services().get(ServiceId::from_bits(1)).unwrap());
+    swarm.apply(vec![action]);
+    swarm.settle();
 
-        // Six more services ask for a virtual IP. Of the six usable addresses, the gateway, the old virtual IP and the
-        // task hold three.
-        let other_services = 10..16;
-        let others: Vec<_> = other_services.clone().filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
-        assert_eq!(others.len(), 3, "{others:?}: the network is full");
-        assert!(!others.contains(&vip), "{others:?}");
+    // A new leader must also keep the virtual IP reserved.
+    swarm.allocator.start(Timestamp::ZERO, &swarm.store);
 
-        // Removing the task frees two addresses: its own and the old virtual IP.
-        swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
-        swarm.settle();
-        let addresses: Vec<Cidr> = other_services
-            .filter_map(|bits| swarm.store.services().get(ServiceId::from_bits(bits))?.endpoint.clone())
-            .flat_map(|endpoint| endpoint.virtual_ips.into_iter().map(|vip| vip.address))
-            .collect();
-        assert_eq!(addresses.len(), 5, "the blocked services should get the freed addresses: {addresses:?}");
-        assert!(addresses.contains(&vip), "{addresses:?}");
-    }
+    // Six more services ask for a virtual IP. Of the six usable addresses, the gateway, the old virtual IP and the
+    // task hold three.
+    let other_services = 10..16;
+    let others: Vec<_> = other_services.clone().filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
+    assert_eq!(others.len(), 3, "{others:?}: the network is full");
+    assert!(!others.contains(&vip), "{others:?}");
+
+    // Removing the task frees two addresses: its own and the old virtual IP.
+    swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
+    swarm.settle();
+    let addresses: Vec<Cidr> = other_services
+        .filter_map(|bits| swarm.store.services().get(ServiceId::from_bits(bits))?.endpoint.clone())
+        .flat_map(|endpoint| endpoint.virtual_ips.into_iter().map(|vip| vip.address))
+        .collect();
+    assert_eq!(addresses.len(), 5, "the blocked services should get the freed addresses: {addresses:?}");
+    assert!(addresses.contains(&vip), "{addresses:?}");
 }
 
 /// Creates a service on the network `front` and returns its virtual IP, if it got one.

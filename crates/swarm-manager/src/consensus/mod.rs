@@ -221,18 +221,7 @@ impl Consensus {
             committed.push_back(Committed::Snapshot(Box::new(data)));
             log.reset_to(snapshot);
         }
-        let entries = state
-            .entries
-            .iter()
-            .filter(|entry| entry.index > applied.index)
-            .map(|entry| parse::<Entry>("entry", entry.index, &entry.bytes))
-            .collect::<Result<Vec<_>, _>>()?;
-        log.append(&entries);
-
-        // If committed entries were lost from the disk, the commit index points past the end of the log. Lower it to
-        // the index of the last entry.
-        let last = raft::Storage::last_index(&log).unwrap_or(applied.index);
-        log.hard_state.commit = log.hard_state.commit.min(last);
+        restore_entries(&mut log, &state, applied.index)?;
 
         let config = raft_config(raft_id, spec, applied.index);
         let logger = slog::Logger::root(slog::Discard, slog::o!());
@@ -578,39 +567,45 @@ impl Consensus {
             }
 
             EntryType::EntryNormal => {
-                // This member's own proposal needs no decoding, unless a later leader overwrote the entry.
-                let proposed_here = self.proposed.remove(&entry.index).filter(|(term, _)| *term == entry.term);
-                let proposal = match proposed_here {
-                    Some((_, proposal)) => {
-                        debug_assert_eq!(decode("entry", entry.index, &entry.data).as_ref(), Ok(&*proposal));
-                        proposal
-                    }
-                    None => Box::new(decode("entry", entry.index, &entry.data)?),
-                };
+                let proposal = self.take_proposal(&entry)?;
                 self.committed.push_back(Committed::Proposal { index: entry.index, proposal });
             }
 
-            EntryType::EntryConfChange => {
-                let change = parse::<ConfChange>("membership change", entry.index, &entry.data)?;
-                let member = match change.get_change_type() {
-                    ConfChangeType::RemoveNode => None,
-                    _ => Some(decode::<Member>("membership change", entry.index, &change.context)?),
-                };
-
-                let conf = self.raw.apply_conf_change(&change).map_err(raft_error)?;
-                self.raw.mut_store().conf_state = conf;
-                match &member {
-                    Some(member) => self.members.insert(change.node_id, member.clone()),
-                    None => self.members.remove(&change.node_id),
-                };
-                self.committed.push_back(Committed::Members { serial: change.id, raft_id: change.node_id, member });
-            }
+            EntryType::EntryConfChange => self.commit_member_change(&entry)?,
 
             EntryType::EntryConfChangeV2 => {
                 let reason = "joint consensus changes are not supported".to_owned();
                 return Err(ConsensusError::Decode { what: "membership change", index: entry.index, reason });
             }
         }
+        Ok(())
+    }
+
+    fn take_proposal(&mut self, entry: &Entry) -> Result<Box<Proposal>, ConsensusError> {
+        // This member's own proposal needs no decoding, unless a later leader overwrote the entry.
+        if let Some((term, proposal)) = self.proposed.remove(&entry.index)
+            && term == entry.term
+        {
+            debug_assert_eq!(decode("entry", entry.index, &entry.data).as_ref(), Ok(&*proposal));
+            return Ok(proposal);
+        }
+        Ok(Box::new(decode("entry", entry.index, &entry.data)?))
+    }
+
+    fn commit_member_change(&mut self, entry: &Entry) -> Result<(), ConsensusError> {
+        let change = parse::<ConfChange>("membership change", entry.index, &entry.data)?;
+        let member = match change.get_change_type() {
+            ConfChangeType::RemoveNode => None,
+            _ => Some(decode::<Member>("membership change", entry.index, &change.context)?),
+        };
+
+        let conf = self.raw.apply_conf_change(&change).map_err(raft_error)?;
+        self.raw.mut_store().conf_state = conf;
+        match &member {
+            Some(member) => self.members.insert(change.node_id, member.clone()),
+            None => self.members.remove(&change.node_id),
+        };
+        self.committed.push_back(Committed::Members { serial: change.id, raft_id: change.node_id, member });
         Ok(())
     }
 
@@ -693,6 +688,23 @@ fn encode_snapshot(index: u64, term: u64, conf: ConfState, data: &SnapshotData) 
     meta.term = term;
     meta.set_conf_state(conf);
     Ok(snapshot)
+}
+
+/// Appends the persisted entries that follow the snapshot to `log`.
+fn restore_entries(log: &mut Log, state: &PersistedState, snapshot_index: u64) -> Result<(), ConsensusError> {
+    let entries = state
+        .entries
+        .iter()
+        .filter(|entry| entry.index > snapshot_index)
+        .map(|entry| parse::<Entry>("entry", entry.index, &entry.bytes))
+        .collect::<Result<Vec<_>, _>>()?;
+    log.append(&entries);
+
+    // If committed entries were lost from the disk, the commit index points past the end of the log. Lower it to
+    // the index of the last entry.
+    let last = raft::Storage::last_index(&*log).unwrap_or(snapshot_index);
+    log.hard_state.commit = log.hard_state.commit.min(last);
+    Ok(())
 }
 
 #[cfg(test)]

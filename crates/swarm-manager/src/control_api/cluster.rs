@@ -68,12 +68,7 @@ pub(super) fn update(
     if !spec.auto_lock_managers {
         cluster.unlock_key = None;
     } else if cluster.unlock_key.is_none() || rotate.unlock_key {
-        let lamport_time = current.unlock_key.as_ref().map_or(1, |key| key.lamport_time + 1);
-        let key = required(fresh)?.unlock_key.clone();
-        if key.0.len() != 32 {
-            return Err(ControlError::new(ControlErrorKind::Internal, "the new unlock key must be 32 bytes long"));
-        }
-        cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
+        cluster.unlock_key = Some(next_unlock_key(current, required(fresh)?)?);
     }
 
     let wants_new_root = spec.ca_force_rotate != current.spec.ca_force_rotate || rotate.root.is_some();
@@ -89,6 +84,15 @@ pub(super) fn update(
     }
 
     Ok(Decision::done(vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))]))
+}
+
+fn next_unlock_key(current: &Cluster, fresh: &FreshSecrets) -> Result<EncryptionKey, ControlError> {
+    let lamport_time = current.unlock_key.as_ref().map_or(1, |key| key.lamport_time + 1);
+    let key = fresh.unlock_key.clone();
+    if key.0.len() != 32 {
+        return Err(ControlError::new(ControlErrorKind::Internal, "the new unlock key must be 32 bytes long"));
+    }
+    Ok(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time })
 }
 
 fn required(fresh: Option<&FreshSecrets>) -> Result<&FreshSecrets, ControlError> {

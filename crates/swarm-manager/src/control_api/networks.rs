@@ -180,12 +180,11 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     }
 
     let errors: Vec<String> = ipam.configs.iter().flat_map(config_errors).collect();
-    let message = match errors.as_slice() {
-        [] => None,
-        [one] => Some(format!("invalid network config:\n{one}")),
-        many => Some(format!("invalid network config:\n* {}", many.join("\n* "))),
-    };
-    if let Some(message) = message {
+    if !errors.is_empty() {
+        let message = match errors.as_slice() {
+            [one] => format!("invalid network config:\n{one}"),
+            many => format!("invalid network config:\n* {}", many.join("\n* ")),
+        };
         return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
     }
 
@@ -248,23 +247,8 @@ fn config_errors(config: &IpamConfig) -> Vec<String> {
         errors.push(format!("invalid subnet {subnet}: it should be {}", net.network()));
     }
 
-    match range.parse::<Cidr>() {
-        _ if range.is_empty() => {}
-        Ok(part) if part.is_ipv6() != net.is_ipv6() => {
-            errors.push(format!("invalid ip-range {range}: parent subnet is an {} block", family(net)));
-        }
-        Ok(part) => {
-            if part.prefix < net.prefix {
-                errors.push(format!("invalid ip-range {range}: CIDR block is bigger than its parent subnet {subnet}"));
-            }
-            if part != part.network() {
-                errors.push(format!("invalid ip-range {range}: it should be {}", part.network()));
-            }
-            if !net.overlaps(part) {
-                errors.push(format!("invalid ip-range {range}: parent subnet {subnet} doesn't contain ip-range"));
-            }
-        }
-        Err(_) => errors.push(format!("invalid ip-range {range}: invalid CIDR block notation")),
+    if !range.is_empty() {
+        errors.extend(range_errors(range, net, subnet));
     }
 
     if let Some(error) = address_error(gateway, net, subnet) {
@@ -274,6 +258,28 @@ fn config_errors(config: &IpamConfig) -> Vec<String> {
         if let Some(error) = address_error(address, net, subnet) {
             errors.push(format!("invalid auxiliary address {name}: {error}"));
         }
+    }
+    errors
+}
+
+/// Returns the errors in an IP range. `subnet` is `parent` as the user typed it.
+fn range_errors(range: &str, parent: Cidr, subnet: &str) -> Vec<String> {
+    let Ok(block) = range.parse::<Cidr>() else {
+        return vec![format!("invalid ip-range {range}: invalid CIDR block notation")];
+    };
+    if block.is_ipv6() != parent.is_ipv6() {
+        return vec![format!("invalid ip-range {range}: parent subnet is an {} block", family(parent))];
+    }
+
+    let mut errors = Vec::new();
+    if block.prefix < parent.prefix {
+        errors.push(format!("invalid ip-range {range}: CIDR block is bigger than its parent subnet {subnet}"));
+    }
+    if block != block.network() {
+        errors.push(format!("invalid ip-range {range}: it should be {}", block.network()));
+    }
+    if !parent.overlaps(block) {
+        errors.push(format!("invalid ip-range {range}: parent subnet {subnet} doesn't contain ip-range"));
     }
     errors
 }

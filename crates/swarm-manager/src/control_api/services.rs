@@ -79,6 +79,19 @@ pub(super) fn update(
         return Err(out_of_sequence());
     }
 
+    let mut service = with_spec(current, spec, now);
+    service.update_status = rollback.then(|| UpdateStatus {
+        state: UpdateState::RollbackStarted,
+        started_at: Some(now),
+        completed_at: None,
+        message: "manually requested rollback".to_owned(),
+    });
+
+    Ok(Decision::done(vec![StoreAction::Update(Object::Service(Arc::new(service)))]))
+}
+
+/// Returns a copy of the service that has `spec`, and remembers its previous spec. A job starts its next iteration.
+fn with_spec(current: &Service, spec: ServiceSpec, now: Timestamp) -> Service {
     let mut service = Service::clone(current);
     if let Some(job) = &mut service.job_status {
         job.iteration = Version(job.iteration.0 + 1);
@@ -91,14 +104,7 @@ pub(super) fn update(
     service.previous_spec = Some(Box::new(current.spec.clone()));
     service.previous_spec_version = Some(current.spec_version);
     service.spec = spec;
-    service.update_status = rollback.then(|| UpdateStatus {
-        state: UpdateState::RollbackStarted,
-        started_at: Some(now),
-        completed_at: None,
-        message: "manually requested rollback".to_owned(),
-    });
-
-    Ok(Decision::done(vec![StoreAction::Update(Object::Service(Arc::new(service)))]))
+    service
 }
 
 fn check_ingress_exists(store: &Store, spec: &ServiceSpec) -> Result<(), ControlError> {

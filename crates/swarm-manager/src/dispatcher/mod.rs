@@ -424,10 +424,7 @@ impl Component for Dispatcher {
             Object::Node(_) => self.node_event(now, event, store),
             Object::Cluster(new) => {
                 if let Event::Updated { old: Object::Cluster(old), .. } = event
-                    && (old.root_ca.certificate != new.root_ca.certificate
-                        || old.root_ca.rotation != new.root_ca.rotation
-                        || old.network_keys != new.network_keys
-                        || old.spec.heartbeat_period != new.spec.heartbeat_period)
+                    && affects_sessions(old, new)
                 {
                     self.broadcast_session_info(store);
                 }
@@ -513,4 +510,12 @@ fn managers(store: &Store) -> Vec<ManagerPeer> {
         (!status.addr.is_empty()).then(|| ManagerPeer { node_id: node.id, addr: status.addr.clone() })
     });
     managers.collect()
+}
+
+/// Returns whether an update of the cluster changes what agents are told about their sessions.
+fn affects_sessions(old: &Cluster, new: &Cluster) -> bool {
+    old.root_ca.certificate != new.root_ca.certificate
+        || old.root_ca.rotation != new.root_ca.rotation
+        || old.network_keys != new.network_keys
+        || old.spec.heartbeat_period != new.spec.heartbeat_period
 }

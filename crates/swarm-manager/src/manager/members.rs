@@ -35,11 +35,12 @@ impl Manager {
 
             // A manager that repeats its request to join is already a member, so that needs only a leadership check.
             let id = self.next_proposal();
-            let existing_raft_id =
-                if change.request.is_some() { known_raft_id(&self.consensus, &change) } else { None };
-            let submitted = match existing_raft_id {
-                Some(_) => self.consensus.ask_confirmation(id.serial),
-                None => self.consensus.propose_member(id.serial, change.raft_id, change.member.as_ref()),
+            let existing_raft_id = repeated_join(&self.consensus, &change);
+            let is_repeated_join = existing_raft_id.is_some();
+            let submitted = if is_repeated_join {
+                self.consensus.ask_confirmation(id.serial)
+            } else {
+                self.consensus.propose_member(id.serial, change.raft_id, change.member.as_ref())
             };
             match submitted {
                 Ok(()) => {}
@@ -59,8 +60,7 @@ impl Manager {
 
             // A proposal has to commit before the next change. A leadership check may already be complete, so
             // loop again.
-            let proposed_change = existing_raft_id.is_none();
-            if proposed_change {
+            if !is_repeated_join {
                 return Ok(true);
             }
         }
@@ -96,4 +96,9 @@ fn known_raft_id(consensus: &Consensus, change: &MemberChange) -> Option<u64> {
     let new = change.member.as_ref()?;
     let same = |old: &Member| old.node_id == new.node_id && old.addr == new.addr;
     consensus.members().iter().find(|(_, old)| same(old)).map(|(raft_id, _)| *raft_id)
+}
+
+/// Returns the Raft ID of a manager that asks to join although it is already a member.
+fn repeated_join(consensus: &Consensus, change: &MemberChange) -> Option<u64> {
+    if change.request.is_some() { known_raft_id(consensus, change) } else { None }
 }

@@ -73,7 +73,15 @@ impl Manager {
             actions.push(StoreAction::Update(Object::Node(Arc::new(node))));
         }
 
-        // Bring the other nodes' manager statuses in line with the Raft group.
+        self.plan_manager_statuses(&mut actions);
+
+        // A member whose node was removed from the swarm must leave the Raft group too.
+        let removed = self.members().iter().find(|(_, member)| self.store.nodes().get(member.node_id).is_none());
+        (actions, Leaving { demoted, removed: removed.map(|(raft_id, _)| *raft_id) })
+    }
+
+    /// Brings the manager statuses in line with the Raft group, for the nodes whose role isn't changing.
+    fn plan_manager_statuses(&self, actions: &mut Vec<StoreAction>) {
         for node in self.store.nodes().iter().filter(|node| node.role == node.spec.desired_role) {
             let status = self.manager_status(node.id);
             if node.manager_status != status {
@@ -82,10 +90,6 @@ impl Manager {
                 actions.push(StoreAction::Update(Object::Node(Arc::new(node))));
             }
         }
-
-        // A member whose node was removed from the swarm must leave the Raft group too.
-        let removed = self.members().iter().find(|(_, member)| self.store.nodes().get(member.node_id).is_none());
-        (actions, Leaving { demoted, removed: removed.map(|(raft_id, _)| *raft_id) })
     }
 
     /// Removes a demoted or removed node from the Raft group, if there is such a node and removing it is safe.

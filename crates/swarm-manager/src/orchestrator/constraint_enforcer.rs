@@ -107,14 +107,7 @@ impl Component for ConstraintEnforcer {
                         return actions;
                     }
 
-                    let status = TaskStatus {
-                        timestamp: now,
-                        state: TaskState::Rejected,
-                        message: "task rejected by constraint enforcer".to_owned(),
-                        err: "assigned node no longer meets constraints".to_owned(),
-                        ..task.status.clone()
-                    };
-                    actions.push(StoreAction::SetTaskStatus { id: task.id, status });
+                    actions.push(reject(task, now));
                 }
             }
             self.dirty.remove(&id);
@@ -125,4 +118,15 @@ impl Component for ConstraintEnforcer {
     fn poll_timeout(&self) -> Option<Timestamp> {
         None
     }
+}
+
+fn reject(task: &Task, now: Timestamp) -> StoreAction {
+    let status = TaskStatus {
+        timestamp: now,
+        state: TaskState::Rejected,
+        message: "task rejected by constraint enforcer".to_owned(),
+        err: "assigned node no longer meets constraints".to_owned(),
+        ..task.status.clone()
+    };
+    StoreAction::SetTaskStatus { id: task.id, status }
 }

@@ -38,13 +38,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, progress: &mut O
     }
 
     for slot in paused {
-        // A paused node gets no new tasks, so terminated tasks aren't replaced.
-        for task in slot.active().filter(|task| task.status.state.is_terminal()) {
-            if pass.has_room(1) {
-                pass.desire(task, DesiredState::Shutdown);
-            }
-        }
-        start_ready(pass, slot);
+        reconcile_paused(pass, slot);
     }
 
     // Restart terminated tasks in the slots that the update didn't handle.
@@ -52,7 +46,21 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, progress: &mut O
         restart_or_start(pass, service, slot, |_, task| task.status.state.is_terminal());
     }
 
-    // Create a task on each eligible node that has none.
+    fill_empty_nodes(pass, service, &retained);
+}
+
+fn reconcile_paused(pass: &mut Pass<'_>, slot: &Slot<'_>) {
+    // A paused node gets no new tasks, so terminated tasks aren't replaced.
+    for task in slot.active().filter(|task| task.status.state.is_terminal()) {
+        if pass.has_room(1) {
+            pass.desire(task, DesiredState::Shutdown);
+        }
+    }
+    start_ready(pass, slot);
+}
+
+/// Creates a task on each eligible node that has no `retained` slot.
+fn fill_empty_nodes(pass: &mut Pass<'_>, service: &Service, retained: &[&Slot<'_>]) {
     let served: BTreeSet<SlotKey> = retained.iter().map(|slot| slot.key).collect();
     for node in pass.store.nodes().iter() {
         let key = SlotKey::Node(node.id);

@@ -40,6 +40,14 @@ struct Filling {
     expected_tasks: usize,
 }
 
+/// The result of reconciling one service.
+struct PassOutcome {
+    /// The number of new tasks.
+    created: usize,
+    /// Whether the proposal filled up before the pass was done.
+    truncated: bool,
+}
+
 impl ServiceOrchestrator {
     /// Creates an orchestrator that takes task IDs from `ids`.
     pub fn new(ids: IdSource) -> Self {
@@ -125,6 +133,35 @@ impl ServiceOrchestrator {
         self.max_tasks_per_node.map_or(u64::MAX, |max| u64::from(service_share(max)) * store.nodes().len() as u64 + 1)
     }
 
+    /// Reconciles one service, adding to `actions`.
+    fn run_pass(
+        &mut self,
+        now: Timestamp,
+        store: &Store,
+        id: ServiceId,
+        actions: &mut Vec<StoreAction>,
+    ) -> PassOutcome {
+        // Move the ID source out temporarily so that the rest of `self` can be borrowed.
+        let mut ids = std::mem::replace(&mut self.ids, IdSource::from_seed(0));
+        let mut pass = Pass::new(now, store, &mut ids, actions);
+        self.reconcile(&mut pass, id);
+        let Pass { wake, truncated, created, mut unfilled, .. } = pass;
+        self.ids = ids;
+
+        // Record the work that the pass left for later.
+        if !unfilled.is_empty() {
+            // `fill` takes slots from the end.
+            unfilled.reverse();
+            let expected_tasks = store.count_service_tasks(id) + created + unfilled.len();
+            self.filling.insert(id, Filling { slots: unfilled, expected_tasks });
+        }
+        match wake {
+            Some(at) => self.wakes.insert(id, at),
+            None => self.wakes.remove(&id),
+        };
+        PassOutcome { created, truncated }
+    }
+
     fn reconcile(&mut self, pass: &mut Pass<'_>, id: ServiceId) {
         let max_slots = self.max_slots(pass.store);
         let mut progress = self.updates.remove(&id);
@@ -191,12 +228,7 @@ impl Component for ServiceOrchestrator {
             (_, Object::Task(task)) => self.on_task(task, None, store),
 
             (Event::Updated { old: Object::Node(old), .. }, Object::Node(node)) => {
-                // Ignore changes to fields that don't affect orchestration.
-                let same = old.spec == node.spec
-                    && old.status == node.status
-                    && old.role == node.role
-                    && old.description == node.description;
-                if !same {
+                if affects_orchestration(old, node) {
                     self.on_node(node.id, store);
                 }
             }
@@ -236,27 +268,10 @@ impl Component for ServiceOrchestrator {
                 continue;
             }
 
-            // Move the ID source out temporarily so that the rest of `self` can be borrowed.
-            let mut ids = std::mem::replace(&mut self.ids, IdSource::from_seed(0));
-            let mut pass = Pass::new(now, store, &mut ids, &mut actions);
-            self.reconcile(&mut pass, id);
-            let Pass { wake, truncated, created, mut unfilled, .. } = pass;
-            self.ids = ids;
+            let PassOutcome { created, truncated } = self.run_pass(now, store, id, &mut actions);
             if created > 0 {
                 services_with_new_tasks += 1;
             }
-
-            // Record the work that the pass left for later.
-            if !unfilled.is_empty() {
-                // `fill` takes slots from the end.
-                unfilled.reverse();
-                let expected_tasks = store.count_service_tasks(id) + created + unfilled.len();
-                self.filling.insert(id, Filling { slots: unfilled, expected_tasks });
-            }
-            match wake {
-                Some(at) => self.wakes.insert(id, at),
-                None => self.wakes.remove(&id),
-            };
 
             // If the proposal is full, the service stays dirty for the next one.
             if truncated {
@@ -282,4 +297,8 @@ impl Component for ServiceOrchestrator {
         let waiting = std::mem::take(&mut self.wakes);
         self.mark_dirty(waiting.into_keys());
     }
+}
+
+fn affects_orchestration(old: &Node, new: &Node) -> bool {
+    old.spec != new.spec || old.status != new.status || old.role != new.role || old.description != new.description
 }

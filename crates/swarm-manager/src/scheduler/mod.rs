@@ -177,7 +177,12 @@ impl Scheduler {
             self.retry |= uses_node(old);
         }
 
-        // Remember failures, so that the service's next tasks can avoid the node.
+        self.record_failure(now, old, new);
+        self.update_queues(old, new);
+    }
+
+    /// If a task has just failed, remembers that, so that its service's next tasks can avoid the node.
+    fn record_failure(&mut self, now: Timestamp, old: &Task, new: &Task) {
         let failed = matches!(new.status.state, TaskState::Failed | TaskState::Rejected);
         if failed
             && !old.status.state.is_terminal()
@@ -186,8 +191,10 @@ impl Scheduler {
         {
             info.failed(now, service, new.spec_version);
         }
+    }
 
-        // Update the queues. An unplaced task is queued again only if its requirements may have changed.
+    /// Queues or dequeues an updated task. An unplaced task is queued again only if its requirements may have changed.
+    fn update_queues(&mut self, old: &Task, new: &Task) {
         if !awaits_node(new) {
             self.dequeue(new);
         } else if !awaits_node(old) || old.spec != new.spec || old.desired_state != new.desired_state {

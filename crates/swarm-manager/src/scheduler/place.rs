@@ -225,26 +225,7 @@ impl Branch {
     /// Reserves resources for one task on the best node.
     fn take(&mut self, nodes: &mut NodeSet, requirements: &Requirements) -> Option<(Candidate, Vec<GenericResource>)> {
         match self {
-            Self::Leaf(heap) => loop {
-                let mut best = heap.peek_mut()?;
-                let info = nodes.nodes.get_mut(best.0.index)?;
-                if !requirements.still_fits(info) {
-                    // The node is full and can't regain room while this group is being placed, so remove it from the
-                    // candidates.
-                    std::collections::binary_heap::PeekMut::pop(best);
-                    continue;
-                }
-
-                let resources = info.usage.claim(info.offered(), &requirements.demand);
-                let is_active = true;
-                info.add(requirements.service, is_active, &requirements.demand, &resources);
-
-                // The heap moves the candidate to its new rank when `best` is dropped.
-                let Reverse(candidate) = &mut *best;
-                candidate.service_tasks += 1;
-                candidate.active += 1;
-                return Some((*candidate, resources));
-            },
+            Self::Leaf(heap) => Self::take_best(heap, nodes, requirements),
             Self::Split { children, open } => {
                 // Try the branch with the fewest tasks. A branch that turns out to be full isn't put back.
                 while let Some((task_count, child)) = open.pop_first() {
@@ -255,6 +236,35 @@ impl Branch {
                 }
                 None
             }
+        }
+    }
+
+    /// Reserves resources for one task on the best candidate that still has room.
+    fn take_best(
+        heap: &mut BinaryHeap<Reverse<Candidate>>,
+        nodes: &mut NodeSet,
+        requirements: &Requirements,
+    ) -> Option<(Candidate, Vec<GenericResource>)> {
+        loop {
+            let mut best = heap.peek_mut()?;
+            let Reverse(Candidate { index, .. }) = *best;
+            let info = nodes.nodes.get_mut(index)?;
+            if !requirements.still_fits(info) {
+                // The node is full and can't regain room while this group is being placed, so remove it from the
+                // candidates.
+                std::collections::binary_heap::PeekMut::pop(best);
+                continue;
+            }
+
+            let resources = info.usage.claim(info.offered(), &requirements.demand);
+            let is_active = true;
+            info.add(requirements.service, is_active, &requirements.demand, &resources);
+
+            // The heap moves the candidate to its new rank when `best` is dropped.
+            let Reverse(candidate) = &mut *best;
+            candidate.service_tasks += 1;
+            candidate.active += 1;
+            return Some((*candidate, resources));
         }
     }
 }

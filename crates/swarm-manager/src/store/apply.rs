@@ -119,14 +119,7 @@ impl Store {
             }
 
             StoreAction::SetNetworkKeys { id, keys } => {
-                let newest = |keys: &[EncryptionKey]| keys.iter().map(|key| key.lamport_time).max().unwrap_or(0);
-                let from = newest(&found(&self.clusters, id)?.network_keys);
-                let to = newest(&keys);
-                if to <= from {
-                    let from = format!("key {from}");
-                    let to = format!("key {to}");
-                    return Err(Refused::Backwards { id: ObjectId::Cluster(id), from, to });
-                }
+                keys_advance(found(&self.clusters, id)?, &keys)?;
                 let cluster = edited(&self.clusters, id, stamp, |cluster| cluster.network_keys = keys)?;
                 self.replace(Object::Cluster(cluster))
             }
@@ -252,4 +245,16 @@ fn edited<T: Stored + Clone>(
     edit(&mut object);
     *object.meta_mut() = current.meta().changed(stamp);
     Ok(Arc::new(object))
+}
+
+/// Refuses network keys unless one of them is newer than all of the cluster's.
+fn keys_advance(cluster: &Cluster, keys: &[EncryptionKey]) -> Result<(), Refused> {
+    let newest = |keys: &[EncryptionKey]| keys.iter().map(|key| key.lamport_time).max().unwrap_or(0);
+    let current = newest(&cluster.network_keys);
+    let proposed = newest(keys);
+    if proposed <= current {
+        let id = ObjectId::Cluster(cluster.id);
+        return Err(Refused::Backwards { id, from: format!("key {current}"), to: format!("key {proposed}") });
+    }
+    Ok(())
 }

@@ -372,15 +372,8 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
 
     // Each of the 100 rounds creates one service and 99 tasks.
     for round in 1..=100u8 {
-        let service_bits = sim.next_id();
         let uses_mesh = !round.is_multiple_of(5);
-        let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
-        let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
-        if !uses_mesh {
-            // DNS round robin can't be used with the routing mesh.
-            web.spec.endpoint = Some(EndpointSpec { mode: EndpointMode::DnsRoundRobin, ports: Vec::new() });
-        }
-        sim.create(Object::Service(web.clone().into()));
+        let web = create_on_three_networks(&mut sim, uses_mesh);
 
         let tasks: Vec<u128> = (0..99).map(|_| sim.next_id()).collect();
         let create = |bits: &u128| StoreAction::Create(Object::Task(task(*bits, &web).into()));
@@ -403,17 +396,7 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
             sim.apply_op(&Op::LoseProposal);
         }
 
-        // Remove some tasks after they terminate and others while they run. Remove the service before its last tasks.
-        let terminations = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
-            id: TaskId::from_bits(*bits),
-            status: TaskStatus { state: TaskState::Failed, ..TaskStatus::default() },
-        });
-        sim.swarm.apply(terminations.collect());
-        sim.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(web.id))]);
-        let attached = sim.tasks().into_iter().filter(|task| task.spec.attachment.is_some()).map(|task| task.id);
-        let ids = attached.chain(tasks.iter().map(|bits| TaskId::from_bits(*bits)));
-        sim.swarm.apply(ids.map(|id| StoreAction::Remove(ObjectId::Task(id))).collect());
-        sim.swarm.settle();
+        tear_down(&mut sim, web.id, &tasks);
 
         let in_use = |bits| sim.swarm.allocator.networks.in_use(NetworkId::from_bits(bits));
         let [ingress, front, back, six] = [1, 2, 3, 4].map(in_use);
@@ -423,6 +406,33 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
     }
 
     sim.end();
+}
+
+/// Creates a service that either publishes ports on the routing mesh or uses DNS round robin.
+fn create_on_three_networks(sim: &mut Simulation, uses_mesh: bool) -> Service {
+    let service_bits = sim.next_id();
+    let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
+    let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
+    if !uses_mesh {
+        // DNS round robin can't be used with the routing mesh.
+        web.spec.endpoint = Some(EndpointSpec { mode: EndpointMode::DnsRoundRobin, ports: Vec::new() });
+    }
+    sim.create(Object::Service(web.clone().into()));
+    web
+}
+
+/// Fails every second task, removes the service, and only then removes its tasks and all attached containers.
+fn tear_down(sim: &mut Simulation, service: ServiceId, tasks: &[u128]) {
+    let terminations = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
+        id: TaskId::from_bits(*bits),
+        status: TaskStatus { state: TaskState::Failed, ..TaskStatus::default() },
+    });
+    sim.swarm.apply(terminations.collect());
+    sim.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(service))]);
+    let attached = sim.tasks().into_iter().filter(|task| task.spec.attachment.is_some()).map(|task| task.id);
+    let ids = attached.chain(tasks.iter().map(|bits| TaskId::from_bits(*bits)));
+    sim.swarm.apply(ids.map(|id| StoreAction::Remove(ObjectId::Task(id))).collect());
+    sim.swarm.settle();
 }
 
 /// Assigns the tasks to node 1, and then lets the allocator settle.

@@ -89,7 +89,7 @@ fn tasks_services_and_nodes_get_both_ipv4_and_ipv6() {
 
 #[test]
 fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
-    fn swarm(id: u128) -> Swarm {
+    fn subnets_of_cluster(id: u128) -> Vec<String> {
         let cluster = Cluster {
             default_address_pool: vec!["172.30.0.0/16".to_owned(), "172.20.0.0/16".to_owned()],
             subnet_size: 26,
@@ -100,18 +100,20 @@ fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
         let mut two = network(3, "two");
         two.spec.ipv6 = true;
         let networks = [one, two].map(|network| Object::Network(network.into()));
-        Swarm::new(std::iter::once(Object::Cluster(cluster.into())).chain(networks).collect())
+        let swarm = Swarm::new(std::iter::once(Object::Cluster(cluster.into())).chain(networks).collect());
+
+        let allocated = swarm.store.networks().iter();
+        allocated.flat_map(|n| &n.ipam.as_ref().unwrap().configs).map(|config| config.subnet.clone()).collect()
     }
 
-    fn subnets(swarm: &Swarm) -> Vec<String> {
-        let networks = swarm.store.networks().iter();
-        networks.flat_map(|n| &n.ipam.as_ref().unwrap().configs).map(|config| config.subnet.clone()).collect()
-    }
+    // The IPv6 prefix is `fd` followed by the first ten hex digits of the ID.
+    let id = 0x0123_4567_89ab_cdef_0123_4567_89ab_cdef;
+    let subnets = subnets_of_cluster(id);
+    assert_eq!(subnets, ["172.20.0.0/26", "fd01:2345:6789::/64", "172.20.0.64/26", "fd01:2345:6789:1::/64"]);
+    assert_eq!(subnets_of_cluster(id), subnets);
 
-    let first = swarm(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef);
-    assert_eq!(subnets(&first), ["172.20.0.0/26", "fd01:2345:6789::/64", "172.20.0.64/26", "fd01:2345:6789:1::/64"]);
-    assert_eq!(subnets(&swarm(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef)), subnets(&first));
-    assert_ne!(subnets(&swarm(0x9923_4567_89ab_cdef_0123_4567_89ab_cdef)), subnets(&first));
+    let other_id = 0x9923_4567_89ab_cdef_0123_4567_89ab_cdef;
+    assert_ne!(subnets_of_cluster(other_id), subnets);
 }
 
 #[test]

@@ -74,11 +74,15 @@ fn settings_out_of_bounds_are_refused() {
     for (request, message) in requests {
         assert_eq!(leader.refused(&request), format!("rpc error: code = InvalidArgument desc = {message}"));
     }
+}
 
-    let old = update(leader, |spec| spec.task_history_retention_limit = 2, Rotate::default());
-    leader.ask(&old).unwrap();
+#[test]
+fn a_repeated_cluster_update_is_out_of_sequence() {
+    let leader = &mut Leader::of(1, 0);
+    let request = update(leader, |spec| spec.task_history_retention_limit = 2, Rotate::default());
+    leader.ask(&request).unwrap();
     assert_eq!(leader.store.cluster().unwrap().spec.task_history_retention_limit, 2);
-    assert_eq!(leader.refused(&old), "rpc error: code = Unknown desc = update out of sequence");
+    assert_eq!(leader.refused(&request), "rpc error: code = Unknown desc = update out of sequence");
 }
 
 #[test]
@@ -119,15 +123,15 @@ fn managers_report_their_raft_status() {
     let Ok(ControlResponse::Objects(nodes)) = leader.ask(&ControlRequest::ListNodes(NodeFilters::default())) else {
         panic!("expected a list")
     };
-    let leaders: Vec<Option<bool>> = nodes
-        .iter()
-        .map(|node| match node {
-            Object::Node(node) => node.manager_status.as_ref().map(|status| status.leader),
-            other => panic!("{other:?}"),
-        })
-        .collect();
-    assert_eq!(leaders, [Some(true), Some(false), None]);
+    let [Object::Node(m1), Object::Node(m2), Object::Node(w1)] = nodes.as_slice() else { panic!("{nodes:?}") };
+    assert!(m1.manager_status.as_ref().unwrap().leader);
+    assert!(!m2.manager_status.as_ref().unwrap().leader);
+    assert!(w1.manager_status.is_none());
+}
 
+#[test]
+fn nodes_are_filtered_by_role() {
+    let mut leader = Leader::of(2, 1);
     let filters = NodeFilters { roles: vec![NodeRole::Worker], ..NodeFilters::default() };
     let Ok(ControlResponse::Objects(workers)) = leader.ask(&ControlRequest::ListNodes(filters)) else {
         panic!("expected a list")
@@ -205,14 +209,21 @@ fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
     leader.ask(&remove("w1", true)).unwrap();
     assert_eq!(leader.store.cluster().unwrap().revoked_nodes, [(worker, Timestamp::from_secs(certificate_expiry))]);
     assert_eq!(leader.refused(&remove("w1", true)), "node w1 not found");
+}
 
-    // A node that is down needs no force. Removing it also drops revocations that are no longer needed.
+#[test]
+fn removing_a_down_node_needs_no_force_and_drops_old_revocations() {
+    let mut leader = Leader::of(2, 2);
+    leader.ask(&ControlRequest::RemoveNode { node: "w1".into(), force: true }).unwrap();
+
     let status = NodeStatus { state: NodeState::Down, ..NodeStatus::default() };
     let second = id(&leader, "w2");
     leader.apply(vec![StoreAction::SetNodeStatus { id: second, status }]);
+
+    let fixture_certificate_expiry = 2_000_000;
     let eight_days = 8 * 24 * 3600;
-    leader.now = Timestamp::from_secs(certificate_expiry + eight_days);
-    leader.ask(&remove("w2", false)).unwrap();
+    leader.now = Timestamp::from_secs(fixture_certificate_expiry + eight_days);
+    leader.ask(&ControlRequest::RemoveNode { node: "w2".into(), force: false }).unwrap();
     let revoked: Vec<NodeId> = leader.store.cluster().unwrap().revoked_nodes.iter().map(|(id, _)| *id).collect();
     assert_eq!(revoked, [second], "the first node's certificate expired long ago");
 }

@@ -30,30 +30,31 @@ fn subnet(text: &str) -> ControlRequest {
 #[test]
 fn invalid_subnets_and_addresses_are_refused() {
     let mut leader = Leader::of(1, 0);
-    let mut aux = config("10.1.0.0/24", "", "");
+    let only_subnet = |text: &str| config(text, "", "");
+    let range = |text: &str| config("10.1.0.0/24", text, "");
+    let gateway = |text: &str| config("10.1.0.0/24", "", text);
+    let mut aux = only_subnet("10.1.0.0/24");
     aux.reserved = [("router".to_owned(), "10.2.0.1".to_owned())].into();
 
-    for (config, message) in [
-        (config("10.1", "", ""), "invalid subnet 10.1: invalid CIDR block notation"),
-        (config("10.1.0.0/33", "", ""), "invalid subnet 10.1.0.0/33: invalid CIDR block notation"),
-        (config("10.1.0.7/24", "", ""), "invalid subnet 10.1.0.7/24: it should be 10.1.0.0/24"),
-        (config("10.1.0.0/24", "x", ""), "invalid ip-range x: invalid CIDR block notation"),
-        (
-            config("10.1.0.0/24", "10.2.0.0/25", ""),
-            "invalid ip-range 10.2.0.0/25: parent subnet 10.1.0.0/24 doesn't contain ip-range",
-        ),
-        (config("10.1.0.0/24", "fd00::/64", ""), "invalid ip-range fd00::/64: parent subnet is an IPv4 block"),
-        (config("10.1.0.0/24", "", "x"), "invalid gateway x: invalid address"),
-        (
-            config("10.1.0.0/24", "", "10.1.1.1"),
-            "invalid gateway 10.1.1.1: parent subnet 10.1.0.0/24 doesn't contain this address",
-        ),
-        (config("10.1.0.0/24", "", "fd00::1"), "invalid gateway fd00::1: parent subnet is an IPv4 block"),
+    for (ipam, message) in [
+        (only_subnet("10.1"), "invalid subnet 10.1: invalid CIDR block notation"),
+        (only_subnet("10.1.0.0/33"), "invalid subnet 10.1.0.0/33: invalid CIDR block notation"),
+        (only_subnet("10.1.0.7/24"), "invalid subnet 10.1.0.7/24: it should be 10.1.0.0/24"),
+        (range("x"), "invalid ip-range x: invalid CIDR block notation"),
+        (range("10.2.0.0/25"), "invalid ip-range 10.2.0.0/25: parent subnet 10.1.0.0/24 doesn't contain ip-range"),
+        (range("fd00::/64"), "invalid ip-range fd00::/64: parent subnet is an IPv4 block"),
+        (gateway("x"), "invalid gateway x: invalid address"),
+        (gateway("10.1.1.1"), "invalid gateway 10.1.1.1: parent subnet 10.1.0.0/24 doesn't contain this address"),
+        (gateway("fd00::1"), "invalid gateway fd00::1: parent subnet is an IPv4 block"),
         (aux, "invalid auxiliary address router: parent subnet 10.1.0.0/24 doesn't contain this address"),
     ] {
-        assert_eq!(leader.refused(&with(vec![config])), format!("invalid network config:\n{message}"));
+        assert_eq!(leader.refused(&with(vec![ipam])), format!("invalid network config:\n{message}"));
     }
+}
 
+#[test]
+fn all_errors_in_a_subnet_config_are_listed() {
+    let mut leader = Leader::of(1, 0);
     let many = config("10.1.0.7/24", "10.1.0.0/16", "");
     let message = leader.refused(&with(vec![many]));
     assert_eq!(
@@ -61,6 +62,11 @@ fn invalid_subnets_and_addresses_are_refused() {
         "invalid network config:\n* invalid subnet 10.1.0.7/24: it should be 10.1.0.0/24\n* invalid ip-range \
          10.1.0.0/16: CIDR block is bigger than its parent subnet 10.1.0.7/24"
     );
+}
+
+#[test]
+fn a_gateway_must_be_a_free_address() {
+    let mut leader = Leader::of(1, 0);
 
     // The gateway can't be the network address, the broadcast address or a reserved address.
     for (gateway, reserved) in [("10.1.0.0", None), ("10.1.0.255", None), ("10.1.0.9", Some("10.1.0.9"))] {
@@ -228,9 +234,141 @@ fn named(name: &str, ipam: IpamConfig) -> ControlRequest {
 }
 
 /// Each request must fail without changing the store, and [`Leader::refused`] checks this. The expected messages come
-/// from Docker 20.10, except that the messages about subnets come from Docker 28, which is stricter.
+/// from Docker 20.10.
 #[test]
 fn invalid_networks_and_ports_are_refused_without_side_effects() {
+    let mut leader = leader_with_full_pool();
+    let invalid = "rpc error: code = InvalidArgument desc = ";
+
+    let with_name = |name: &str| named(name, config("10.98.0.0/24", "", ""));
+    assert_eq!(leader.refused(&with_name("used")), "network with name used already exists");
+    assert_eq!(leader.refused(&with_name("ingress")), "network with name ingress already exists");
+    assert_eq!(leader.refused(&with_name("a b")), format!("{invalid}name must be valid as a DNS name component"));
+    assert_eq!(leader.refused(&with_name(&"a".repeat(64))), format!("{invalid}name must be 63 characters or fewer"));
+
+    let unknown_driver = create("n", |spec| spec.driver = driver("weave", &[]));
+    assert_eq!(leader.refused(&unknown_driver), format!("{invalid}error during lookup of plugin weave"));
+
+    // Port 65536 isn't tested, because it would be rejected before reaching the control API.
+    let mut no_target_port = publishing("late", 81, PublishMode::Ingress);
+    no_target_port.endpoint.as_mut().unwrap().ports[0].target_port = 0;
+    assert_eq!(
+        leader.refused(&create_service(no_target_port)),
+        format!("{invalid}EndpointSpec: a published port needs a target port between 1 and 65535")
+    );
+}
+
+/// The expected messages come from Docker 28, which is stricter about subnets than Docker 20.10.
+#[test]
+fn unusable_subnets_are_refused() {
+    let mut leader = leader_with_full_pool();
+    for text in ["x", "10.70.0.0/33"] {
+        assert_eq!(
+            leader.refused(&subnet(text)),
+            format!("invalid network config:\ninvalid subnet {text}: invalid CIDR block notation")
+        );
+    }
+
+    let with_gateway = |cidr: &str, gateway: &str| named("n", config(cidr, "", gateway));
+    assert_eq!(
+        leader.refused(&with_gateway("10.74.0.0/24", "10.71.0.1")),
+        "invalid network config:\ninvalid gateway 10.71.0.1: parent subnet 10.74.0.0/24 doesn't contain this address"
+    );
+    assert_eq!(
+        leader.refused(&with_gateway("10.78.0.0/24", "10.78.0.0")),
+        "failed to allocate gateway (10.78.0.0): Address already in use"
+    );
+
+    // The fixture's `used` network has 10.99.0.0/24.
+    let overlapping = subnet("10.99.0.0/25");
+    assert_eq!(
+        leader.refused(&overlapping),
+        "invalid pool request: Pool overlaps with other one on this address space"
+    );
+    assert_eq!(leader.refused(&create("n", |_| {})), "all predefined address pools have been fully subnetted");
+}
+
+#[test]
+fn a_refused_network_removal_gives_the_reason() {
+    let mut leader = leader_with_full_pool();
+    let [used, open, ingress] =
+        ["used", "open", "ingress"].map(|name| leader.store.networks().by_name(name).unwrap().id);
+
+    let attach = attach_container(&leader, "open");
+    let Ok(ControlResponse::Created { id: ObjectId::Task(task), .. }) = leader.ask(&attach) else {
+        panic!("expected an attachment")
+    };
+    let publisher = leader.create(&publishing("web", 82, PublishMode::Ingress));
+    let member = leader.create(&on_network("on", "used"));
+
+    let failed = "rpc error: code = FailedPrecondition desc = ";
+    for (name, message) in [
+        ("used", format!("{failed}network {used} is in use by service {member}")),
+        ("open", format!("{failed}network {open} is in use by task {task}")),
+        ("ingress", format!("{failed}ingress network cannot be removed because service {publisher} depends on it")),
+        ("none-such", "network none-such not found".to_owned()),
+    ] {
+        assert_eq!(leader.refused(&ControlRequest::RemoveNetwork(name.to_owned())), message);
+    }
+    assert_eq!(leader.store.networks().by_name("ingress").unwrap().id, ingress);
+}
+
+#[test]
+fn taken_ports_are_refused() {
+    let mut leader = leader_with_full_pool();
+    let web = leader.create(&publishing("web", 82, PublishMode::Ingress));
+    let dns = leader.create(&publishing("dns", 53, PublishMode::Host));
+
+    let invalid = "rpc error: code = InvalidArgument desc = ";
+    for mode in [PublishMode::Ingress, PublishMode::Host] {
+        assert_eq!(
+            leader.refused(&create_service(publishing("late", 82, mode))),
+            format!("{invalid}port '82' is already in use by service 'web' ({web}) as an ingress port")
+        );
+    }
+    assert_eq!(
+        leader.refused(&create_service(publishing("late", 53, PublishMode::Ingress))),
+        format!("{invalid}port '53' is already in use by service 'dns' ({dns}) as a host-published port")
+    );
+
+    // Port 0 requests a dynamically assigned port.
+    leader.create(&publishing("any", 0, PublishMode::Ingress));
+}
+
+#[test]
+fn services_and_containers_cannot_attach_to_unsuitable_networks() {
+    let mut leader = leader_with_full_pool();
+    assert_eq!(leader.refused(&create_service(on_network("late", "none-such"))), "network none-such not found");
+    assert_eq!(
+        leader.refused(&create_service(on_network("late", "ingress"))),
+        "rpc error: code = InvalidArgument desc = Service cannot be explicitly attached to the ingress network \
+         \"ingress\""
+    );
+
+    assert_eq!(
+        leader.refused(&attach_container(&leader, "used")),
+        "rpc error: code = PermissionDenied desc = network used not manually attachable"
+    );
+    assert_eq!(
+        leader.refused(&attach_container(&leader, "none-such")),
+        "rpc error: code = NotFound desc = network none-such not found"
+    );
+}
+
+fn create_service(spec: ServiceSpec) -> ControlRequest {
+    ControlRequest::CreateService(Box::new(spec))
+}
+
+fn attach_container(leader: &Leader, network: &str) -> ControlRequest {
+    ControlRequest::AttachNetwork {
+        node: leader.store.nodes().iter().next().unwrap().id,
+        network: network.to_owned(),
+        container_id: "c0ffee".to_owned(),
+        addresses: Vec::new(),
+    }
+}
+
+fn leader_with_full_pool() -> Leader {
     let mut leader = Leader::of(1, 1).with_ingress();
     let mut cluster = Cluster::clone(leader.store.cluster().unwrap());
     cluster.default_address_pool = vec!["10.60.0.0/24".to_owned()];
@@ -245,116 +383,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
     });
     leader.ask(&create_open).unwrap();
-
-    let id = |leader: &Leader, name: &str| leader.store.networks().by_name(name).unwrap().id;
-    let used_id = id(&leader, "used");
-    let open_id = id(&leader, "open");
-    let ingress_id = id(&leader, "ingress");
-
-    let node = leader.store.nodes().iter().next().unwrap().id;
-    let attach_container = |network: &str| ControlRequest::AttachNetwork {
-        node,
-        network: network.to_owned(),
-        container_id: "c0ffee".to_owned(),
-        addresses: Vec::new(),
-    };
-    let Ok(ControlResponse::Created { id: ObjectId::Task(attached), .. }) = leader.ask(&attach_container("open"))
-    else {
-        panic!("expected an attachment")
-    };
-
-    let web_id = leader.create(&publishing("web", 82, PublishMode::Ingress));
-    let dns_id = leader.create(&publishing("dns", 53, PublishMode::Host));
-    let network_user = leader.create(&on_network("on", "used"));
-
-    let service = |spec: ServiceSpec| ControlRequest::CreateService(Box::new(spec));
-    let mut no_target_port = publishing("late", 81, PublishMode::Ingress);
-    no_target_port.endpoint.as_mut().unwrap().ports[0].target_port = 0;
-    let service_on = |target: &str| service(on_network("late", target));
-    let remove = |name: &str| ControlRequest::RemoveNetwork(name.to_owned());
-    let with_gateway = |subnet: &str, gateway: &str| named("n", config(subnet, "", gateway));
-    let with_subnet = |subnet: &str| with_gateway(subnet, "");
-    let with_name = |name: &str| named(name, config("10.98.0.0/24", "", ""));
-    let bad_arg = "rpc error: code = InvalidArgument desc = ";
-    let failed = "rpc error: code = FailedPrecondition desc = ";
-
-    let cases: Vec<(ControlRequest, String)> = vec![
-        // Subnets, gateways, pools.
-        (with_subnet("x"), "invalid network config:\ninvalid subnet x: invalid CIDR block notation".into()),
-        (
-            with_subnet("10.70.0.0/33"),
-            "invalid network config:\ninvalid subnet 10.70.0.0/33: invalid CIDR block notation".into(),
-        ),
-        (
-            with_gateway("10.74.0.0/24", "10.71.0.1"),
-            "invalid network config:\ninvalid gateway 10.71.0.1: parent subnet 10.74.0.0/24 doesn't contain this address"
-                .into(),
-        ),
-        (
-            with_gateway("10.78.0.0/24", "10.78.0.0"),
-            "failed to allocate gateway (10.78.0.0): Address already in use".into(),
-        ),
-        (
-            with_subnet("10.99.0.0/25"),
-            "invalid pool request: Pool overlaps with other one on this address space".into(),
-        ),
-        (create("n", |_| {}), "all predefined address pools have been fully subnetted".into()),
-        // Names and drivers.
-        (with_name("used"), "network with name used already exists".into()),
-        (with_name("ingress"), "network with name ingress already exists".into()),
-        (with_name("a b"), format!("{bad_arg}name must be valid as a DNS name component")),
-        (
-            with_name(&"a".repeat(64)),
-            format!("{bad_arg}name must be 63 characters or fewer"),
-        ),
-        (
-            create("n", |spec| spec.driver = driver("weave", &[])),
-            format!("{bad_arg}error during lookup of plugin weave"),
-        ),
-        // Networks in use.
-        (remove("used"), format!("{failed}network {used_id} is in use by service {network_user}")),
-        (remove("open"), format!("{failed}network {open_id} is in use by task {attached}")),
-        (
-            remove("ingress"),
-            format!("{failed}ingress network cannot be removed because service {web_id} depends on it"),
-        ),
-        (remove("none-such"), "network none-such not found".into()),
-        // Invalid ports. Port 65536 isn't tested, because it would be rejected before reaching the control API.
-        (
-            service(no_target_port),
-            format!("{bad_arg}EndpointSpec: a published port needs a target port between 1 and 65535"),
-        ),
-        (
-            service(publishing("late", 82, PublishMode::Ingress)),
-            format!("{bad_arg}port '82' is already in use by service 'web' ({web_id}) as an ingress port"),
-        ),
-        (
-            service(publishing("late", 82, PublishMode::Host)),
-            format!("{bad_arg}port '82' is already in use by service 'web' ({web_id}) as an ingress port"),
-        ),
-        (
-            service(publishing("late", 53, PublishMode::Ingress)),
-            format!("{bad_arg}port '53' is already in use by service 'dns' ({dns_id}) as a host-published port"),
-        ),
-        // Services and containers on networks.
-        (service_on("none-such"), "network none-such not found".into()),
-        (
-            service_on("ingress"),
-            format!("{bad_arg}Service cannot be explicitly attached to the ingress network \"ingress\""),
-        ),
-        (
-            attach_container("used"),
-            "rpc error: code = PermissionDenied desc = network used not manually attachable".into(),
-        ),
-        (attach_container("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),
-    ];
-
-    for (request, message) in cases {
-        assert_eq!(leader.refused(&request), message);
-    }
-    assert_eq!(leader.store.networks().by_name("ingress").unwrap().id, ingress_id);
-    // Port 0 requests a dynamically assigned port.
-    leader.create(&publishing("any", 0, PublishMode::Ingress));
+    leader
 }
 
 #[test]

@@ -59,7 +59,11 @@ fn a_secret_value_is_never_returned() {
         let [Object::Secret(secret)] = objects.as_slice() else { panic!("expected one secret") };
         assert!(secret.spec.data.0.is_empty());
     }
+}
 
+#[test]
+fn a_config_value_is_returned() {
+    let mut leader = Leader::of(1, 0);
     leader.ask(&config("c", b"value")).unwrap();
     let Ok(ControlResponse::Object(Object::Config(config))) = leader.ask(&ControlRequest::GetConfig("c".into())) else {
         panic!("expected a config")

@@ -22,7 +22,7 @@ fn invalid_specs_get_swarmkit_error_messages() {
     }
 
     let mut leader = Leader::of(1, 0);
-    for (spec, message) in [
+    for (invalid, message) in [
         (spec(""), "meta: name must be provided"),
         (spec("-web"), "name must be valid as a DNS name component"),
         (spec("we.b"), "name must be valid as a DNS name component"),
@@ -64,9 +64,13 @@ fn invalid_specs_get_swarmkit_error_messages() {
         ),
     ] {
         let expected = format!("rpc error: code = InvalidArgument desc = {message}");
-        assert_eq!(leader.refused(&create(spec)), expected);
+        assert_eq!(leader.refused(&create(invalid)), expected);
     }
+}
 
+#[test]
+fn tiny_resource_limits_are_refused() {
+    let mut leader = Leader::of(1, 0);
     for (limit, message) in [
         (Resources { nano_cpus: 1000, ..Resources::default() }, "invalid cpu value 0.000001: Must be at least 0.001"),
         (Resources { memory_bytes: 7, ..Resources::default() }, "invalid memory value 7: Must be at least 4MiB"),
@@ -76,7 +80,11 @@ fn invalid_specs_get_swarmkit_error_messages() {
             Some(ResourceRequirements { limits: Some(limit), ..Default::default() });
         assert_eq!(leader.refused(&create(spec)), format!("rpc error: code = InvalidArgument desc = {message}"));
     }
+}
 
+#[test]
+fn malformed_constraints_and_the_plugin_runtime_are_refused() {
+    let mut leader = Leader::of(1, 0);
     let mut constrained = spec("web");
     Arc::make_mut(&mut constrained.task).placement =
         Some(Placement { constraints: vec!["node.role=manager".into()], ..Placement::default() });
@@ -201,6 +209,12 @@ fn published_ports_belong_to_one_service() {
     leader.ask(&update).unwrap();
     leader.create(&publishing("any1", 0, PublishMode::Ingress));
     leader.create(&publishing("any2", 0, PublishMode::Ingress));
+}
+
+#[test]
+fn an_endpoint_that_contradicts_itself_is_refused() {
+    let mut leader = Leader::of(1, 0).with_ingress();
+    let prefix = "rpc error: code = InvalidArgument desc = ";
 
     let mut twice = publishing("twice", 90, PublishMode::Ingress);
     let ports = &mut twice.endpoint.as_mut().unwrap().ports;

@@ -230,9 +230,7 @@ impl World {
         let end = self.now.plus(duration);
         self.settle();
         loop {
-            let wake = self.components.iter().filter_map(|component| component.poll_timeout()).min();
-            let next = wake.map_or(end, |wake| wake.max(self.now)).min(end);
-            self.now = next;
+            self.now = self.next_deadline().unwrap_or(end).clamp(self.now, end);
             for component in &mut self.components {
                 component.tick(self.now, &self.store);
             }
@@ -241,12 +239,15 @@ impl World {
                 return self;
             }
 
-            let wake = self.components.iter().filter_map(|component| component.poll_timeout()).min();
             assert!(
-                wake.is_none_or(|wake| wake > self.now),
+                self.next_deadline().is_none_or(|deadline| deadline > self.now),
                 "a component requested a deadline that has already passed"
             );
         }
+    }
+
+    fn next_deadline(&self) -> Option<Timestamp> {
+        self.components.iter().filter_map(|component| component.poll_timeout()).min()
     }
 
     /// Stands in for the scheduler and the agents: moves each task one step forward. Returns the number of changes.
