@@ -19,7 +19,7 @@ use swarm_node::core::{NodeHandle, NodeOptions, start};
 use swarm_node::networking::NetworkFacts;
 use swarm_node::runner::*;
 use swarm_types::*;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::mpsc;
 
 const NODES: usize = 1_000;
@@ -198,17 +198,7 @@ fn main() {
     let runtimes: Vec<Handle> = (0..WORKER_THREADS).map(|_| worker_runtime()).collect();
     let main_runtime = Builder::new_current_thread().enable_all().build().unwrap();
 
-    for first in (0..nodes).step_by(CONCURRENT_JOINS) {
-        let mut joins = Vec::new();
-        for number in first..nodes.min(first + CONCURRENT_JOINS) {
-            let dir = dir.path().to_owned();
-            let token = token.clone();
-            joins.push(runtimes[number % WORKER_THREADS].spawn(async move { join(&dir, number, token).await }));
-        }
-        for join in joins {
-            main_runtime.block_on(join).unwrap();
-        }
-    }
+    join_workers(&main_runtime, &runtimes, dir.path(), &token, nodes);
     main_runtime.block_on(until(&handle, || ControlRequest::ListNodes(NodeFilters::default()), is_ready, nodes + 1));
     println!(
         "{nodes} nodes joined in {:.1} s; {:.1} s of CPU time on the manager",
@@ -220,6 +210,30 @@ fn main() {
     std::thread::sleep(IDLE_TIME);
     println!("idle: {:.1} % of one CPU", (cpu_time() - before) / IDLE_TIME.as_secs_f64() * 100.0);
 
+    measure_global_service(&main_runtime, &handle, nodes);
+
+    // Skip the graceful shutdown of a thousand nodes.
+    drop(dir);
+    std::process::exit(0);
+}
+
+/// Joins `nodes` workers in batches, spreading them over `runtimes`.
+fn join_workers(main_runtime: &Runtime, runtimes: &[Handle], dir: &Path, token: &SecretString, nodes: usize) {
+    for first in (0..nodes).step_by(CONCURRENT_JOINS) {
+        let mut joins = Vec::new();
+        for number in first..nodes.min(first + CONCURRENT_JOINS) {
+            let dir = dir.to_owned();
+            let token = token.clone();
+            joins.push(runtimes[number % WORKER_THREADS].spawn(async move { join(&dir, number, token).await }));
+        }
+        for joining in joins {
+            main_runtime.block_on(joining).unwrap();
+        }
+    }
+}
+
+/// Prints how long it takes to run a task on each of the `nodes` workers.
+fn measure_global_service(main_runtime: &Runtime, handle: &NodeHandle, nodes: usize) {
     let mut task = TaskSpec::default();
     task.container.image = "web:1".to_owned();
     let spec = ServiceSpec {
@@ -235,15 +249,11 @@ fn main() {
     let started = Instant::now();
     main_runtime.block_on(async {
         handle.control(ControlRequest::CreateService(Box::new(spec))).await.unwrap();
-        until(&handle, || ControlRequest::ListTasks(TaskFilters::default()), runs, nodes).await;
+        until(handle, || ControlRequest::ListTasks(TaskFilters::default()), runs, nodes).await;
     });
     println!(
         "a task on each node runs after {:.1} s; {:.1} s of CPU time on the manager",
         started.elapsed().as_secs_f64(),
         cpu_time() - before
     );
-
-    // Skip the graceful shutdown of a thousand nodes.
-    drop(dir);
-    std::process::exit(0);
 }

@@ -55,21 +55,10 @@ impl Lanes {
             }
         };
 
-        let lane = self.lanes.entry(task).or_insert_with(|| {
-            let (commands, command_receiver) = mpsc::unbounded_channel();
-            let (events, event_receiver) = mpsc::unbounded_channel();
-            let pacer = self.pacer.clone();
-            let work = Box::pin(run(
-                task,
-                self.runner.clone(),
-                pacer.clone(),
-                command_receiver,
-                event_receiver,
-                self.report.clone(),
-            ));
-            tokio::spawn(async move { pacer.in_turns(work).await });
-            Lane { commands, events }
-        });
+        let lane = self
+            .lanes
+            .entry(task)
+            .or_insert_with(|| spawn_lane(task, self.runner.clone(), self.pacer.clone(), self.report.clone()));
 
         // This can't fail, because the queue's receiver keeps running as long as the sender exists.
         let _ = lane.commands.send(command);
@@ -209,4 +198,13 @@ fn translate(event: RunnerEvent) -> RuntimeEvent {
         RunnerEvent::Unhealthy => RuntimeEvent::Unhealthy,
         RunnerEvent::Exited(exit) => RuntimeEvent::Exited { code: exit.code, oom: exit.oom, message: exit.message },
     }
+}
+
+fn spawn_lane(task: TaskId, runner: Arc<dyn TaskRunner>, pacer: Arc<Pacer>, report: Report) -> Lane {
+    let (commands, command_receiver) = mpsc::unbounded_channel();
+    let (events, event_receiver) = mpsc::unbounded_channel();
+
+    let work = Box::pin(run(task, runner, pacer.clone(), command_receiver, event_receiver, report));
+    tokio::spawn(async move { pacer.in_turns(work).await });
+    Lane { commands, events }
 }

@@ -170,17 +170,17 @@ impl Root {
     /// nodes that trust the older CA also trust this CA.
     pub fn is_signed_as(&self, cross_signed: &str, older: &str, now: Timestamp) -> Result<(), CaError> {
         let failed = CaError::new("check the cross-signed root certificate");
-        let root = pem_certificate(&self.certificate)?;
-        let copy = pem_certificate(cross_signed)?;
-        let older = pem_certificate(older)?;
-        let (_, root) = X509Certificate::from_der(&root).map_err(|error| failed(&error))?;
-        let (_, copy) = X509Certificate::from_der(&copy).map_err(|error| failed(&error))?;
-        let (_, older) = X509Certificate::from_der(&older).map_err(|error| failed(&error))?;
+        let new_root_der = pem_certificate(&self.certificate)?;
+        let copy_der = pem_certificate(cross_signed)?;
+        let old_root_der = pem_certificate(older)?;
+        let (_, new_root) = X509Certificate::from_der(&new_root_der).map_err(|error| failed(&error))?;
+        let (_, copy) = X509Certificate::from_der(&copy_der).map_err(|error| failed(&error))?;
+        let (_, old_root) = X509Certificate::from_der(&old_root_der).map_err(|error| failed(&error))?;
 
-        if copy.subject().as_raw() != root.subject().as_raw() {
+        if copy.subject().as_raw() != new_root.subject().as_raw() {
             return Err(failed(&"its subject differs from the new root's"));
         }
-        if copy.public_key().raw != root.public_key().raw {
+        if copy.public_key().raw != new_root.public_key().raw {
             return Err(failed(&"its public key differs from the new root's"));
         }
         if !copy.is_ca() {
@@ -192,10 +192,10 @@ impl Root {
             return Err(failed(&"it has expired or is not yet valid"));
         }
 
-        if copy.issuer().as_raw() != older.subject().as_raw() {
+        if copy.issuer().as_raw() != old_root.subject().as_raw() {
             return Err(failed(&"it was not issued by the current root"));
         }
-        copy.verify_signature(Some(older.public_key())).map_err(|error| failed(&error))
+        copy.verify_signature(Some(old_root.public_key())).map_err(|error| failed(&error))
     }
 
     /// Re-signs the certificate `other` with this root CA as its issuer, leaving all other fields unchanged.
@@ -209,16 +209,16 @@ impl Root {
         let failed = CaError::new("re-sign a certificate");
         let malformed = || failed(&"malformed DER");
         let key = KeyPair::from_pem(&self.key.0).map_err(|error| failed(&error))?;
-        let root = pem_certificate(&self.certificate)?;
-        let other = pem_certificate(other)?;
-        let (_, root) = X509Certificate::from_der(&root).map_err(|error| failed(&error))?;
+        let root_der = pem_certificate(&self.certificate)?;
+        let other_der = pem_certificate(other)?;
+        let (_, root) = X509Certificate::from_der(&root_der).map_err(|error| failed(&error))?;
 
         // Sign a throwaway certificate to get the encoded signature algorithm for this key.
         let sample = CertificateParams::default().self_signed(&key).map_err(|error| failed(&error))?;
         let sample_parts = elements(sample.der()).ok_or_else(malformed)?;
         let [_body, algorithm, ..] = sample_parts[..] else { return Err(malformed()) };
 
-        let parts = elements(&other).ok_or_else(malformed)?;
+        let parts = elements(&other_der).ok_or_else(malformed)?;
         let old_body = *parts.first().ok_or_else(malformed)?;
         let mut fields = elements(old_body).filter(|fields| fields.len() >= MIN_FIELDS).ok_or_else(malformed)?;
         fields[ALGORITHM_FIELD] = algorithm;
@@ -227,8 +227,8 @@ impl Root {
 
         let signature = key.sign(&body).map_err(|error| failed(&error))?;
         // A DER bit string starts with its number of unused bits.
-        let signature = element(BIT_STRING, &[&[0], &signature]);
-        Ok(pem("CERTIFICATE", &element(SEQUENCE, &[&body, algorithm, &signature])))
+        let signature_field = element(BIT_STRING, &[&[0], &signature]);
+        Ok(pem("CERTIFICATE", &element(SEQUENCE, &[&body, algorithm, &signature_field])))
     }
 }
 

@@ -78,23 +78,24 @@ fn nodes_of_one_swarm_authenticate_each_other() {
 #[test]
 fn nodes_authenticate_each_other_during_a_rotation() {
     let old = Root::create(now()).unwrap();
-    let new = Root::create(now()).unwrap();
-    let cross_signed = old.re_sign(&new.certificate).unwrap();
-    let rotation = new.replacing(old.digest().unwrap(), cross_signed).unwrap();
+    let generated = Root::create(now()).unwrap();
+    let cross_signed = old.re_sign(&generated.certificate).unwrap();
+    let rotation = generated.replacing(old.digest().unwrap(), cross_signed).unwrap();
     let new = Root { certificate: rotation.certificate.clone(), key: rotation.key.clone() };
 
     // A node goes through three stages: `before` has only the old root, `between` has a certificate from the new root
     // but still trusts the old one, and `after` trusts only the new root.
     let before = credentials(&old, 1, NodeRole::Manager, now());
-    let newcomer = credentials(&new, 2, NodeRole::Manager, now());
-    let (certificate, key) = certificate(&new, 2, NodeRole::Manager, now());
-    let chain = certificate + &rotation.cross_signed;
+    let (leaf, key) = certificate(&new, 2, NodeRole::Manager, now());
+    let chain = leaf + &rotation.cross_signed;
     let between = Credentials::new(&old.certificate, &chain, &key).unwrap();
     let after = Credentials::new(&new.certificate, &chain, &key).unwrap();
 
     for (client, server) in [(&before, &between), (&between, &before), (&between, &after), (&after, &between)] {
         assert!(handshake(client.client.clone(), server, MANAGER_NAME).unwrap().is_some());
     }
+
+    let newcomer = credentials(&new, 2, NodeRole::Manager, now());
     assert!(
         handshake(newcomer.client.clone(), &after, MANAGER_NAME).unwrap().is_some(),
         "a node that joined after the rotation is accepted"

@@ -40,13 +40,12 @@ impl Credentials {
         let failed = CaError::new("set up TLS with the node's certificate");
         let root_der = pem_certificate(root)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
-        let mut chain = chain.map_err(|error| failed(&error))?;
+        let chain = chain.map_err(|error| failed(&error))?;
         let end_entity = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
         let facts = CertificateFacts::read(end_entity)?;
         let cross_signed_issuer = chain.get(1);
         let issuer_der = cross_signed_issuer.unwrap_or(&root_der);
         let (issuer_subject, issuer_public_key) = subject_and_key(issuer_der)?;
-        let private_key = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
 
         let mut trusted = roots(root)?;
         // If the chain includes a cross-signed root CA as the issuer of this node's certificate, trust that CA too.
@@ -55,34 +54,7 @@ impl Credentials {
         if let Some(issuer) = cross_signed_issuer {
             trusted.add(issuer.clone()).map_err(|error| failed(&error))?;
         }
-        let roots = Arc::new(trusted);
-
-        let provider = provider();
-        let mut client = ClientConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| failed(&error))?
-            .dangerous()
-            .with_custom_certificate_verifier(servers(roots.clone())?)
-            .with_client_auth_cert(chain.clone(), private_key()?)
-            .map_err(|error| failed(&error))?;
-
-        // The server accepts clients without a certificate, because a joining node doesn't have one yet.
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
-            .allow_unauthenticated()
-            .build()
-            .map_err(|error| failed(&error))?;
-        chain.push(root_der);
-        let mut server = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| failed(&error))?
-            .with_client_cert_verifier(Arc::new(IgnoreNotBefore(verifier)))
-            .with_single_cert(chain, private_key()?)
-            .map_err(|error| failed(&error))?;
-
-        // Disable session resumption, because a resumed session wouldn't notice that its certificate has been revoked.
-        server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
-        client.resumption = rustls::client::Resumption::disabled();
+        let (client, server) = mutual_tls(Arc::new(trusted), chain, root_der, key)?;
 
         let tls_info = NodeTlsInfo {
             trust_root: root.to_owned(),
@@ -192,4 +164,43 @@ fn has_aes() -> bool {
     return std::arch::is_x86_feature_detected!("aes");
     #[cfg(not(any(target_arch = "x86", target_arch = "x86_64")))]
     true
+}
+
+/// Builds both sides of a node's TLS. Each presents `chain` and trusts `roots`. The server also presents `root_der`.
+fn mutual_tls(
+    roots: Arc<RootCertStore>,
+    mut chain: Vec<CertificateDer<'static>>,
+    root_der: CertificateDer<'static>,
+    key: &SecretString,
+) -> Result<(ClientConfig, ServerConfig), CaError> {
+    let failed = CaError::new("set up TLS with the node's certificate");
+    let private_key = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
+
+    let provider = provider();
+    let mut client = ClientConfig::builder_with_provider(provider.clone())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(|error| failed(&error))?
+        .dangerous()
+        .with_custom_certificate_verifier(servers(roots.clone())?)
+        .with_client_auth_cert(chain.clone(), private_key()?)
+        .map_err(|error| failed(&error))?;
+
+    // The server accepts clients without a certificate, because a joining node doesn't have one yet.
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
+        .allow_unauthenticated()
+        .build()
+        .map_err(|error| failed(&error))?;
+    chain.push(root_der);
+    let mut server = ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(|error| failed(&error))?
+        .with_client_cert_verifier(Arc::new(IgnoreNotBefore(verifier)))
+        .with_single_cert(chain, private_key()?)
+        .map_err(|error| failed(&error))?;
+
+    // Disable session resumption, because a resumed session wouldn't notice that its certificate has been revoked.
+    server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+    server.send_tls13_tickets = 0;
+    client.resumption = rustls::client::Resumption::disabled();
+    Ok((client, server))
 }

@@ -15,7 +15,7 @@ pub(super) async fn certificate_by_token(
     addr: &str,
     token: &SecretString,
     digest: &str,
-    request: Vec<u8>,
+    csr: Vec<u8>,
     availability: NodeAvailability,
 ) -> Result<Issued, NodeError> {
     let hops = 0;
@@ -31,8 +31,7 @@ pub(super) async fn certificate_by_token(
     // The manager can be authenticated now, so it may see the token.
     let trusting = joiner_config(Some(&root)).map_err(internal)?;
     let mut connection = dial(addr, trusting).await.map_err(|error| unreachable(&error))?;
-    let token = Some(token.clone());
-    let request = IssueRequest { request, token, availability, node: None };
+    let request = IssueRequest { request: csr, token: Some(token.clone()), availability, node: None };
     let response = connection.ask::<Issued>(Request::Issue(Box::new(request)), hops).await;
     let mut issued = response.map_err(|error| unreachable(&error))??;
 

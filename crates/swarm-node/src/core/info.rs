@@ -19,19 +19,20 @@ impl Core {
             return SwarmInfo { state, ..SwarmInfo::default() };
         };
 
+        let state = if active.error.is_some() {
+            LocalNodeState::Error
+        } else if active.facts.is_some() || active.managing.is_some() {
+            LocalNodeState::Active
+        } else {
+            LocalNodeState::Pending
+        };
         let mut info = SwarmInfo {
+            state,
+            error: active.error.clone().unwrap_or_default(),
             node_id: Some(active.identity.node),
             node_addr: active.identity.advertise_addr.ip().to_string(),
             remote_managers: active.identity.managers.clone(),
             ..SwarmInfo::default()
-        };
-        info.state = match &active.error {
-            Some(error) => {
-                info.error.clone_from(error);
-                LocalNodeState::Error
-            }
-            None if active.facts.is_some() || active.managing.is_some() => LocalNodeState::Active,
-            None => LocalNodeState::Pending,
         };
 
         if let Some(managing) = &active.managing {

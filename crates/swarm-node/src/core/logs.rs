@@ -32,14 +32,13 @@ impl ActiveNode {
             Ok(Route::There(leader)) => {
                 let config = self.credentials.borrow().client.clone();
                 tokio::spawn(async move {
-                    match request_logs(&leader.addr, config, request, hops + 1).await {
-                        Ok(connection) => {
-                            let (lines, receiver) = mpsc::channel(QUEUE);
-                            if reply.send(Ok(receiver)).is_ok() {
-                                relay_lines(connection, leader.node_id, lines).await;
-                            }
-                        }
-                        Err(error) => drop(reply.send(Err(error))),
+                    let connection = match request_logs(&leader.addr, config, request, hops + 1).await {
+                        Ok(connection) => connection,
+                        Err(error) => return drop(reply.send(Err(error))),
+                    };
+                    let (lines, receiver) = mpsc::channel(QUEUE);
+                    if reply.send(Ok(receiver)).is_ok() {
+                        relay_lines(connection, leader.node_id, lines).await;
                     }
                 });
             }

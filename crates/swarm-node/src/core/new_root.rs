@@ -106,20 +106,31 @@ impl RootChange {
             return desired.replacing(current.digest.clone(), String::new()).map(Some).map_err(internal);
         }
 
+        self.rotation_to(desired, &current_authorities, now).await.map(Some)
+    }
+
+    /// Prepares the rotation to a root with a different certificate, which the current root has to cross-sign.
+    async fn rotation_to(
+        &self,
+        desired: Root,
+        current_authorities: &[String],
+        now: Timestamp,
+    ) -> Result<RootRotation, NodeError> {
+        let current = &self.current;
         if current_root(current).public_key().map_err(internal)? == desired.public_key().map_err(internal)? {
             return Err(invalid("Cannot update to a cert with an identical key"));
         }
-        if current_is_external && desired.key.0.is_empty() {
+        if current.key.0.is_empty() && desired.key.0.is_empty() {
             return Err(invalid("rotating from one external CA to a different external CA is not supported"));
         }
 
-        let cross_signed = self.cross_sign(&desired, &current_authorities, now).await.map_err(|error| {
+        let cross_signed = self.cross_sign(&desired, current_authorities, now).await.map_err(|error| {
             warn!("failed to cross-sign the new root certificate: {error}");
             internal(
                 "rpc error: code = Internal desc = unable to generate a cross-signed certificate for root rotation",
             )
         })?;
-        desired.replacing(current.digest.clone(), cross_signed).map(Some).map_err(internal)
+        desired.replacing(current.digest.clone(), cross_signed).map_err(internal)
     }
 
     /// Returns the root CA that the request asks for, if any. A root without a key must have a reachable external CA.

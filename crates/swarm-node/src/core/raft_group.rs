@@ -177,7 +177,11 @@ impl ActiveNode {
             self.drop_manager(now);
         }
 
-        // A new member starts with an empty log.
+        self.start_as_new_member(joined);
+    }
+
+    /// Starts the manager with its new Raft ID and an empty log.
+    fn start_as_new_member(&mut self, joined: Joined) {
         info!("this node is now a manager, with {} others", joined.members.len().saturating_sub(1));
         if let Err(error) = fresh_raft_dir(&self.context.dir.join("raft")) {
             return self.storage_failed(&error);

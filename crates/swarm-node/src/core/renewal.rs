@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use swarm_types::{NodeRole, SecretString, Timestamp};
+use swarm_types::{ManagerPeer, NodeRole, SecretString, Timestamp};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
@@ -45,25 +45,29 @@ impl ActiveNode {
         // does. It can't rely on the usual forwarding to the leader, because a manager that has just been demoted may
         // not forward requests and might not know the leader.
         let hops = 0;
-        let route = self.route(hops);
-        if matches!(route, Ok(Route::Here)) {
-            let (reply, answer) = oneshot::channel();
-            let local_peer = self.credentials.borrow().facts.peer;
-            self.issue(now, request, Some(local_peer), hops, reply);
-            self.context.spawn(async move {
-                let issued = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
-                LoopEvent::Renewed(Box::new(issued.map(|issued| Renewed { issued, key })))
-            });
-            return;
+        match self.route(hops) {
+            Ok(Route::Here) => self.renew_locally(now, request, key),
+            Ok(Route::There(leader)) => self.renew_remotely(Some(leader), request, key),
+            Err(_) => self.renew_remotely(None, request, key),
         }
+    }
 
-        // Ask the leader first if it is known, and then the other managers.
+    fn renew_locally(&mut self, now: Timestamp, request: IssueRequest, key: SecretString) {
+        let hops = 0;
+        let (reply, answer) = oneshot::channel();
+        let local_peer = self.credentials.borrow().facts.peer;
+        self.issue(now, request, Some(local_peer), hops, reply);
+        self.context.spawn(async move {
+            let issued = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
+            LoopEvent::Renewed(Box::new(issued.map(|issued| Renewed { issued, key })))
+        });
+    }
+
+    /// Asks the `leader` for the certificate first if it is known, and then the other managers.
+    fn renew_remotely(&self, leader: Option<ManagerPeer>, request: IssueRequest, key: SecretString) {
         let config = self.credentials.borrow().client.clone();
         let own_id = self.identity.node;
-        let leader = match route {
-            Ok(Route::There(leader)) => Some(leader),
-            _ => None,
-        };
+
         let others = self.identity.managers.iter().filter(|peer| peer.node_id != own_id).cloned();
         let managers: Vec<_> = leader.into_iter().chain(others).collect();
         self.context.spawn(async move {

@@ -137,20 +137,20 @@ impl Driver {
         packet: &mut [u8],
         state: &mut LoopState,
     ) {
-        for count in 1..=BATCH {
-            match received {
-                Ok((length, from)) => self.datagram(from, packet.get(..length).unwrap_or_default(), state),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) => {
-                    tracing::debug!(%error, "cannot receive gossip");
-                    break;
-                }
-            }
-            // Don't receive a datagram that this batch wouldn't handle.
-            if count == BATCH {
-                break;
+        let mut handled = 0;
+        while let Ok((length, from)) = received {
+            self.datagram(from, packet.get(..length).unwrap_or_default(), state);
+            handled += 1;
+            if handled == BATCH {
+                return;
             }
             received = self.udp.try_recv_from(packet);
+        }
+
+        if let Err(error) = received
+            && error.kind() != io::ErrorKind::WouldBlock
+        {
+            tracing::debug!(%error, "cannot receive gossip");
         }
     }
 

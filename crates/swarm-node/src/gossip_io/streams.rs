@@ -52,17 +52,22 @@ pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketA
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let arrived = arrived.clone();
         tokio::spawn(async move {
-            let received = tokio::select! {
-                received = timeout(TRANSFER_TIMEOUT, receive(stream)) => received,
-                () = arrived.closed() => return,
-            };
-            match received {
-                Ok(Ok(sealed)) => drop(arrived.send((from, sealed)).await),
-                Ok(Err(error)) => tracing::debug!(%from, %error, "failed to read a gossip stream"),
-                Err(_) => tracing::debug!(%from, "a gossip stream timed out"),
-            }
+            pass_on(stream, from, &arrived).await;
             drop(permit);
         });
+    }
+}
+
+/// Reads one connection's payload and sends it to `arrived`.
+async fn pass_on(stream: TcpStream, from: SocketAddr, arrived: &mpsc::Sender<(SocketAddr, Vec<u8>)>) {
+    let received = tokio::select! {
+        received = timeout(TRANSFER_TIMEOUT, receive(stream)) => received,
+        () = arrived.closed() => return,
+    };
+    match received {
+        Ok(Ok(sealed)) => drop(arrived.send((from, sealed)).await),
+        Ok(Err(error)) => tracing::debug!(%from, %error, "failed to read a gossip stream"),
+        Err(_) => tracing::debug!(%from, "a gossip stream timed out"),
     }
 }
 

@@ -141,9 +141,17 @@ impl RaftLog {
             self.current.sync()?;
         }
 
-        // Keep this snapshot and `max_older` others.
         self.snapshots.retain(|index| *index != persisted.index);
         self.snapshots.push_back(persisted.index);
+        self.delete_old_snapshots(old_snapshots)?;
+
+        // Delete old segments, but keep the entries after the previous snapshot in case this one turns out corrupt.
+        let previous_snapshot = self.snapshots.iter().rev().nth(1).copied().unwrap_or(persisted.index);
+        self.delete_segments_through(persisted.keep_after.min(previous_snapshot))
+    }
+
+    /// Keeps the newest snapshot and `old_snapshots` others, but at least `MIN_OLD_SNAPSHOTS` others.
+    fn delete_old_snapshots(&mut self, old_snapshots: u64) -> Result<(), StorageError> {
         let max_older = usize::try_from(old_snapshots.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
         while self.snapshots.len().saturating_sub(1) > max_older {
             if let Some(oldest) = self.snapshots.pop_front() {
@@ -151,12 +159,13 @@ impl RaftLog {
                 fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
             }
         }
+        Ok(())
+    }
 
-        // Delete old segments, but keep the entries after the previous snapshot in case this one turns out corrupt.
-        let previous_snapshot = self.snapshots.iter().rev().nth(1).copied().unwrap_or(persisted.index);
-        let delete_through = persisted.keep_after.min(previous_snapshot);
+    /// Deletes the oldest closed segments, until one has an entry after `index`.
+    fn delete_segments_through(&mut self, index: u64) -> Result<(), StorageError> {
         while let Some(&ClosedSegment { number, highest_index }) = self.closed.front()
-            && highest_index <= delete_through
+            && highest_index <= index
         {
             let path = segment::path_of(&self.dir, number);
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;

@@ -100,11 +100,7 @@ impl Segment {
             // The header depends on the encrypted payload, so reserve its space and fill it in afterwards.
             bytes.extend_from_slice(&[0; RECORD_HEADER_LEN]);
             key.seal(&label, &content, &mut bytes).map_err(io("encrypt a record for"))?;
-            let (record_header, sealed) = bytes[start..].split_at_mut(RECORD_HEADER_LEN);
-            let length = u32::try_from(sealed.len()).unwrap_or(u32::MAX).to_le_bytes();
-            let (length_field, crc_field) = record_header.split_at_mut(length.len());
-            length_field.copy_from_slice(&length);
-            crc_field.copy_from_slice(&checksum(length, sealed).to_le_bytes());
+            fill_record_header(&mut bytes[start..]);
         }
 
         #[cfg(test)]
@@ -236,4 +232,13 @@ fn header(number: u64) -> [u8; HEADER_LEN] {
 
 fn has_valid_checksum(header: &[u8]) -> bool {
     crc32fast::hash(&header[..20]).to_le_bytes() == header[20..24]
+}
+
+/// Writes the length and checksum of a record's payload into the space that is reserved at its start.
+fn fill_record_header(record: &mut [u8]) {
+    let (record_header, sealed) = record.split_at_mut(RECORD_HEADER_LEN);
+    let length = u32::try_from(sealed.len()).unwrap_or(u32::MAX).to_le_bytes();
+    let (length_field, crc_field) = record_header.split_at_mut(length.len());
+    length_field.copy_from_slice(&length);
+    crc_field.copy_from_slice(&checksum(length, sealed).to_le_bytes());
 }

@@ -62,32 +62,35 @@ async fn a_managers_request_arrives_with_its_identity() {
 
 #[tokio::test]
 async fn a_reused_connection_is_authorized_per_request_until_the_credentials_change() {
-    let Server { root, credentials_sender, listener, mut incoming } = server().await;
+    let Server { root, credentials_sender, listener, incoming } = server().await;
     let addr = listener.addr.to_string();
-    tokio::spawn(async move {
-        // Answer with the client's port, which identifies the connection.
-        while let Some(Incoming { addr, mut connection, again, .. }) = incoming.recv().await {
-            connection.send(&Answer::Ok(addr.port())).await.unwrap();
-            again.send(connection).unwrap();
-        }
-    });
+    tokio::spawn(answer_with_client_port(incoming));
 
     let worker = credentials(&root, 2, NodeRole::Worker).client.clone();
     let spare = Spare::default();
     let connect = async || spare.keep(&addr, &worker, dial(&addr, worker.clone()).await.unwrap());
-    let ask = async |request| spare.ask::<u16>(&addr, &worker, request, 0).await;
+    let hops = 0;
+    let ask = async |request| spare.ask::<u16>(&addr, &worker, request, hops).await;
 
-    // Requests share one connection, but each is authorized separately.
     connect().await;
-    let port = ask(Request::Root).await.unwrap().unwrap();
-    assert_eq!(ask(Request::Root).await, Some(Ok(port)));
-    assert!(ask(control()).await.unwrap().is_err(), "workers cannot send control requests");
+    let first_answer = ask(Request::Root).await;
+    assert!(matches!(first_answer, Some(Ok(_))), "workers can ask for the root certificate");
+    assert_eq!(ask(Request::Root).await, first_answer, "the same port means the same connection");
+    assert!(matches!(ask(control()).await, Some(Err(_))), "workers cannot send control requests");
 
-    // Once the server's credentials change, it closes the connection instead of answering.
+    // The refusal closed the connection, so open another one.
     connect().await;
-    ask(Request::Root).await.unwrap().unwrap();
+    assert!(matches!(ask(Request::Root).await, Some(Ok(_))));
     credentials_sender.send_replace(credentials(&root, 1, NodeRole::Manager));
-    assert_eq!(ask(Request::Root).await, None);
+    assert_eq!(ask(Request::Root).await, None, "with new credentials, the server hangs up instead of answering");
+}
+
+/// Answers each request with the client's port, which identifies the connection, and keeps the connection open.
+async fn answer_with_client_port(mut incoming: mpsc::Receiver<Incoming>) {
+    while let Some(Incoming { addr, mut connection, again, .. }) = incoming.recv().await {
+        connection.send(&Answer::Ok(addr.port())).await.unwrap();
+        again.send(connection).unwrap();
+    }
 }
 
 #[tokio::test]

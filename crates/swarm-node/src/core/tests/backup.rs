@@ -145,19 +145,25 @@ async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demot
     write(&backup, stopped.dir.path());
 
     let third = stopped.start();
-    let wait_for_state = async |state: LocalNodeState| loop {
-        let info = third.handle.swarm_info().await;
-        if info.state == state {
-            return info;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
-    let info = timeout(TIMEOUT, wait_for_state(LocalNodeState::Error)).await.unwrap();
+    let info = wait_for_state(&third, LocalNodeState::Error).await;
     assert!(info.error.contains("an older copy") && info.error.contains("docker node demote"), "{}", info.error);
 
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
-    timeout(TIMEOUT, wait_for_state(LocalNodeState::Active)).await.unwrap();
+    wait_for_state(&third, LocalNodeState::Active).await;
     change_role(&managers[0], id, NodeRole::Manager).await.unwrap();
     third.wait_for_nodes("three managers again", |nodes| reachable(nodes) == 3).await;
     assert!(secret_exists(&third).await);
+}
+
+async fn wait_for_state(node: &TestNode, state: LocalNodeState) -> crate::core::SwarmInfo {
+    let waiting = async {
+        loop {
+            let info = node.handle.swarm_info().await;
+            if info.state == state {
+                return info;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(TIMEOUT, waiting).await.unwrap()
 }

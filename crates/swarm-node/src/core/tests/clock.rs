@@ -27,16 +27,14 @@ async fn clock_jumps_keep_live_nodes_ready_and_dead_nodes_are_still_detected() {
     let mut events = manager.handle.subscribe();
 
     // After each jump, the swarm must still be able to start two more tasks.
-    let mut replicas = 0;
-    for (node, jump) in [(&manager, HOUR), (&worker, HOUR), (&worker, -2 * HOUR), (&manager, -2 * HOUR)] {
+    manager.clock.set(HOUR);
+    let mut replicas = 2;
+    create_service(&manager, replicas).await;
+    running(&manager, replicas as usize).await;
+    for (node, jump) in [(&worker, HOUR), (&worker, -2 * HOUR), (&manager, -2 * HOUR)] {
         node.clock.set(jump);
-        let is_first_jump = replicas == 0;
         replicas += 2;
-        if is_first_jump {
-            create_service(&manager, replicas).await;
-        } else {
-            services::scale(&manager, replicas).await;
-        }
+        services::scale(&manager, replicas).await;
         running(&manager, replicas as usize).await;
     }
 

@@ -103,11 +103,14 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     let stopped = manager.stop().await;
 
     // Cut the identity file and its backup in half.
-    let names = ["identity", "identity.previous"].map(|name| stopped.dir.path().join("swarm").join(name));
-    let files: Vec<_> = names.into_iter().filter(|file| file.exists()).collect();
-    let intact: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
-    for (file, intact) in files.iter().zip(&intact) {
-        std::fs::write(file, &intact[..intact.len() / 2]).unwrap();
+    let mut originals = Vec::new();
+    for name in ["identity", "identity.previous"] {
+        let file = stopped.dir.path().join("swarm").join(name);
+        if file.exists() {
+            let intact = std::fs::read(&file).unwrap();
+            std::fs::write(&file, &intact[..intact.len() / 2]).unwrap();
+            originals.push((file, intact));
+        }
     }
 
     let broken = stopped.start();
@@ -120,7 +123,7 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
 
     // Restoring the files brings the same node back.
     let stopped = broken.stop().await;
-    for (file, intact) in files.iter().zip(&intact) {
+    for (file, intact) in &originals {
         std::fs::write(file, intact).unwrap();
     }
     let back = stopped.start();
@@ -128,7 +131,9 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
 
     // With corrupt files, the node can also leave the swarm and start over with a new ID.
     let stopped = back.stop().await;
-    files.iter().for_each(|file| std::fs::write(file, "{").unwrap());
+    for (file, _) in &originals {
+        std::fs::write(file, "{").unwrap();
+    }
     let broken = stopped.start();
     broken.handle.swarm_leave(false).await.unwrap();
     assert_eq!(broken.handle.swarm_info().await.state, LocalNodeState::Inactive);

@@ -174,17 +174,7 @@ async fn refused_requests_leave_a_manager_unchanged() {
     assert!(manager.handle.swarm_unlock(SecretString::default()).await.is_err());
     untouched("unlocking what is not locked");
 
-    let update = |version: Version, change: &dyn Fn(&mut ClusterSpec)| {
-        let mut spec = Box::new(cluster.spec.clone());
-        change(&mut spec);
-        ControlRequest::UpdateCluster { version, spec, rotate: Rotate::default(), fresh: None }
-    };
-    let version = cluster.meta.version;
-    for (request, fragment) in [
-        (update(version, &|spec| spec.heartbeat_period = Duration::ZERO), "heartbeat time period"),
-        (update(version, &|spec| spec.raft.election_tick = 1), "invalid raft settings"),
-        (update(Version::default(), &|spec| spec.task_history_retention_limit = 1), "out of sequence"),
-    ] {
+    for (request, fragment) in refused_updates(&cluster) {
         let refused = manager.handle.control(request).await.unwrap_err();
         assert!(refused.message.contains(fragment), "{refused} instead of {fragment}");
         untouched(fragment);
@@ -195,6 +185,21 @@ async fn refused_requests_leave_a_manager_unchanged() {
     let nodes = manager.wait_for_nodes("the same node, ready again", all_ready(1)).await;
     assert_eq!(nodes[0].id, id);
     assert_eq!(manager.cluster().await.root_ca, cluster.root_ca);
+}
+
+/// Returns invalid updates of `cluster`, each with a fragment of its expected error.
+fn refused_updates(cluster: &Cluster) -> [(ControlRequest, &'static str); 3] {
+    let update = |version: Version, change: &dyn Fn(&mut ClusterSpec)| {
+        let mut spec = Box::new(cluster.spec.clone());
+        change(&mut spec);
+        ControlRequest::UpdateCluster { version, spec, rotate: Rotate::default(), fresh: None }
+    };
+    let version = cluster.meta.version;
+    [
+        (update(version, &|spec| spec.heartbeat_period = Duration::ZERO), "heartbeat time period"),
+        (update(version, &|spec| spec.raft.election_tick = 1), "invalid raft settings"),
+        (update(Version::default(), &|spec| spec.task_history_retention_limit = 1), "out of sequence"),
+    ]
 }
 
 #[tokio::test]

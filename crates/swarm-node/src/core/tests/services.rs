@@ -47,16 +47,8 @@ pub(super) async fn running(manager: &TestNode, count: usize) -> Vec<Task> {
     let mut last = Vec::new();
     let waiting = async {
         loop {
-            if let Ok(ControlResponse::Objects(objects)) =
-                manager.handle.control(ControlRequest::ListTasks(TaskFilters::default())).await
-            {
-                last = objects
-                    .into_iter()
-                    .map(|object| match object {
-                        Object::Task(task) => Task::clone(&task),
-                        other => panic!("{other:?}"),
-                    })
-                    .collect();
+            if let Some(tasks) = list_tasks(manager).await {
+                last = tasks;
                 if last.iter().filter(|task| task.status.state == TaskState::Running).count() == count {
                     return;
                 }
@@ -70,6 +62,17 @@ pub(super) async fn running(manager: &TestNode, count: usize) -> Vec<Task> {
         panic!("{count} tasks should run: {states:?}");
     }
     last
+}
+
+/// Returns `None` if the manager doesn't answer with a list.
+async fn list_tasks(manager: &TestNode) -> Option<Vec<Task>> {
+    let response = manager.handle.control(ControlRequest::ListTasks(TaskFilters::default())).await;
+    let Ok(ControlResponse::Objects(objects)) = response else { return None };
+    let tasks = objects.into_iter().map(|object| match object {
+        Object::Task(task) => Task::clone(&task),
+        other => panic!("{other:?}"),
+    });
+    Some(tasks.collect())
 }
 
 #[tokio::test]
