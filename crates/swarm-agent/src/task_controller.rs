@@ -161,10 +161,11 @@ impl TaskController {
             RuntimeEvent::PrepareFailed { reason } => {
                 let stopping = self.container == Container::Stopping;
                 self.container = Container::None;
-                if !stopping {
-                    self.fail(now, TaskState::Rejected, reason);
+                if stopping {
+                    return false;
                 }
-                !stopping
+                self.fail(now, TaskState::Rejected, reason);
+                true
             }
 
             RuntimeEvent::Started { container_id, pid, host_ports, health_check } => {

@@ -67,22 +67,8 @@ impl Worker {
         let is_first_complete_set = is_complete_set && !self.complete_seen;
         self.complete_seen |= is_complete_set;
 
-        // Apply the changes. A complete set also removes everything that it doesn't name.
-        let named: BTreeSet<ObjectId> =
-            if is_complete_set { set.changes.iter().filter_map(updated_object).collect() } else { BTreeSet::new() };
-        let mut touched_tasks = BTreeSet::new();
         let networks_before = self.networks.clone();
-        for change in set.changes {
-            match change {
-                AssignmentChange::Update(assignment) => {
-                    self.update(now, assignment, reporter, outputs, &mut touched_tasks)
-                }
-                AssignmentChange::Remove(id) => self.remove(id, &mut touched_tasks),
-            }
-        }
-        if is_complete_set {
-            self.keep_only(&named, reporter, &mut touched_tasks);
-        }
+        let touched_tasks = self.apply_changes(now, set, reporter, outputs);
 
         // Announce the networks before any runtime command that needs them.
         if is_first_complete_set || self.networks != networks_before {
@@ -101,6 +87,33 @@ impl Worker {
             }
         }
         Ok(())
+    }
+
+    /// Applies a set's changes and returns the affected tasks. A complete set also removes everything that it omits.
+    fn apply_changes(
+        &mut self,
+        now: Timestamp,
+        set: Assignments,
+        reporter: &mut Reporter,
+        outputs: &mut Vec<Output>,
+    ) -> BTreeSet<TaskId> {
+        let is_complete_set = matches!(set.kind, AssignmentsKind::Complete);
+        let named: BTreeSet<ObjectId> =
+            if is_complete_set { set.changes.iter().filter_map(updated_object).collect() } else { BTreeSet::new() };
+        let mut touched_tasks = BTreeSet::new();
+
+        for change in set.changes {
+            match change {
+                AssignmentChange::Update(assignment) => {
+                    self.update(now, assignment, reporter, outputs, &mut touched_tasks)
+                }
+                AssignmentChange::Remove(id) => self.remove(id, &mut touched_tasks),
+            }
+        }
+        if is_complete_set {
+            self.keep_only(&named, reporter, &mut touched_tasks);
+        }
+        touched_tasks
     }
 
     fn update(
