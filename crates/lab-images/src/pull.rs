@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ use image_reference::ImageReference;
 use registry_client::{Descriptor, Login, Platform, Repository};
 use serde::{Deserialize, Serialize};
 
-use crate::cache::Cache;
+use crate::cache::{Cache, Scratch};
 use crate::cleanup::too_large;
 use crate::helper::{Job, failed};
 use crate::index::Index;
@@ -267,17 +268,10 @@ impl Puller {
         // Ask for the tag's digest with HEAD first, because only a manifest download counts toward Docker Hub's limit.
         if image.digest.is_none()
             && let Some(tag) = &image.tag
+            && let Some(digest) = digest_of_tag(&repository, image, tag).await?
+            && let Some(known) = self.cache.description(&digest)
         {
-            match repository.digest_of(tag).await.map_err(|error| PullError::of(error, image)) {
-                Err(error) if error.failure.is_unavailable => return Err(error),
-                Ok(Some(digest)) => {
-                    if let Some(known) = self.cache.description(&digest) {
-                        return Ok(known);
-                    }
-                }
-                // A response to HEAD has no body, so the next request gets the better error message.
-                _ => {}
-            }
+            return Ok(known);
         }
 
         let description = Description::download(&repository, image, platform).await?;
@@ -429,17 +423,8 @@ impl Puller {
             repository.blob(blob, &path, &bar).await.map_err(|error| PullError::of(error, image))?;
 
             progress.step(&name, "Extracting").await;
-            let layers = self.cache.layers_dir();
-            let diff_id = diff_id.clone();
-            let extracted = blocking(move || {
-                let input = File::open(&path).map_err(io_error("read", &path))?;
-                let job = Job::Extract { layers, scratch: scratch.path.clone(), diff_id, max_bytes };
-                let result = job.run(input.into(), Stdio::null());
-                // This thread owns the lock and the directory, because it continues if the pull is canceled.
-                drop((download_lock, scratch));
-                result
-            });
-            extracted.await.map_err(|error| {
+            let extracted = self.extract(path, diff_id.clone(), max_bytes, scratch, download_lock).await;
+            extracted.map_err(|error| {
                 let cause = if error.kind == Kind::InvalidArgument { Cause::Registry } else { Cause::Storage };
                 PullError::new(cause, failed(format_args!("failed to extract layer {}: {error}", blob.digest)))
             })?;
@@ -447,6 +432,28 @@ impl Puller {
 
         progress.step(&name, "Pull complete").await;
         Ok(())
+    }
+
+    /// Extracts the downloaded layer at `path` into the cache, on another thread.
+    async fn extract(
+        &self,
+        path: PathBuf,
+        diff_id: String,
+        max_bytes: u64,
+        scratch: Scratch,
+        download_lock: Locks,
+    ) -> Result<(), Error> {
+        let layers = self.cache.layers_dir();
+
+        blocking(move || {
+            let input = File::open(&path).map_err(io_error("read", &path))?;
+            let job = Job::Extract { layers, scratch: scratch.path.clone(), diff_id, max_bytes };
+            let result = job.run(input.into(), Stdio::null());
+            // This thread owns the lock and the directory, because it continues if the pull is canceled.
+            drop((download_lock, scratch));
+            result.map(drop)
+        })
+        .await
     }
 
     async fn lock(&self, name: String) -> Result<Locks> {
@@ -539,4 +546,14 @@ fn unavailable(why: String) -> PullError {
 
 fn storage(error: Error) -> PullError {
     PullError::new(Cause::Storage, error)
+}
+
+/// Asks for a tag's digest with HEAD. Fails only if the registry is unavailable.
+async fn digest_of_tag(repository: &Repository, image: &ImageReference, tag: &str) -> Result<Option<String>> {
+    match repository.digest_of(tag).await.map_err(|error| PullError::of(error, image)) {
+        Ok(digest) => Ok(digest),
+        Err(error) if error.failure.is_unavailable => Err(error),
+        // A response to HEAD has no body, so the next request gets the better error message.
+        Err(_) => Ok(None),
+    }
 }
