@@ -52,17 +52,12 @@ mod tests {
         let local = AllowedHosts { port: 7789, is_public: false, names: Vec::new() };
         let public = AllowedHosts { is_public: true, names: vec!["lab.example.org".into()], ..local.clone() };
 
-        for (host, on_local, on_public) in [
-            ("localhost:7789", true, true),
-            ("localhost:8000", false, true),
-            ("192.0.2.1:7789", false, true),
-            ("[2001:db8::1]:7789", false, true),
-            ("LAB.example.org", false, true),
-            ("lab.example.org.example.com:7789", false, false),
-            ("127.0.0.1.example.com:7789", false, false),
-            ("", false, false),
-        ] {
-            assert_eq!((local.has_host(host), public.has_host(host)), (on_local, on_public), "{host}");
+        assert!(local.has_host("localhost:7789") && public.has_host("localhost:7789"));
+        for host in ["localhost:8000", "192.0.2.1:7789", "[2001:db8::1]:7789", "LAB.example.org"] {
+            assert!(public.has_host(host) && !local.has_host(host), "only a public server accepts {host}");
+        }
+        for host in ["lab.example.org.example.com:7789", "127.0.0.1.example.com:7789", ""] {
+            assert!(!public.has_host(host) && !local.has_host(host), "no server accepts {host}");
         }
 
         for (origin, allowed) in [

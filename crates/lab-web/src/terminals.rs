@@ -113,22 +113,15 @@ impl Terminals {
         let entry = Entry { name: name.to_owned(), terminal: None, scrollback: Scrollback::default(), ended: None };
         all.entries.insert(number, entry);
 
-        let printed = Arc::clone(self);
-        let exited = Arc::clone(self);
-        let terminal = Terminal::start(
-            open,
-            bounded(size),
-            channel(),
-            move |bytes| printed.print(number, bytes),
-            move |code| {
-                if let Some(entry) = exited.lock().entries.get_mut(&number) {
-                    entry.ended = Some(code);
-                    entry.scrollback.print(exit_message.as_bytes());
-                }
-                ended();
-                (exited.on_change)();
-            },
-        );
+        let terminals = Arc::clone(self);
+        let on_output = move |bytes: &[u8]| terminals.print(number, bytes);
+        let terminals = Arc::clone(self);
+        let on_exit = move |code| {
+            terminals.record_exit(number, code, exit_message);
+            ended();
+            (terminals.on_change)();
+        };
+        let terminal = Terminal::start(open, bounded(size), channel(), on_output, on_exit);
 
         // The terminal's threads have already started, but they can't see this incomplete entry, because this function
         // still holds the lock.
@@ -139,6 +132,13 @@ impl Terminals {
 
         (self.on_change)();
         true
+    }
+
+    fn record_exit(&self, number: u32, code: Ended, message: &str) {
+        if let Some(entry) = self.lock().entries.get_mut(&number) {
+            entry.ended = Some(code);
+            entry.scrollback.print(message.as_bytes());
+        }
     }
 
     /// Appends a program's output, blocking until the scrollback has room.

@@ -81,22 +81,24 @@ impl Watchers {
     fn steps_of_book(&mut self, active: &ActiveLab, look: &Look) -> (Option<usize>, BTreeSet<usize>) {
         let lab = &active.lab;
         let finished = lab.steps.iter().filter(|step| active.state(&step.id) != StepState::Open).count();
-        if std::mem::replace(&mut self.finished, finished) != finished {
+        if finished != self.finished {
+            self.finished = finished;
             self.seen.clear();
         }
 
-        let on_screen =
-            look.step.as_ref().filter(|_| look.chapter.as_ref() == Some(&lab.id)).and_then(|id| lab.step(id));
-        // The page shows no results for a step that is done.
-        let on_screen = on_screen.filter(|step| active.state(&step.id) != StepState::Done);
-        if let Some(step) = on_screen.filter(|step| can_be_solved(active, step)) {
-            self.seen.retain(|index| *index != step.number - 1);
-            self.seen.push(step.number - 1);
+        let index_of = |step: &Step| step.number - 1;
+        let on_screen = step_on_screen(active, look);
+        if let Some(step) = on_screen
+            && can_be_solved(active, step)
+        {
+            // The most recently seen exercise goes last.
+            self.seen.retain(|index| *index != index_of(step));
+            self.seen.push(index_of(step));
         }
 
-        let next = next_exercise(active);
-        let seen = self.seen.iter().rev().take(MAX_SEEN).copied();
-        (on_screen.map(|step| step.number - 1), seen.chain(next.map(|step| step.number - 1)).collect())
+        let mut exercises: BTreeSet<usize> = self.seen.iter().rev().take(MAX_SEEN).copied().collect();
+        exercises.extend(next_exercise(active).map(index_of));
+        (on_screen.map(index_of), exercises)
     }
 }
 
@@ -149,4 +151,13 @@ pub fn check_view(report: &CheckReport) -> Value {
     // A hint starts with the check's own words, which the page already shows.
     let details = report.hint.as_deref().and_then(|hint| hint.split_once("\n  "));
     json!({ "status": report.status, "why": details.map(|(_, details)| details) })
+}
+
+/// Returns the active lab's step that is on screen, unless it's done. The page shows no results for such a step.
+fn step_on_screen<'a>(active: &'a ActiveLab, look: &Look) -> Option<&'a Step> {
+    if look.chapter.as_ref() != Some(&active.lab.id) {
+        return None;
+    }
+    let step = active.lab.step(look.step.as_ref()?)?;
+    (active.state(&step.id) != StepState::Done).then_some(step)
 }

@@ -119,9 +119,7 @@ impl Library {
         }
         let id = validate(name, &unpacked)?.class.assignment.id;
 
-        let parts: Vec<&[u8]> = files.iter().flat_map(|(path, content)| [path.as_bytes(), content]).collect();
-        let stem: String = id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').collect();
-        let folder = root.join(format!("{stem}-{}", &digest::key(&parts)[..KEY_DIGITS]));
+        let folder = root.join(folder_name(&id, &files));
         if !folder.exists() {
             if fs::read_dir(&root)?.count() > MAX_HANDOUTS {
                 return Err(HandoutError::Full(root));
@@ -197,4 +195,11 @@ fn title_of(folder: &Path) -> String {
 
 fn modified(folder: &Path) -> Option<SystemTime> {
     fs::metadata(folder.join(ASSIGNMENT)).and_then(|file| file.modified()).ok()
+}
+
+/// Names a handout's folder after its assignment and a digest of its files.
+fn folder_name(assignment_id: &str, files: &Files) -> String {
+    let parts: Vec<&[u8]> = files.iter().flat_map(|(path, content)| [path.as_bytes(), content]).collect();
+    let stem: String = assignment_id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').collect();
+    format!("{stem}-{}", &digest::key(&parts)[..KEY_DIGITS])
 }

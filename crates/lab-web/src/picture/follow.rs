@@ -270,19 +270,17 @@ impl<'a> Follower<'a> {
     fn update_trace(&mut self, requests: &Receiver<Option<PictureRequest>>) {
         let shows_requests = self.shown.layers.contains(&Layer::Requests);
         let request = if self.response.is_running() { None } else { requests.try_iter().flatten().next() };
-        match request {
-            _ if !shows_requests => self.trace = None,
-            Some(PictureRequest::Clear) => self.trace = None,
-            Some(PictureRequest::Send { node, route }) => {
-                let mut trace = Trace::new(&node, route, self.trace.take());
-                let probe = trace.prepare(&*self.cluster, &self.seen);
-                let cluster = Arc::clone(&self.cluster);
-                self.response.start(move || probe?.send(&*cluster));
-                self.trace = Some(trace);
-            }
-            // An earlier request is still in flight, so look for its response below.
-            None if self.response.is_running() => {}
-            None => return,
+
+        if !shows_requests || matches!(request, Some(PictureRequest::Clear)) {
+            self.trace = None;
+        } else if let Some(PictureRequest::Send { node, route }) = request {
+            let mut trace = Trace::new(&node, route, self.trace.take());
+            let probe = trace.prepare(&*self.cluster, &self.seen);
+            let cluster = Arc::clone(&self.cluster);
+            self.response.start(move || probe?.send(&*cluster));
+            self.trace = Some(trace);
+        } else if !self.response.is_running() {
+            return;
         }
 
         if let Some(outcome) = self.response.take(GRACE)

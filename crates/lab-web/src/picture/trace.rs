@@ -83,14 +83,10 @@ impl Trace {
     pub fn prepare(&mut self, cluster: &dyn Cluster, seen: &Observation) -> Result<Probe, TraceError> {
         let node = cluster.nodes().iter().find(|node| node.name == self.node && !seen.is_off(&node.name));
         let node = node.ok_or(TraceError::NoNode)?;
-        let mut services = seen.swarm.iter().flat_map(|swarm| &swarm.services);
 
         match &self.route {
             Route::Published { port } => {
-                let exists =
-                    services.flat_map(|found| &found.endpoint.ports).any(|found| found.published_port == *port)
-                        || seen.containers().any(|(_, container)| binds(container, *port));
-                if !exists {
+                if !is_published(seen, *port) {
                     return Err(TraceError::NoDestination);
                 }
 
@@ -98,13 +94,11 @@ impl Trace {
                 Ok(Probe { node: node.name.clone(), url, container: None })
             }
             Route::Internal { from, to } => {
-                let exists = services.any(|service| service.spec.name == *to)
-                    || seen.containers().any(|(_, container)| container.service() == Some(to));
                 let client = seen.containers().find(|(at, found)| *at == node.name && found.service() == Some(from));
                 let (_, client) = client.ok_or(TraceError::NoClient)?;
                 self.client = Some(short_id(client.task_id()));
 
-                if !exists {
+                if !has_service(seen, to) {
                     return Err(TraceError::NoDestination);
                 }
 
@@ -181,4 +175,15 @@ fn binds(container: &Container, port: u16) -> bool {
 
 fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     items.next().filter(|_| items.next().is_none())
+}
+
+fn is_published(seen: &Observation, port: u16) -> bool {
+    let services = seen.swarm.iter().flat_map(|swarm| &swarm.services);
+    services.flat_map(|service| &service.endpoint.ports).any(|found| found.published_port == port)
+        || seen.containers().any(|(_, container)| binds(container, port))
+}
+
+fn has_service(seen: &Observation, name: &str) -> bool {
+    seen.swarm.iter().flat_map(|swarm| &swarm.services).any(|service| service.spec.name == name)
+        || seen.containers().any(|(_, container)| container.service() == Some(name))
 }

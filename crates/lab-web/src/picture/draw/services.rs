@@ -15,10 +15,30 @@ const MAX_PORTS: usize = 8;
 /// Returns the services, followed by the standalone containers. The newest service comes first, because the learner is
 /// most likely working on it, and the picture may have to scroll.
 pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
+    let mut services = collect_rows(seen);
+
+    for row in &mut services {
+        row.actual.get_or_insert(row.tasks.len());
+        row.tasks.sort_by(|a, b| {
+            let unassigned_last = a.node.is_none().cmp(&b.node.is_none());
+            unassigned_last.then(a.slot.cmp(&b.slot)).then_with(|| a.id.cmp(&b.id))
+        });
+        row.ports.truncate(if layers.contains(&Layer::Ports) { MAX_PORTS } else { 0 });
+    }
+
+    services.sort_by(|a, b| b.created_at.cmp(&a.created_at));
+    services
+}
+
+/// Returns a row for each service and standalone container, combining the managers' view with that of the nodes.
+fn collect_rows(seen: &Observation) -> Vec<Service> {
     // The key is `(is_standalone, name)`, because a container may have the same name as a service.
     let mut rows = BTreeMap::new();
     if let Some(swarm) = &seen.swarm {
-        rows.extend(swarm.services.iter().map(|found| ((false, &*found.spec.name), service(seen, swarm, found))));
+        let is_standalone = false;
+        for found in &swarm.services {
+            rows.insert((is_standalone, &*found.spec.name), service(seen, swarm, found));
+        }
     }
 
     for (node, container) in seen.containers() {
@@ -36,19 +56,7 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
             add_host_ports(&mut row.ports, node, container);
         }
     }
-
-    for row in rows.values_mut() {
-        row.actual.get_or_insert(row.tasks.len());
-        row.tasks.sort_by(|a, b| {
-            let unassigned_last = a.node.is_none().cmp(&b.node.is_none());
-            unassigned_last.then(a.slot.cmp(&b.slot)).then_with(|| a.id.cmp(&b.id))
-        });
-        row.ports.truncate(if layers.contains(&Layer::Ports) { MAX_PORTS } else { 0 });
-    }
-
-    let mut services: Vec<Service> = rows.into_values().collect();
-    services.sort_by(|a, b| b.created_at.cmp(&a.created_at));
-    services
+    rows.into_values().collect()
 }
 
 /// Returns whether the managers' list of a node's tasks is current, as far as they know.
@@ -60,18 +68,7 @@ fn service(seen: &Observation, swarm: &Swarm, service: &docker::Service) -> Serv
     let template = &service.spec.task_template;
     let current = current_tasks(swarm.tasks.iter().filter(|task| task.service == service.id));
     let tasks: Vec<Task> = current.into_iter().filter_map(|found| task(seen, swarm, found, template)).collect();
-
-    let mode = &service.spec.mode;
-    let counts = &service.service_status;
-    let running = tasks.iter().filter(|task| matches!(&*task.state, "running" | "stopping")).count();
-    let (kind, actual, desired) = match &mode.replicated_job {
-        Some(job) => (Kind::Job, counts.completed_tasks, job.total_completions),
-        None if mode.global_job.is_some() => {
-            (Kind::Job, counts.completed_tasks, counts.completed_tasks + counts.desired_tasks)
-        }
-        None if mode.global.is_some() => (Kind::Global, running, counts.desired_tasks),
-        None => (Kind::Replicated, running, counts.desired_tasks),
-    };
+    let (kind, actual, desired) = kind_and_counts(service, &tasks);
 
     let mesh_ports = service.endpoint.ports.iter().filter(|port| port.publish_mode != "host");
     let ports = mesh_ports.map(|port| Port {
@@ -96,6 +93,22 @@ fn service(seen: &Observation, swarm: &Swarm, service: &docker::Service) -> Serv
         tasks,
         ..Service::default()
     }
+}
+
+/// Returns a service's kind, and its actual and desired numbers of tasks. For a job, those are completed tasks.
+fn kind_and_counts(service: &docker::Service, tasks: &[Task]) -> (Kind, usize, usize) {
+    let mode = &service.spec.mode;
+    let counts = &service.service_status;
+    if let Some(job) = &mode.replicated_job {
+        return (Kind::Job, counts.completed_tasks, job.total_completions);
+    }
+    if mode.global_job.is_some() {
+        return (Kind::Job, counts.completed_tasks, counts.completed_tasks + counts.desired_tasks);
+    }
+
+    let kind = if mode.global.is_some() { Kind::Global } else { Kind::Replicated };
+    let running = tasks.iter().filter(|task| matches!(&*task.state, "running" | "stopping")).count();
+    (kind, running, counts.desired_tasks)
 }
 
 /// Returns a service's live tasks. For a slot in which nothing runs, it adds the last task if that exited by itself.
