@@ -99,7 +99,8 @@ impl Class {
 
         self.note_namesakes(&mut book);
         let links = self.directory.link(&book);
-        self.read_times(&mut book, &links);
+        note_unmatched_rows(&mut book, &links);
+        self.read_times(&book, &links);
 
         if let Some(encoding) = book.guessed_encoding {
             eprintln!(
@@ -138,35 +139,32 @@ impl Class {
         }
     }
 
-    /// Records when each row's student submitted, and adds a note for each row that has no student. `links` has each
-    /// row's position in the roster.
-    fn read_times(&mut self, book: &mut Gradebook, links: &[Option<usize>]) {
-        // Anonymous rows are linked later, through their sheets.
-        let is_anonymous = book.is_anonymous();
+    /// Records when each row's student submitted. `links` has each row's position in the roster.
+    fn read_times(&mut self, book: &Gradebook, links: &[Option<usize>]) {
         for (row, link) in book.students.iter().zip(links) {
-            let Some(roster_index) = link else {
-                if is_anonymous {
-                    continue;
-                }
-
-                let found = format!(
-                    "`{}` matches no single student in the roster, and gets no grade in this file",
-                    row.student.shown()
-                );
-                book.notes.push(Diagnostic::new(
-                    &book.file,
-                    1,
-                    found,
-                    "the same students in both files, with an id or email address in common",
-                ));
-                continue;
-            };
-
-            if let Some(columns) = book.moodle()
+            if let Some(roster_index) = link
+                && let Some(columns) = book.moodle()
                 && let Some(time) = read_time(&row.cells[columns.submitted], self.assignment.due.as_ref())
             {
                 self.times.insert(*roster_index, time);
             }
+        }
+    }
+}
+
+/// Adds a note for each row that `links` doesn't link to a student in the roster.
+fn note_unmatched_rows(book: &mut Gradebook, links: &[Option<usize>]) {
+    // Anonymous rows are linked later, through their sheets.
+    if book.is_anonymous() {
+        return;
+    }
+
+    for (row, link) in book.students.iter().zip(links) {
+        if link.is_none() {
+            let student = row.student.shown();
+            let found = format!("`{student}` matches no single student in the roster, and gets no grade in this file");
+            let expected = "the same students in both files, with an id or email address in common";
+            book.notes.push(Diagnostic::new(&book.file, 1, found, expected));
         }
     }
 }

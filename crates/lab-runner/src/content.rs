@@ -178,10 +178,10 @@ impl Content {
                 embedded::index().iter().filter_map(|(path, ..)| lab(path)).collect()
             }
             Self::Assignment(folder) => {
-                let entries = fs::read_dir(folder.join("exercises")).into_iter().flatten().flatten();
-                let entries = entries.filter(|entry| entry.path().join("lab.toml").is_file());
-                let own = entries.filter_map(|entry| entry.file_name().into_string().ok());
-                own.chain(self.handed_out()?.chapters.into_keys()).chain(Self::Embedded.ids()?).collect()
+                let mut ids = exercise_ids(folder);
+                ids.extend(self.handed_out()?.chapters.into_keys());
+                ids.extend(Self::Embedded.ids()?);
+                ids
             }
             Self::Folder(folder) => {
                 let labs = folder.join("labs");
@@ -371,6 +371,13 @@ fn labs_in(dir: &Path) -> io::Result<Vec<String>> {
         }
     }
     Ok(ids)
+}
+
+/// Returns the ids of an assignment's own labs. Unlike [`labs_in`], it skips whatever can't be read.
+fn exercise_ids(folder: &Path) -> Vec<String> {
+    let Ok(entries) = fs::read_dir(folder.join("exercises")) else { return Vec::new() };
+    let labs = entries.flatten().filter(|entry| entry.path().join("lab.toml").is_file());
+    labs.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
 fn chapter_number(id: &str) -> Option<u32> {

@@ -134,7 +134,9 @@ mod tests {
         let scratch = top.path();
         let dir = scratch.join("fixtures");
         let dest = scratch.join(COPY);
-        let files = [("a/run", &b"#!/bin/sh\ntrue\n"[..]), ("data.csv", b"a,b\r\n")];
+        let script: &[u8] = b"#!/bin/sh\ntrue\n";
+        let data: &[u8] = b"a,b\r\n";
+        let files = [("a/run", script), ("data.csv", data)];
         write(files.iter().map(|(path, content)| (Path::new(path), *content)), &dir).unwrap();
         fs::set_permissions(dir.join("a/run"), mode(true)).unwrap();
         assert_eq!(prepare(&dir, scratch).unwrap(), dir);
@@ -142,8 +144,8 @@ mod tests {
         // A script with a BOM and CRLF line endings is converted in a copy. Data files stay as they are.
         fs::write(dir.join("a/run"), "\u{feff}#!/bin/sh\r\ntrue\r\n").unwrap();
         assert_eq!(prepare(&dir, scratch).unwrap(), dest);
-        assert_eq!(fs::read(dest.join("a/run")).unwrap(), files[0].1);
-        assert_eq!(fs::read(dest.join("data.csv")).unwrap(), files[1].1);
+        assert_eq!(fs::read(dest.join("a/run")).unwrap(), script);
+        assert_eq!(fs::read(dest.join("data.csv")).unwrap(), data);
         assert_eq!(fs::metadata(dest.join("a/run")).unwrap().permissions().mode() & 0o777, 0o755);
 
         // A file that only its owner can read also needs a copy, which replaces the earlier one.

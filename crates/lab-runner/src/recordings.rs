@@ -12,18 +12,7 @@ use crate::samples::Samples;
 /// Replaces the recorded command output of a chapter in `folder` with the output in `report`. Returns whether anything
 /// changed.
 pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Result<bool, ContentError> {
-    let mut outputs = Vec::new();
-    for step in report.steps.iter().filter(|s| s.kind == "demo") {
-        for (command, done) in step.commands.iter().enumerate() {
-            outputs.push(NewOutput {
-                step: step.id.clone(),
-                command,
-                ran: done.command.clone(),
-                output: done.output.clone(),
-            });
-        }
-    }
-
+    let outputs = demo_outputs(report);
     let chapter =
         lab::rewrite(&source.chapter_path, &source.chapter, lab, &outputs).map_err(ContentError::Malformed)?;
     let rewritten = Source { chapter, ..source.clone() };
@@ -41,6 +30,22 @@ pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Res
         std::fs::write(&path, samples.to_toml()).map_err(|why| ContentError::Io { path, why })?;
     }
     Ok(rewritten != *source || samples != before)
+}
+
+fn demo_outputs(report: &Report) -> Vec<NewOutput> {
+    let mut outputs = Vec::new();
+    for step in report.steps.iter().filter(|s| s.kind == "demo") {
+        for (command, done) in step.commands.iter().enumerate() {
+            outputs.push(NewOutput {
+                step: step.id.clone(),
+                command,
+                ran: done.command.clone(),
+                output: done.output.clone(),
+            });
+        }
+    }
+
+    outputs
 }
 
 /// Replaces a file atomically, so that an interruption can't lose the author's text.

@@ -59,22 +59,29 @@ pub fn book_of_handout(folder: &Path) -> Result<Option<Book>, Diagnostic> {
         return Book::unpack(read(&folder.join(Book::FILE)).as_deref()).map(Some);
     }
 
-    // Earlier releases packed no book. The first line of the settings, or else the sheet, shows which release it was.
+    // Earlier releases packed no book.
     let mut files = Files::new();
     files.add(name, name, bytes)?;
-    let ids = Assignment::labs_named_in(&files);
+    Ok(infer_book(folder, &toml, &files))
+}
+
+/// Finds the book of an earlier release's handout. `toml` is the text of its settings, and `files` holds that one file.
+fn infer_book(folder: &Path, toml: &str, files: &Files) -> Option<Book> {
+    let ids = Assignment::labs_named_in(files);
+
+    // The first line of the settings, or else the sheet, shows which release it was.
     let mut first_lines = RELEASES.into_iter().zip(FIRST_LINES);
     let by_first_line = first_lines.find(|(_, line)| toml.starts_with(line)).map(|(release, _)| release);
     let release = by_first_line.or_else(|| stamp_in(folder)?.handed_out_by);
     if let Some(release) = release {
-        return Ok(Some(book(release, &ids)));
+        return Some(book(release, &ids));
     }
 
     // The handout's edition is a digest of its exercises' texts. As a last resort, use the one book that gives that digest.
     let books = RELEASES.into_iter().map(|release| book(release, &ids));
-    let matches_edition = |book: &Book| Assignment::draft(&files, book).is_ok_and(|draft| draft.is_named_after_texts());
+    let matches_edition = |book: &Book| Assignment::draft(files, book).is_ok_and(|draft| draft.is_named_after_texts());
     let mut fitting: Vec<Book> = books.filter(matches_edition).collect();
-    Ok(if fitting.len() == 1 { fitting.pop() } else { None })
+    if fitting.len() == 1 { fitting.pop() } else { None }
 }
 
 /// Reads the header of the sheet in a handout's folder.

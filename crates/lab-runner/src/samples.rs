@@ -73,21 +73,38 @@ impl Samples {
     /// Returns the samples after a run. If one is missing or stale, all that ran are replaced, so that they describe the
     /// same cluster.
     pub fn updated(&self, lab: &Lab, outputs: &[NewOutput]) -> Self {
-        let mut still_valid = BTreeMap::new();
-        let mut from_this_run = BTreeMap::new();
-        let mut live_to_recorded = Vec::new();
+        let mut samples = self.still_valid(lab);
+        let from_this_run = Self::of_run(lab, outputs);
+        let has_missing_sample = from_this_run.0.keys().any(|key| !samples.0.contains_key(key));
+        if has_missing_sample {
+            samples.0.extend(from_this_run.0);
+        }
+        samples
+    }
 
+    /// Returns the samples that still match their recordings.
+    fn still_valid(&self, lab: &Lab) -> Self {
+        let mut valid = BTreeMap::new();
+        for step in &lab.steps {
+            for (index, command) in step.commands.iter().enumerate() {
+                if let Some(recording) = &command.recording
+                    && let Some(sample) = self.0.get(&key(&step.id, index))
+                    && illustrates(sample, &recording.text, step.recording)
+                {
+                    valid.insert(key(&step.id, index), sample.clone());
+                }
+            }
+        }
+        Self(valid)
+    }
+
+    /// Returns a sample for each of a run's outputs that illustrates its recording.
+    fn of_run(lab: &Lab, outputs: &[NewOutput]) -> Self {
+        let mut samples = BTreeMap::new();
+        let mut live_to_recorded = Vec::new();
         for step in &lab.steps {
             for (index, command) in step.commands.iter().enumerate() {
                 let Some(recording) = &command.recording else { continue };
-                let key = key(&step.id, index);
-                let fits = |sample: &String| illustrates(sample, &recording.text, step.recording);
-                if let Some(sample) = self.0.get(&key)
-                    && fits(sample)
-                {
-                    still_valid.insert(key.clone(), sample.clone());
-                }
-
                 let Some(ran) = outputs.iter().find(|ran| ran.step == step.id && ran.command == index) else {
                     continue;
                 };
@@ -98,17 +115,12 @@ impl Samples {
                     live_to_recorded.push((live, recorded));
                 }
                 let sample = substitute(&observed, &live_to_recorded) + "\n";
-                if fits(&sample) {
-                    from_this_run.insert(key, sample);
+                if illustrates(&sample, &recording.text, step.recording) {
+                    samples.insert(key(&step.id, index), sample);
                 }
             }
         }
-
-        let has_missing_sample = from_this_run.keys().any(|key| !still_valid.contains_key(key));
-        if has_missing_sample {
-            still_valid.extend(from_this_run);
-        }
-        Self(still_valid)
+        Self(samples)
     }
 }
 

@@ -70,21 +70,7 @@ impl<'a> Tasks<'a> {
             return Ok((current?, Basis::Draft));
         }
 
-        // The candidates are the earlier releases whose book fits the assignment.
-        let mut candidates: Vec<_> =
-            RELEASES.into_iter().filter_map(|release| Some((release, self.of_release(release).ok()?))).collect();
-
-        // Narrow them down with the first source of sheets that points to a release.
-        let shown_by = |stamps: &BTreeSet<Stamp>| releases_shown_by(stamps, current.as_ref().ok(), &candidates);
-        let shown = shown_by(&self.handouts()).or_else(|| shown_by(sheets)).or_else(|| shown_by(&self.last_graded()));
-        match shown {
-            Some(shown) => candidates.retain(|(release, _)| shown.contains(release)),
-            // Without a record, today's book is preferred if it fits.
-            None if current.is_ok() => candidates.clear(),
-            // Without a record, an assignment that doesn't fit today's book is from a release whose book it fits.
-            None => {}
-        }
-
+        let candidates = self.possible_releases(sheets, current.as_ref().ok());
         let releases: Vec<&str> = candidates.iter().map(|(release, _)| *release).collect();
         match candidates.into_iter().next() {
             Some((release, assignment)) if releases.len() == 1 => Ok((assignment, Basis::Release(release))),
@@ -98,6 +84,28 @@ impl<'a> Tasks<'a> {
                 Ok((assignment, Basis::Draft))
             }
         }
+    }
+
+    /// Returns the earlier releases that the assignment may come from, each with the assignment as that release set it.
+    /// `current` is the assignment with today's book, if that book fits.
+    fn possible_releases(
+        &self,
+        sheets: &BTreeSet<Stamp>,
+        current: Option<&Assignment>,
+    ) -> Vec<(&'static str, Assignment)> {
+        let mut fitting: Vec<_> =
+            RELEASES.into_iter().filter_map(|release| Some((release, self.of_release(release).ok()?))).collect();
+
+        // Use the first source of sheets that points to a release.
+        let shown_by = |stamps: &BTreeSet<Stamp>| releases_shown_by(stamps, current, &fitting);
+        let shown = shown_by(&self.handouts()).or_else(|| shown_by(sheets)).or_else(|| shown_by(&self.last_graded()));
+        if let Some(shown) = shown {
+            fitting.retain(|(release, _)| shown.contains(release));
+            return fitting;
+        }
+
+        // Without a record, today's book is preferred if it fits.
+        if current.is_some() { Vec::new() } else { fitting }
     }
 
     /// Returns the assignment as the teacher's files have it now, with the chapters in `kept` instead of today's.

@@ -59,31 +59,15 @@ pub struct Inventory {
 impl Inventory {
     /// Asks all nodes for their objects. `timeout` applies to each request.
     pub fn refresh(&mut self, cluster: &dyn Cluster, timeout: Duration) {
-        let off = cluster.broken().unwrap_or_default().nodes;
-        let names = cluster.nodes().iter().map(|node| node.name.as_str());
-        let is_off = |name: &str| off.iter().any(|node| node.name == name);
-        let running = names.filter(|name| !is_off(name));
-        let sockets: Vec<_> = running.filter_map(|name| Some((name, cluster.socket(name).ok()?))).collect();
-
-        // Ask at the same time, because each manager without a quorum uses up the timeout.
-        let answers: Vec<_> = std::thread::scope(|scope| {
-            let mut threads = Vec::new();
-            for (name, socket) in &sockets {
-                let get = move |path: &str| api::call(socket, "GET", path, None, timeout);
-                // Any node may be a manager. The swarm's section has no node name.
-                threads.push((None, scope.spawn(move || Section::of_swarm(&get))));
-                threads.push((Some(*name), scope.spawn(move || Section::of_node(name, &get))));
-            }
-            threads.into_iter().filter_map(|(name, thread)| Some((name, thread.join().ok()?))).collect()
-        });
+        let answers = fetch_sections(cluster, timeout);
 
         self.has_leader = false;
         self.has_gaps = false;
-        for (node, answer) in answers {
+        for answer in answers {
             match answer {
                 Ok(section) => {
                     // A manager answers for the swarm only if there is a leader.
-                    let is_swarm_section = node.is_none();
+                    let is_swarm_section = section.node.is_none();
                     self.has_leader |= is_swarm_section;
                     self.insert(section);
                 }
@@ -138,6 +122,26 @@ impl Inventory {
     pub(super) fn insert(&mut self, section: Section) {
         self.sections.insert(section.node, section.objects);
     }
+}
+
+/// Asks each running node for its own section and, because any node may be a manager, for the swarm's.
+fn fetch_sections(cluster: &dyn Cluster, timeout: Duration) -> Vec<Result<Section, ApiError>> {
+    let off = cluster.broken().unwrap_or_default().nodes;
+    let names = cluster.nodes().iter().map(|node| node.name.as_str());
+    let is_off = |name: &str| off.iter().any(|node| node.name == name);
+    let running = names.filter(|name| !is_off(name));
+    let sockets: Vec<_> = running.filter_map(|name| Some((name, cluster.socket(name).ok()?))).collect();
+
+    // Ask at the same time, because each manager without a quorum uses up the timeout.
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for (name, socket) in &sockets {
+            let get = move |path: &str| api::call(socket, "GET", path, None, timeout);
+            threads.push(scope.spawn(move || Section::of_swarm(&get)));
+            threads.push(scope.spawn(move || Section::of_node(name, &get)));
+        }
+        threads.into_iter().filter_map(|thread| thread.join().ok()).collect()
+    })
 }
 
 type Get<'a> = dyn Fn(&str) -> Result<Value, ApiError> + 'a;

@@ -27,6 +27,13 @@ struct Row {
     features: BTreeSet<String>,
 }
 
+/// A value, and the row that has it.
+struct Occurrence<'a> {
+    row: &'a Row,
+    shape: Shape,
+    value: &'a str,
+}
+
 impl Listing {
     pub(super) fn new<'a>(pasted: impl Iterator<Item = &'a str>, replayed: &str) -> Self {
         Self {
@@ -37,30 +44,27 @@ impl Listing {
 
     /// Returns the replay's values that `word` could stand for, or `None` if no pasted value is or starts with that word.
     pub(super) fn candidates(&self, word: &str) -> Option<BTreeSet<String>> {
-        let is_meant = |(shape, value): &&(Shape, String)| match shape {
-            Shape::Id(_) => value.starts_with(word),
-            _ => value == word,
-        };
-        let occurrences: Vec<(&Row, &(Shape, String))> =
-            self.pasted.iter().filter_map(|row| Some((row, row.values.iter().find(is_meant)?))).collect();
-        let (_, first_match) = *occurrences.first()?;
-        let (shape, value) = first_match;
+        let occurrences: Vec<Occurrence<'_>> = self.pasted.iter().filter_map(|row| row.find(word)).collect();
+        let first = occurrences.first()?;
 
         // A word that both clusters print, such as `datacenter01`, is no ID and stands for itself. An address is an
         // exception, because the pool is so small that both clusters may use it for different objects.
-        if *shape != Shape::Address && self.replayed.iter().any(|row| row.values.contains(first_match)) {
+        let has_same_value = |row: &Row| row.column(first.shape).any(|value| value == first.value);
+        if first.shape != Shape::Address && self.replayed.iter().any(has_same_value) {
             return Some([word.to_owned()].into());
         }
 
         // A prefix of two different IDs is ambiguous.
-        let is_same_id = |other: &str| other.starts_with(value) || value.starts_with(other);
-        if !occurrences.iter().all(|(_, (_, other))| is_same_id(other)) {
+        let is_same_id = |other: &str| other.starts_with(first.value) || first.value.starts_with(other);
+        if !occurrences.iter().all(|other| is_same_id(other.value)) {
             return Some(BTreeSet::new());
         }
 
         // Use the row that narrows the choice down the most.
-        let sets =
-            occurrences.iter().take(MAX_OCCURRENCES).map(|(row, (shape, value))| self.counterparts(row, *shape, value));
+        let sets = occurrences
+            .iter()
+            .take(MAX_OCCURRENCES)
+            .map(|found| self.counterparts(found.row, found.shape, found.value));
         Some(sets.filter(|set| !set.is_empty()).min_by_key(BTreeSet::len).unwrap_or_default())
     }
 
@@ -107,6 +111,15 @@ impl Row {
             }
         }
         Self { values, features }
+    }
+
+    /// Finds the first value that is `word`, or is an ID that starts with it.
+    fn find(&self, word: &str) -> Option<Occurrence<'_>> {
+        let (shape, value) = self.values.iter().find(|(shape, value)| match shape {
+            Shape::Id(_) => value.starts_with(word),
+            _ => value == word,
+        })?;
+        Some(Occurrence { row: self, shape: *shape, value })
     }
 
     fn column(&self, shape: Shape) -> impl Iterator<Item = &str> {

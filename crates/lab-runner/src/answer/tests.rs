@@ -10,10 +10,20 @@ use super::doubt::{Difference, Doubt};
 use super::inventory::{Inventory, Section};
 use super::mention::mentions;
 
-/// Returns a cluster whose IDs start with the given characters: two entries of worker4, of which the second is down, a service,
-/// and the containers of `ledger` and `shop`.
-fn cluster(starts: [&str; 5]) -> Inventory {
-    let [ready, down, service, ledger, shop] = starts;
+const NO_LISTING: (&str, &str) = ("", "");
+
+/// How the IDs in a [`cluster`] start.
+struct IdPrefixes {
+    ready: &'static str,
+    down: &'static str,
+    service: &'static str,
+    ledger: &'static str,
+    shop: &'static str,
+}
+
+/// Returns a cluster with a `ready` and a `down` entry of worker4, a `service`, and the containers of `ledger` and `shop`.
+fn cluster(prefixes: IdPrefixes) -> Inventory {
+    let IdPrefixes { ready, down, service, ledger, shop } = prefixes;
     let node = |id, state, year| {
         json!({"ID": format!("{id:x<25}"), "CreatedAt": format!("{year}-01-01T00:00:00Z"),
                "Description": {"Hostname": "worker4"}, "Status": {"State": state}})
@@ -53,14 +63,15 @@ fn replay(line: &str, below: &str, (pasted, replayed): (&str, &str)) -> Bound {
     let mut bindings = Bindings::default();
     bindings.observe(&command("list", pasted), replayed);
     let command = command(line, below);
-    bindings.bind(&command, &Facts::of(&command), &cluster(["r1", "d1", "s1", "a1", "b1"]))
+    let inventory = cluster(IdPrefixes { ready: "r1", down: "d1", service: "s1", ledger: "a1", shop: "b1" });
+    bindings.bind(&command, &Facts::of(&command), &inventory)
 }
 
 #[test]
 fn a_recorded_word_names_the_same_object_in_the_replay() {
-    // These are the ID prefixes of a ready node, a down node, a service and two containers. In the replay, the same objects
-    // have r1, d1, s1, a1 and b1. The service's address is 10.0.1.3 here and 10.0.1.2 there.
-    let lab = cluster(["q5w8", "z3x6", "3k7", "4be1", "80aa"]);
+    // In the replay, the same two nodes have the prefixes r1 and d1, the service s1, and the containers a1 and b1.
+    // The service's address is 10.0.1.3 here and 10.0.1.2 there.
+    let lab = cluster(IdPrefixes { ready: "q5w8", down: "z3x6", service: "3k7", ledger: "4be1", shop: "80aa" });
     for (typed, replayed) in [
         ("docker stop 4be100000000", "docker stop a10000000000"),
         ("docker stop -t 80 4", "docker stop -t 80 a10000000000"),
@@ -86,14 +97,15 @@ fn a_recorded_word_names_the_same_object_in_the_replay() {
         let mut facts = Facts::default();
         facts.meanings = lab.meanings("worker1", typed);
         let written = facts.append_to(typed);
-        assert_eq!(replay(typed, facts::split(&written).1, ("", "")), Bound { line: replayed.into(), unbound: None });
+        let (_, recorded_facts) = facts::split(&written);
+        assert_eq!(replay(typed, recorded_facts, NO_LISTING), Bound { line: replayed.into(), unbound: None });
     }
 }
 
 #[test]
 fn descriptions_keep_the_wording_that_sheets_store() {
-    let descriptions: Vec<String> =
-        cluster(["r", "d", "s", "a", "b"]).objects().map(|one| one.description.clone()).collect();
+    let inventory = cluster(IdPrefixes { ready: "r", down: "d", service: "s", ledger: "a", shop: "b" });
+    let descriptions: Vec<String> = inventory.objects().map(|one| one.description.clone()).collect();
     for stored in
         ["the node worker4 #2", "the service web", "the worker token", "the running container of shop on worker1"]
     {
@@ -127,25 +139,27 @@ fn a_word_without_evidence_is_left_alone_and_reported() {
     // In each line, the last word is the one to report.
     let bare_ids = ("4be19c07d2a3\ne07a55c1b9f2", "a10000000000\nb10000000000");
     for (line, listing) in [
-        ("docker stop 4be19c07d2a3", ("", "")),
+        ("docker stop 4be19c07d2a3", NO_LISTING),
         ("docker stop 4be19c07d2a3", bare_ids),
         ("docker stop 4be19c07d2a3", ("4be19c07d2a3 db\ne07a55c1b9f2 shop", "b10000000000 shop")),
-        ("docker node rm z3x6c9v2b5n8m1l4k7j0h3g6f", ("", "")),
-        ("docker service rm nginx2", ("", "")),
+        ("docker node rm z3x6c9v2b5n8m1l4k7j0h3g6f", NO_LISTING),
+        ("docker service rm nginx2", NO_LISTING),
         ("docker stop db1", ("", "b10000000000")),
         ("docker stop feed", ("", "b10000000000")),
         ("docker service rm k7k7k7k7k7k8", ("k7k7k7k7k7k7 web", "s1xxxxxxxxxx web")),
-        ("docker ps -q | grep 4be19c07d2a3", ("", "")),
-        ("set -- qkzr7w1m2p9a", ("", "")),
-        ("docker swarm join --token SWMTKN-1-abc", ("", "")),
+        ("docker ps -q | grep 4be19c07d2a3", NO_LISTING),
+        ("set -- qkzr7w1m2p9a", NO_LISTING),
+        ("docker swarm join --token SWMTKN-1-abc", NO_LISTING),
     ] {
         let word = line.rsplit(' ').next().unwrap().to_owned();
         assert_eq!(replay(line, "", listing), Bound { line: line.into(), unbound: Some(Unbound::Unknown(word)) });
     }
+}
 
-    // Typos and ordinary text aren't reported.
+#[test]
+fn typos_and_ordinary_text_are_not_reported() {
     for line in ["docker node rm worker9", "docker service rm wbe", "echo datacenter02 10.0.9.0"] {
-        assert_eq!(replay(line, "", ("", "")), Bound { line: line.into(), unbound: None });
+        assert_eq!(replay(line, "", NO_LISTING), Bound { line: line.into(), unbound: None });
     }
 }
 
@@ -156,7 +170,7 @@ fn an_id_that_the_students_docker_did_not_know_names_nothing() {
         "k7k7k7k7k7k7: Error response from daemon: service k7k7k7k7k7k7 not found",
         "Error: No such service: k7k7k7k7k7k7",
     ] {
-        assert_eq!(replay(line, error, ("", "")), Bound { line: line.into(), unbound: None });
+        assert_eq!(replay(line, error, NO_LISTING), Bound { line: line.into(), unbound: None });
     }
 }
 

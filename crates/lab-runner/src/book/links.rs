@@ -71,16 +71,7 @@ fn read_page(html: &str) -> Page {
         let end = rest.find('>').unwrap_or(rest.len());
         let tag = rest.get(..end).unwrap_or_default();
         let name: String = tag.chars().take_while(char::is_ascii_alphanumeric).collect();
-        page.ids.extend(attribute(tag, "id"));
-        match name.as_str() {
-            "a" => {
-                page.links.extend(attribute(tag, "href"));
-                page.ids.extend(attribute(tag, "name"));
-            }
-            "link" => page.links.extend(attribute(tag, "href")),
-            "img" | "script" | "source" | "object" => page.links.extend(attribute(tag, "src")),
-            _ => {}
-        }
+        add_ids_and_links(&mut page, &name, tag);
 
         rest = rest.get(end..).unwrap_or_default();
         if name == "script" || name == "style" {
@@ -90,6 +81,19 @@ fn read_page(html: &str) -> Page {
         }
     }
     page
+}
+
+fn add_ids_and_links(page: &mut Page, element: &str, tag: &str) {
+    page.ids.extend(attribute(tag, "id"));
+    match element {
+        "a" => {
+            page.links.extend(attribute(tag, "href"));
+            page.ids.extend(attribute(tag, "name"));
+        }
+        "link" => page.links.extend(attribute(tag, "href")),
+        "img" | "script" | "source" | "object" => page.links.extend(attribute(tag, "src")),
+        _ => {}
+    }
 }
 
 fn attribute(tag: &str, name: &str) -> Option<String> {
@@ -165,14 +169,16 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         };
-        write(
-            "a.html",
-            "<h1 id=\"top\">A</h1><a href=\"deep/b.html#x\">b</a><a href=\"#top\">t</a><a href=\"https://a.b\">n</a><!-- <a href=\"z\"> --><script>\"<a href=\\\"q\\\">\"</script>",
-        );
-        write(
-            "deep/b.html",
-            "<p id=\"x\"></p><a href=\"../a.html#no\">a</a><img alt=\"\" src=\"p.png\"><a href=\"../../c\">o</a><a href=\"%C3%A9.html\">e</a>",
-        );
+
+        let two_good_links = r##"<a href="deep/b.html#x">b</a><a href="#top">t</a>"##;
+        let ignored = r#"<a href="https://a.b">n</a><!-- <a href="z"> --><script>"<a href=\"q\">"</script>"#;
+        write("a.html", &[r#"<h1 id="top">A</h1>"#, two_good_links, ignored].concat());
+
+        let missing_anchor = r#"<a href="../a.html#no">a</a>"#;
+        let missing_image = r#"<img alt="" src="p.png">"#;
+        let outside = r#"<a href="../../c">o</a>"#;
+        let good_link = r#"<a href="%C3%A9.html">e</a>"#;
+        write("deep/b.html", &[r#"<p id="x"></p>"#, missing_anchor, missing_image, outside, good_link].concat());
         write("deep/é.html", "");
 
         let report = check(folder.path()).unwrap();

@@ -16,7 +16,7 @@ use crate::answer::classify;
 use crate::answer::doubt::Difference;
 use crate::answer::inventory::Inventory;
 use crate::error::CliError;
-use lab_cluster::engine::{self, EngineError, ExecOptions, ExecResult, api};
+use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, ExecResult, api};
 use lab_cluster::host_command;
 
 /// The timeout for a command that would run forever, such as `docker events`.
@@ -103,6 +103,13 @@ impl Budget {
         own.min(if was_interrupted(command) { self.interrupted } else { share })
     }
 
+    /// Deducts the time that a command took, unless the student interrupted it.
+    fn charge(&mut self, command: &Command, took: Duration) {
+        if !was_interrupted(command) {
+            self.commands = self.commands.saturating_sub(took);
+        }
+    }
+
     /// Polls until `is_ready`, for at most `limit`. It's asked at least once.
     fn wait(&mut self, limit: Duration, mut is_ready: impl FnMut() -> bool) {
         let began = Instant::now();
@@ -113,6 +120,41 @@ impl Budget {
         // Requests to a swarm without a leader are slow, so even asking once has to be paid for.
         self.commands = self.commands.saturating_sub(began.elapsed().saturating_sub(self.pauses));
         self.pauses = self.pauses.saturating_sub(began.elapsed());
+    }
+}
+
+/// Replaces the student's IDs in an answer with those of the replay's cluster.
+struct IdTranslator {
+    bindings: Bindings,
+    inventory: Inventory,
+    /// Whether any of the answer's commands needs the inventory.
+    answer_names_objects: bool,
+}
+
+impl IdTranslator {
+    fn new(executor: &Executor<'_>, step: &Step, commands: &[Command]) -> Self {
+        let nodes: Vec<&str> = executor.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
+        let bindings = Bindings::new(&format!("{} {}", step.task, nodes.join(" ")), executor.bindings.clone());
+        let answer_names_objects =
+            commands.iter().any(|command| bindings.needs_inventory(command, &Facts::of(command)));
+        Self { bindings, inventory: Inventory::default(), answer_names_objects }
+    }
+
+    /// Translates one command. If an object that it names is missing, waits for the object to appear.
+    fn translate(&mut self, cluster: &dyn Cluster, command: &Command, facts: &Facts, budget: &mut Budget) -> Bound {
+        // Also refresh before a `lab$` command: after a fault, the node that knows an object may no longer answer.
+        let needs_inventory =
+            self.bindings.needs_inventory(command, facts) || (self.answer_names_objects && command.node == LAB_NODE);
+
+        let mut bound = Bound { line: command.line.clone(), unbound: None };
+        budget.wait(WAIT_MARGIN, || {
+            if needs_inventory {
+                self.inventory.refresh(cluster, INVENTORY_TIMEOUT);
+            }
+            bound = self.bindings.bind(command, facts, &self.inventory);
+            !matches!(bound.unbound, Some(Unbound::Missing(_)))
+        });
+        bound
     }
 }
 
@@ -141,12 +183,7 @@ impl Executor<'_> {
             self.shorten_heartbeat();
         }
 
-        let nodes: Vec<&str> = self.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
-        let mut bindings = Bindings::new(&format!("{} {}", step.task, nodes.join(" ")), self.bindings.clone());
-        let mut inventory = Inventory::default();
-        let answer_names_objects =
-            commands.iter().any(|command| bindings.needs_inventory(command, &Facts::of(command)));
-
+        let mut ids = IdTranslator::new(self, step, commands);
         let mut budget = Budget::new(step, commands);
         let mut answered = Answered::default();
         for (index, command) in commands.iter().enumerate() {
@@ -160,26 +197,13 @@ impl Executor<'_> {
             // A student who copies an ID waits until a listing shows it. If the command has no recorded exit code, assume
             // that they waited for the swarm to converge.
             let is_first = index == 0;
-            let must_converge = answer_names_objects && !is_first && facts.status.is_none();
+            let must_converge = ids.answer_names_objects && !is_first && facts.status.is_none();
             self.catch_up(step, &facts, must_converge, pace, &mut budget);
             if !is_first {
                 budget.wait(ROLE_CHANGE_TIMEOUT, || convergence::pending_role_change(self.cluster).is_none());
             }
 
-            // Also refresh before a `lab$` command: after a fault, the node that knows an object may no longer answer.
-            let needs_inventory =
-                bindings.needs_inventory(command, &facts) || (answer_names_objects && command.node == LAB_NODE);
-
-            // Replace the student's IDs with this cluster's. An object that they name may take a moment to appear.
-            let mut bound = Bound { line: command.line.clone(), unbound: None };
-            budget.wait(WAIT_MARGIN, || {
-                if needs_inventory {
-                    inventory.refresh(self.cluster, INVENTORY_TIMEOUT);
-                }
-                bound = bindings.bind(command, &facts, &inventory);
-                !matches!(bound.unbound, Some(Unbound::Missing(_)))
-            });
-
+            let bound = ids.translate(self.cluster, command, &facts, &mut budget);
             let began = Instant::now();
             let is_last = index + 1 == commands.len();
             let timeout = budget.timeout_for(command, is_last);
@@ -188,15 +212,13 @@ impl Executor<'_> {
                 let reason = format!("cannot run the command on {}: {error}", command.node);
                 ran(command, End::Stopped(reason), String::new())
             });
-            if !was_interrupted(command) {
-                budget.commands = budget.commands.saturating_sub(began.elapsed());
-            }
+            budget.charge(command, began.elapsed());
 
             // Record how the result differs from the student's, and keep the output for later commands.
             answered.was_disturbed |= ran_into_election(&facts, &done);
-            let unbound = bound.unbound.or_else(|| bindings.overlooked(command, &facts, &done.output));
+            let unbound = bound.unbound.or_else(|| ids.bindings.overlooked(command, &facts, &done.output));
             answered.differences.extend(Difference::of(index, unbound.as_ref(), &facts, &done));
-            bindings.observe(command, &done.output);
+            ids.bindings.observe(command, &done.output);
             if let Some(name) = &command.save {
                 self.saved.insert(name.clone(), done.output.trim().to_owned());
             }

@@ -7,7 +7,7 @@ use lab::{Check, Location, Probe, Step};
 use serde_json::{Value, json};
 
 pub use crate::json::{list, text};
-use lab_cluster::engine::{Cluster, Role, api};
+use lab_cluster::engine::{Cluster, FaultState, Role, api};
 
 /// The timeout for one API request. A manager responds slowly during an election, so a timeout also counts as a sign
 /// that the swarm is still converging.
@@ -143,28 +143,7 @@ impl View {
     /// that it went down or came back.
     fn nodes(&self, cluster: &dyn Cluster) -> Option<String> {
         let broken = cluster.broken().ok()?;
-        let off = broken.nodes;
-        list(&self.nodes).find_map(|node| {
-            let name = text(node, "/Description/Hostname");
-            let state = text(node, "/Status/State");
-            let is_off = off.iter().any(|down| down.name == name);
-            if is_off && state == "ready" {
-                return Some("the managers haven't yet noticed that a node is down".to_owned());
-            }
-
-            // A node that is cut off by a network fault won't come back on its own.
-            if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {
-                return Some(format!("{name} is reconnecting"));
-            }
-
-            let is_manager = node.pointer("/ManagerStatus").is_some();
-            match (text(node, "/Spec/Role"), is_manager) {
-                _ if state != "ready" => None,
-                ("manager", false) => Some(format!("{name} is becoming a manager")),
-                ("worker", true) => Some(format!("{name} is being demoted")),
-                _ => None,
-            }
-        })
+        list(&self.nodes).find_map(|node| node_transition(cluster, &broken, node))
     }
 
     /// Returns whether this task's slot is in a crash loop, in which case a replacement task is expected to fail too.
@@ -212,6 +191,29 @@ impl View {
         let is_reachable = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
         // Look for a crash loop last, because that reads all other tasks.
         tasks.filter(is_reachable).find_map(|task| task_activity(name, task).filter(|_| !self.is_crash_looping(task)))
+    }
+}
+
+/// Describes the change of state or role that one node is going through, if any.
+fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> Option<String> {
+    let name = text(node, "/Description/Hostname");
+    let is_listed_as_ready = text(node, "/Status/State") == "ready";
+    let is_off = broken.nodes.iter().any(|down| down.name == name);
+    if is_off {
+        return is_listed_as_ready.then(|| "the managers haven't yet noticed that a node is down".to_owned());
+    }
+
+    if !is_listed_as_ready {
+        // A node that is cut off by a network fault won't come back on its own.
+        let will_return = broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID"));
+        return will_return.then(|| format!("{name} is reconnecting"));
+    }
+
+    let is_manager = node.pointer("/ManagerStatus").is_some();
+    match text(node, "/Spec/Role") {
+        "manager" if !is_manager => Some(format!("{name} is becoming a manager")),
+        "worker" if is_manager => Some(format!("{name} is being demoted")),
+        _ => None,
     }
 }
 

@@ -87,18 +87,10 @@ impl Executor<'_> {
                 Standing::Confirming | Standing::Waiting => stalled_since = Instant::now(),
             }
 
-            let results = judge.results();
-            let pending = step.checks.iter().zip(&results).find(|(_, result)| result.status != Status::Pass);
-            listen(match &activity {
-                Some(activity) => Event::Converging(activity),
-                None => Event::Check(pending.map_or("", |(check, _)| &check.words)),
-            });
+            report_wait(step, &judge.results(), activity.as_deref(), listen);
 
             // Sleep and poll again, because there is no event to wait for.
-            let interval = match self.is_grading() {
-                true => grading_interval(judge.interval(), stalled_since.elapsed()),
-                false => judge.interval(),
-            };
+            let interval = self.poll_interval(&judge, stalled_since);
             std::thread::sleep(speed::pause(interval, began.elapsed()));
         };
 
@@ -107,6 +99,10 @@ impl Executor<'_> {
         let checks = self.reports(&step.checks, results);
         checks.iter().for_each(|check| listen(Event::CheckDone(check)));
         Judged { checks, in_progress, slow }
+    }
+
+    fn poll_interval(&self, judge: &StepJudge, stalled_since: Instant) -> Duration {
+        if self.is_grading() { grading_interval(judge.interval(), stalled_since.elapsed()) } else { judge.interval() }
     }
 
     /// Turns failures into errors if the machine is too slow and the swarm is still working on the step, because they
@@ -189,6 +185,15 @@ impl Executor<'_> {
         }
         reports
     }
+}
+
+/// Reports what a step is waiting for: the swarm's `activity`, or else the first check that doesn't pass.
+fn report_wait(step: &Step, results: &[CheckResult], activity: Option<&str>, listen: &mut Listener<'_>) {
+    let pending = step.checks.iter().zip(results).find(|(_, result)| result.status != Status::Pass);
+    listen(match activity {
+        Some(activity) => Event::Converging(activity),
+        None => Event::Check(pending.map_or("", |(check, _)| &check.words)),
+    });
 }
 
 #[cfg(test)]

@@ -3,12 +3,15 @@
 //! Managers normally detect a lost node by missed heartbeats, and wait twice as long after a leader change. These waits
 //! add up when the grader has 120 answers to run, and they are unnecessary because it knows which nodes are off.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use lab::{Command, LAB_NODE};
+use serde_json::Value;
 
 use super::Executor;
 use super::convergence::{self, text};
+use lab_cluster::engine::FaultState;
 use lab_cluster::engine::api::{self, ApiError};
 
 /// How long to wait for the swarm to have a leader before giving up on reporting powered-off nodes.
@@ -50,19 +53,12 @@ impl Executor<'_> {
             };
             let Ok(socket) = self.cluster.socket(&manager) else { return };
 
-            let is_off = |name: &str| broken.nodes.iter().any(|down| down.name == name);
-            let unnoticed: Vec<&str> = convergence::list(&nodes)
-                .filter(|node| is_off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
-                .map(|node| text(node, "/ID"))
-                .collect();
+            let unnoticed = unnoticed_losses(&nodes, &broken);
             if unnoticed.is_empty() {
                 return;
             }
 
-            let result = unnoticed.iter().try_for_each(|id| {
-                api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
-            });
-            match result {
+            match unnoticed.iter().try_for_each(|id| report_lost(&socket, id)) {
                 // The next round confirms that no node is left unnoticed.
                 Ok(()) => {}
                 // The engine doesn't support the request.
@@ -72,4 +68,17 @@ impl Executor<'_> {
             }
         }
     }
+}
+
+/// Returns the IDs of the powered-off nodes that the managers don't list as down yet.
+fn unnoticed_losses<'n>(nodes: &'n Value, broken: &FaultState) -> Vec<&'n str> {
+    let is_off = |name: &str| broken.nodes.iter().any(|down| down.name == name);
+    convergence::list(nodes)
+        .filter(|node| is_off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
+        .map(|node| text(node, "/ID"))
+        .collect()
+}
+
+fn report_lost(socket: &Path, node_id: &str) -> Result<(), ApiError> {
+    api::call(socket, "POST", &format!("/nodes/{node_id}/lost"), None, API_TIMEOUT).map(drop)
 }

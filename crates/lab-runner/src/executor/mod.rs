@@ -278,13 +278,7 @@ impl<'a> Executor<'a> {
             add_check(implied("retry", RETRIED, retry), report, listen);
         }
 
-        let mut exit_check = lab::judge_exit(command, done.exit, timed_out, stretched(step.timeout));
-        if timed_out && let Some(note) = too_slow() {
-            // The machine is to blame for the timeout, so this is an error instead of a failure.
-            exit_check.status = Status::Error;
-            exit_check.seen = format!("{}; {note}", exit_check.seen);
-        }
-
+        let exit_check = check_exit(step, command, done.exit, timed_out);
         let accepts_any_exit = step.continue_on_error && !timed_out;
         let exit_ok = accepts_any_exit || exit_check.status == Status::Pass;
         if !accepts_any_exit {
@@ -533,6 +527,18 @@ impl<'a> Executor<'a> {
     fn wait_until(&self, at: Duration, poll_duration: Duration) {
         std::thread::sleep(speed::pause(at.saturating_sub(self.began.elapsed()), poll_duration));
     }
+}
+
+/// Judges how one of a step's commands ended.
+fn check_exit(step: &Step, command: &lab::Command, exit: i32, timed_out: bool) -> CheckResult {
+    let mut exit_check = lab::judge_exit(command, exit, timed_out, stretched(step.timeout));
+    if timed_out && let Some(note) = too_slow() {
+        // The machine is to blame for the timeout, so this is an error instead of a failure.
+        exit_check.status = Status::Error;
+        exit_check.seen = format!("{}; {note}", exit_check.seen);
+    }
+
+    exit_check
 }
 
 /// Lengthens a timeout by as much as this machine is currently slower than labs assume.

@@ -2,6 +2,7 @@
 //! `7h8sbovyjcujj83exq3k4q9ze`.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use lab::CheckResult;
@@ -28,24 +29,14 @@ pub struct Names(BTreeMap<String, String>);
 impl Names {
     /// Fetches the names from the first manager that responds.
     pub fn of(cluster: &dyn Cluster) -> Self {
-        let mut names = BTreeMap::new();
         for manager in cluster.nodes().iter().filter(|node| node.role != Role::Worker) {
             let Ok(socket) = cluster.socket(&manager.name) else { continue };
-            for (path, name_pointer) in LISTS {
-                let response = api::call(&socket, "GET", path, None, TIMEOUT).unwrap_or_default();
-                for object in response.as_array().into_iter().flatten() {
-                    let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
-                    if let (Some(id), Some(name)) = (id, object.pointer(name_pointer).and_then(Value::as_str)) {
-                        names.insert(id.to_owned(), name.to_owned());
-                    }
-                }
-            }
-
+            let names = fetch_names(&socket);
             if !names.is_empty() {
-                break;
+                return Self(names);
             }
         }
-        Self(names)
+        Self::default()
     }
 
     /// Replaces every known id in `text` with its name.
@@ -66,6 +57,22 @@ impl Names {
         }
         out
     }
+}
+
+/// Returns the names that one manager knows, by id. A failed request adds none.
+fn fetch_names(socket: &Path) -> BTreeMap<String, String> {
+    let mut names = BTreeMap::new();
+    for (path, name_pointer) in LISTS {
+        let response = api::call(socket, "GET", path, None, TIMEOUT).unwrap_or_default();
+        for object in response.as_array().into_iter().flatten() {
+            let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
+            if let (Some(id), Some(name)) = (id, object.pointer(name_pointer).and_then(Value::as_str)) {
+                names.insert(id.to_owned(), name.to_owned());
+            }
+        }
+    }
+
+    names
 }
 
 /// Replaces the ids in a check result with names. `names` is only called if the result contains an id.

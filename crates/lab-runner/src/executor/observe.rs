@@ -114,23 +114,25 @@ impl<'c> Observer<'c> {
 /// Runs a task's health check against a broken server, without disturbing the task.
 fn try_health_check(cluster: &dyn Cluster, node: &str, task: &Value) -> Result<HealthCheck, Observation> {
     // Compare whole tasks, including their timestamps, because two clusters may use the same IDs.
-    let trials = || TRIALS.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((_, result)) = trials().iter().find(|(tried, _)| tried == task) {
+    let lock_trials = || TRIALS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, result)) = lock_trials().iter().find(|(tried, _)| tried == task) {
         return Ok(*result);
     }
 
     let Some(container) = task["Status"]["ContainerStatus"]["ContainerID"].as_str() else {
         return Ok(HealthCheck::Untried);
     };
-    let result = match ask(cluster, node, &["health", container]) {
-        Ok(Answer::Lines(mut lines)) => lines.pop().unwrap_or_else(|| Err("the probe printed nothing".to_owned())),
-        Ok(Answer::NoContainer) => return Ok(HealthCheck::Untried),
-        Ok(Answer::Failed(why)) => Err(why),
-        Err(error) => Err(error.to_string()),
+    let trouble = |why: String| Observation::Trouble(format!("{node}: couldn't try the health check: {why}"));
+    let answer = ask(cluster, node, &["health", container]).map_err(|error| trouble(error.to_string()))?;
+    let last_line: Option<Result<HealthCheck, String>> = match answer {
+        Answer::Lines(mut lines) => lines.pop(),
+        Answer::NoContainer => return Ok(HealthCheck::Untried),
+        Answer::Failed(why) => return Err(trouble(why)),
     };
-    let result = result.map_err(|why| Observation::Trouble(format!("{node}: couldn't try the health check: {why}")))?;
+    let Some(probed) = last_line else { return Err(trouble("the probe printed nothing".to_owned())) };
+    let result = probed.map_err(trouble)?;
 
-    let mut trials = trials();
+    let mut trials = lock_trials();
     trials.push_front((task.clone(), result));
     trials.truncate(MAX_TRIALS);
     Ok(result)

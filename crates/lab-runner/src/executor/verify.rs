@@ -135,21 +135,7 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     let repeated: Vec<Status> =
         executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).checks.iter().map(|c| c.status).collect();
 
-    let mut proofs: Vec<Proof> = Vec::new();
-    for (index, check) in step.checks.iter().enumerate() {
-        let after = report.checks.iter().find(|r| r.id == check.id).map_or(Status::Skip, |r| r.status);
-        proofs.push(Proof {
-            step: step.id.clone(),
-            check: check.words.clone(),
-            before: before.get(index).copied().unwrap_or(Status::Skip),
-            after,
-            again: repeated.get(index).copied().unwrap_or(Status::Skip),
-            reset: None,
-            always: check.always.clone(),
-            wrong: None,
-        });
-    }
-
+    let mut proofs = check_rows(step, &before, &report.checks, &repeated);
     if step.checks.is_empty() || report.status != Status::Pass {
         proofs.push(step_summary_row(step, &report));
     }
@@ -172,6 +158,26 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
         proof.wrong = find_problem(proof);
     }
     listen(Event::StepDone(&report));
+    proofs
+}
+
+/// Returns a row for each of the step's checks. `before` and `repeated` are in the order of the checks.
+fn check_rows(step: &Step, before: &[Status], reports: &[CheckReport], repeated: &[Status]) -> Vec<Proof> {
+    let mut proofs: Vec<Proof> = Vec::new();
+    for (index, check) in step.checks.iter().enumerate() {
+        let after = reports.iter().find(|r| r.id == check.id).map_or(Status::Skip, |r| r.status);
+        proofs.push(Proof {
+            step: step.id.clone(),
+            check: check.words.clone(),
+            before: before.get(index).copied().unwrap_or(Status::Skip),
+            after,
+            again: repeated.get(index).copied().unwrap_or(Status::Skip),
+            reset: None,
+            always: check.always.clone(),
+            wrong: None,
+        });
+    }
+
     proofs
 }
 

@@ -73,14 +73,7 @@ fn question(chapter: &str, open: usize) -> Option<Question> {
     }
 
     let (answer, _) = chapter[open + OPEN.len()..].split_once(CLOSE)?;
-    let (key, _) = answer.trim_start().strip_prefix("**")?.split_once(".**")?;
-    let key: char = key.parse().ok()?;
-
-    // The answer's list explains the wrong choices, and the paragraph before it explains the right one.
-    let mut reasons = items(answer);
-    let paragraph_end = reasons.first().map_or(answer.len(), |first| first.offset);
-    let (_, why_right) = answer[..paragraph_end].split_once(".**")?;
-    reasons.push(Item { offset: 0, letter: key, text: why_right.to_owned() });
+    let (key, reasons) = parse_answer(answer)?;
 
     let mut choices = Vec::new();
     for Item { letter, text, .. } in items(list) {
@@ -90,6 +83,19 @@ fn question(chapter: &str, open: usize) -> Option<Question> {
 
     let end = open + OPEN.len() + answer.len() + CLOSE.len();
     Some(Question { range: start..end, key, choices })
+}
+
+/// Returns the letter of the right choice, and the explanations of the choices.
+fn parse_answer(answer: &str) -> Option<(char, Vec<Item>)> {
+    let (key, _) = answer.trim_start().strip_prefix("**")?.split_once(".**")?;
+    let key: char = key.parse().ok()?;
+
+    // The answer's list explains the wrong choices, and the paragraph before it explains the right one.
+    let mut reasons = items(answer);
+    let paragraph_end = reasons.first().map_or(answer.len(), |first| first.offset);
+    let (_, why_right) = answer[..paragraph_end].split_once(".**")?;
+    reasons.push(Item { offset: 0, letter: key, text: why_right.to_owned() });
+    Some((key, reasons))
 }
 
 /// Turns each choice into a `<details>` element with its verdict and explanation, which needs no script for the mouse or the
