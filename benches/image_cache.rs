@@ -31,7 +31,18 @@ fn digest(content: &[u8]) -> String {
 fn serve(context: &Path) -> BenchResult<String> {
     let files = context.join("registry");
     fs::create_dir(&files)?;
-    let store = |media_type: &str, content: &[u8]| store_blob(&files, media_type, content);
+    let manifest = store_image(context, &files)?;
+
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?.to_string();
+    let latest = digest(manifest.as_bytes());
+    std::thread::spawn(move || listener.incoming().flatten().for_each(|client| respond(client, &files, &latest)));
+    Ok(address)
+}
+
+/// Stores the layers in `context` as an image's blobs in the directory `files`, and returns its manifest.
+fn store_image(context: &Path, files: &Path) -> BenchResult<String> {
+    let store = |media_type: &str, content: &[u8]| store_blob(files, media_type, content);
 
     let mut layers = Vec::new();
     let mut diff_ids = Vec::new();
@@ -43,15 +54,10 @@ fn serve(context: &Path) -> BenchResult<String> {
     let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let config =
         json!({ "architecture": architecture, "os": "linux", "rootfs": { "type": "layers", "diff_ids": diff_ids } });
-    let config = store("config.v1+json", config.to_string().as_bytes())?;
-    let manifest = json!({ "schemaVersion": 2, "config": config, "layers": layers }).to_string();
+    let config_descriptor = store("config.v1+json", config.to_string().as_bytes())?;
+    let manifest = json!({ "schemaVersion": 2, "config": config_descriptor, "layers": layers }).to_string();
     store("manifest.v1+json", manifest.as_bytes())?;
-
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    let address = listener.local_addr()?.to_string();
-    let latest = digest(manifest.as_bytes());
-    std::thread::spawn(move || listener.incoming().flatten().for_each(|client| respond(client, &files, &latest)));
-    Ok(address)
+    Ok(manifest)
 }
 
 /// Writes `content` under its digest, and returns its descriptor.

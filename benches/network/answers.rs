@@ -54,27 +54,35 @@ fn add_tasks(cluster: &Cluster, responses: &FirstResponses) -> BenchResult<Vec<f
     let mut values = Vec::new();
 
     for _ in 0..ADDED {
-        let before: Vec<String> = cluster.running(SERVICE)?.iter().filter_map(host).collect();
+        let old_hosts: Vec<String> = cluster.running(SERVICE)?.iter().filter_map(host).collect();
         scale(2)?;
         let running = cluster.until_running(SERVICE, 2)?;
-        let new = running.iter().find(|task| host(task).is_some_and(|host| !before.contains(&host)));
-        let new = new.ok_or("no new task")?;
-
-        let since: Timestamp =
-            new["Status"]["Timestamp"].as_str().ok_or("the task status has no timestamp")?.parse()?;
-        let answered = wait_for_first_response(responses, &host(new).ok_or("the task has no container")?)?;
-        values.push(answered.duration_since(since).as_secs_f64() * 1000.0);
+        let is_new = |task: &&serde_json::Value| host(task).is_some_and(|name| !old_hosts.contains(&name));
+        let new_task = running.iter().find(is_new).ok_or("no new task")?;
+        values.push(first_response_ms(new_task, responses)?);
 
         scale(1)?;
-        let began = Instant::now();
-        while cluster.running(SERVICE)?.len() > 1 {
-            if began.elapsed() > TIMEOUT {
-                return Err(format!("the extra task is still running after {TIMEOUT:?}").into());
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_for_single_task(cluster)?;
     }
     Ok(values)
+}
+
+/// Returns the milliseconds from a task's latest status until its first response.
+fn first_response_ms(task: &serde_json::Value, responses: &FirstResponses) -> BenchResult<f64> {
+    let since: Timestamp = task["Status"]["Timestamp"].as_str().ok_or("the task status has no timestamp")?.parse()?;
+    let answered = wait_for_first_response(responses, &host(task).ok_or("the task has no container")?)?;
+    Ok(answered.duration_since(since).as_secs_f64() * 1000.0)
+}
+
+fn wait_for_single_task(cluster: &Cluster) -> BenchResult<()> {
+    let began = Instant::now();
+    while cluster.running(SERVICE)?.len() > 1 {
+        if began.elapsed() > TIMEOUT {
+            return Err(format!("the extra task is still running after {TIMEOUT:?}").into());
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
 }
 
 /// Returns the hostname of a task's container.

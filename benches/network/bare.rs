@@ -72,12 +72,12 @@ impl Bare {
         let middle = NetNs::new()?;
         let client = NetNs::new()?;
         let server = NetNs::new()?;
-        // Each end of the tunnel has its own host number, its peer's host number, and a namespace.
-        let ends = [(1, 2, &client), (2, 1, &server)];
+        let client_host = 1;
+        let server_host = 2;
 
         // A bridge in the middle namespace connects the `eth0` of both ends.
         let mut links = vec![LinkPlan::new("lab0", LinkKind::Bridge)];
-        for (number, _, netns) in ends {
+        for (number, netns) in [(client_host, &client), (server_host, &server)] {
             let peer_namespace = Namespace::Path(file(netns));
             let kind = LinkKind::Veth { peer: "eth0".into(), peer_mac: None, peer_namespace };
             let mut veth = LinkPlan::new(format!("port{number}"), kind);
@@ -87,10 +87,9 @@ impl Bare {
         let inside = NetNamespace::at(&file(&middle))?;
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await?;
 
-        for (local, remote, netns) in ends {
-            NetNamespace::at(&file(netns))?.apply(&tunnel_end(local, remote)).await?;
-        }
-        Ok(Self { client, server, address: overlay(2), _middle: middle })
+        NetNamespace::at(&file(&client))?.apply(&tunnel_end(client_host, server_host)).await?;
+        NetNamespace::at(&file(&server))?.apply(&tunnel_end(server_host, client_host)).await?;
+        Ok(Self { client, server, address: overlay(server_host), _middle: middle })
     }
 }
 

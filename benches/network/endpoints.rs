@@ -13,8 +13,10 @@
 //! nothing is missing.
 
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -65,23 +67,9 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     // Each node gets an extra gossip member. The members publish their endpoints when `publish` becomes true, and
     // leave when it becomes false again.
     let (publish, started) = watch::channel(false);
-    let (ready, mut ready_rx) = mpsc::unbounded_channel();
-    let mut members = Vec::new();
-    for (number, node) in (0..).zip(&nodes) {
-        let member = Gossiper::for_node(node, number, network.parse()?)?;
-        let started = started.clone();
-        let ready = ready.clone();
-        members.push(std::thread::spawn(move || member.run(&ready, started)));
-    }
-    for _ in &members {
-        let received = tokio::time::timeout(TIMEOUT, ready_rx.recv()).await;
-        let join_result =
-            received.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")?;
-        join_result?;
-    }
+    let members = start_members(&nodes, &network, &started).await?;
 
-    let daemon_mib_before = daemon_memory(&cluster.name);
-    let kernel_kib_before = kernel_memory();
+    let memory_before = Memory::of(cluster);
     let cpu_before = daemon_cpu_time(&cluster.name);
     let watches: Vec<Watch> =
         nodes.iter().map(|node| Watch::start(&NetNs::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
@@ -96,25 +84,69 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
 
     let cpu_used =
         cpu_before.iter().zip(daemon_cpu_time(&cluster.name)).map(|(before, after)| after - before).collect();
-    let daemon_mib_after = daemon_memory(&cluster.name);
-    let kernel_kib_after = kernel_memory();
+    let memory_after = Memory::of(cluster);
 
     publish.send(false)?;
     for member in members {
         member.join().map_err(|_| "a thread panicked")?;
     }
 
-    let endpoints = f64::from(SERVICES * TASKS);
-    let daemon_mib = daemon_mib_before.iter().zip(&daemon_mib_after);
-    let daemon_kib_per_endpoint = daemon_mib.map(|(before, after)| (after - before) * 1024.0 / endpoints).collect();
-    let kernel_kib_per_endpoint = (kernel_kib_after - kernel_kib_before) / (endpoints * nodes.len() as f64);
-    Ok(vec![
+    let mut figures = vec![
         Figure::new("1,000 endpoints: applied on five nodes", "s", vec![slowest_node.as_secs_f64()])
             .goal(Goal::AtMost(2.0)),
         Figure::new("1,000 endpoints: CPU time per node", "s", cpu_used),
+    ];
+    figures.extend(memory_per_endpoint(&memory_before, &memory_after));
+    Ok(figures)
+}
+
+/// Starts an extra gossip member for each node, and waits until all have joined.
+async fn start_members(
+    nodes: &[Node],
+    network: &str,
+    started: &watch::Receiver<bool>,
+) -> BenchResult<Vec<JoinHandle<()>>> {
+    let (ready, mut ready_rx) = mpsc::unbounded_channel();
+    let mut members = Vec::new();
+    for (number, node) in (0..).zip(nodes) {
+        let member = Gossiper::for_node(node, number, network.parse()?)?;
+        let started = started.clone();
+        let ready = ready.clone();
+        members.push(std::thread::spawn(move || member.run(&ready, started)));
+    }
+
+    for _ in &members {
+        let received = tokio::time::timeout(TIMEOUT, ready_rx.recv()).await;
+        let join_result =
+            received.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")?;
+        join_result?;
+    }
+    Ok(members)
+}
+
+/// The memory in use at one moment.
+struct Memory {
+    /// One value for each node.
+    daemon_mib: Vec<f64>,
+    /// The total for the machine.
+    kernel_kib: f64,
+}
+
+impl Memory {
+    fn of(cluster: &Cluster) -> Self {
+        Self { daemon_mib: daemon_memory(&cluster.name), kernel_kib: kernel_memory() }
+    }
+}
+
+fn memory_per_endpoint(before: &Memory, after: &Memory) -> [Figure; 2] {
+    let endpoints = f64::from(SERVICES * TASKS);
+    let daemon_mib = before.daemon_mib.iter().zip(&after.daemon_mib);
+    let daemon_kib_per_endpoint = daemon_mib.map(|(before, after)| (after - before) * 1024.0 / endpoints).collect();
+    let kernel_kib_per_endpoint = (after.kernel_kib - before.kernel_kib) / (endpoints * NODES.len() as f64);
+    [
         Figure::new("daemon memory per endpoint and node", "KiB", daemon_kib_per_endpoint),
         Figure::new("kernel memory per endpoint and node", "KiB", vec![kernel_kib_per_endpoint]),
-    ])
+    ]
 }
 
 async fn wait_until_complete(namespace: &NetNamespace, began: Instant) -> BenchResult<()> {
@@ -271,34 +303,36 @@ impl Watch {
         let stop = Arc::new(AtomicBool::new(false));
         let watch = Self { last: Arc::clone(&last), stop: Arc::clone(&stop) };
 
-        std::thread::spawn(move || {
-            use std::os::fd::{AsFd, AsRawFd};
-            let mut buffer = vec![0; 1 << 16];
-            while !stop.load(Ordering::Relaxed) {
-                let mut waiting = sockets.each_ref().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN));
-                if poll(&mut waiting, PollTimeout::from(100u8)).is_ok_and(|ready| ready > 0) {
-                    *last.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
-                    // Only the time matters, so discard the notifications.
-                    for socket in &sockets {
-                        while recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT).is_ok() {}
-                    }
-                }
-            }
-        });
+        std::thread::spawn(move || record_notifications(&sockets, &last, &stop));
         Ok(watch)
     }
 
-    fn subscribe(protocol: SockProtocol, groups: u32) -> nix::Result<std::os::fd::OwnedFd> {
+    fn subscribe(protocol: SockProtocol, groups: u32) -> nix::Result<OwnedFd> {
         let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
         // Failing to enlarge the receive buffer is harmless. Only the time of the last change matters, and a buffer
         // overflow wakes the reader just as a notification does.
         let _ = setsockopt(&socket, sockopt::RcvBufForce, &(1 << 20));
-        bind(std::os::fd::AsRawFd::as_raw_fd(&socket), &NetlinkAddr::new(0, groups))?;
+        bind(socket.as_raw_fd(), &NetlinkAddr::new(0, groups))?;
         Ok(socket)
     }
 
     fn last(&self) -> Instant {
         *self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Keeps the time of the latest notification in `last`, until `stop` is set.
+fn record_notifications(sockets: &[OwnedFd; 2], last: &Mutex<Instant>, stop: &AtomicBool) {
+    let mut buffer = vec![0; 1 << 16];
+    while !stop.load(Ordering::Relaxed) {
+        let mut waiting = sockets.each_ref().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN));
+        if poll(&mut waiting, PollTimeout::from(100u8)).is_ok_and(|ready| ready > 0) {
+            *last.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+            // Only the time matters, so discard the notifications.
+            for socket in sockets {
+                while recv(socket.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT).is_ok() {}
+            }
+        }
     }
 }
 

@@ -163,33 +163,10 @@ impl<'a> Route<'a> {
     pub fn stream(&self) -> BenchResult<Rate> {
         let listener = self.server.listen(self.port)?;
         std::thread::scope(|scope| {
-            let reading = scope.spawn(|| -> io::Result<Rate> {
-                pin_to_cpu(1);
-                let mut stream = accept(&listener)?;
-                let mut buffer = vec![0; BLOCK];
-                let mut total_bytes = 0;
-
-                let began = Instant::now();
-                let cpu_before = cpu_seconds();
-                loop {
-                    match stream.read(&mut buffer)? {
-                        0 => break,
-                        size => total_bytes += size,
-                    }
-                }
-                Ok(Rate::of(total_bytes as f64 * 8.0, began, cpu_before))
-            });
+            let reading = scope.spawn(|| receive_stream(&listener));
 
             let mut stream = self.connect()?;
-            let writing = scope.spawn(move || -> io::Result<()> {
-                pin_to_cpu(0);
-                let block = vec![0; BLOCK];
-                let began = Instant::now();
-                while began.elapsed() < STREAM {
-                    stream.write_all(&block)?;
-                }
-                Ok(())
-            });
+            let writing = scope.spawn(move || send_stream(&mut stream));
 
             writing.join().map_err(|_| "a thread panicked")??;
             Ok(reading.join().map_err(|_| "a thread panicked")??)
@@ -226,6 +203,35 @@ impl<'a> Route<'a> {
         }
         outcome.map(|_| rate)
     }
+}
+
+/// Accepts one connection, reads it to the end, and returns its rate in bits per second.
+fn receive_stream(listener: &TcpListener) -> io::Result<Rate> {
+    pin_to_cpu(1);
+    let mut stream = accept(listener)?;
+    let mut buffer = vec![0; BLOCK];
+    let mut total_bytes = 0;
+
+    let began = Instant::now();
+    let cpu_before = cpu_seconds();
+    loop {
+        match stream.read(&mut buffer)? {
+            0 => break,
+            size => total_bytes += size,
+        }
+    }
+    Ok(Rate::of(total_bytes as f64 * 8.0, began, cpu_before))
+}
+
+/// Writes as fast as possible for the duration [`STREAM`].
+fn send_stream(stream: &mut TcpStream) -> io::Result<()> {
+    pin_to_cpu(0);
+    let block = vec![0; BLOCK];
+    let began = Instant::now();
+    while began.elapsed() < STREAM {
+        stream.write_all(&block)?;
+    }
+    Ok(())
 }
 
 impl NetNs {
