@@ -192,11 +192,11 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
 
     // The binary is the top layer and may depend on any crate.
     for (package, siblings) in edges().into_iter().filter(|(package, _)| package != "swarmlab") {
-        let allowed = allowed.get(package.as_str());
-        let allowed =
-            allowed.unwrap_or_else(|| panic!("crate {package} has no place in tests/tidy.rs and ARCHITECTURE.md"));
+        let Some(dependencies) = allowed.get(package.as_str()) else {
+            panic!("crate {package} has no place in tests/tidy.rs and ARCHITECTURE.md");
+        };
         for sibling in siblings {
-            assert!(allowed.contains(&sibling.as_str()), "{package} must not depend on {sibling}");
+            assert!(dependencies.contains(&sibling.as_str()), "{package} must not depend on {sibling}");
         }
     }
 }

@@ -64,22 +64,34 @@ fn multi_stage_build_produces_a_runnable_image() {
         // Rebuild without the cache, and with the last `RUN` commented out.
         let dockerfile = SHOP.replace("RUN cat", "#");
         let uncached = c.feed("manager1 build --no-cache -t shop:uncached -", &context(&dockerfile, &files));
-        let layers = "manager1 inspect -f '{{json .RootFS.Layers}}'";
         assert!(uncached.code == Some(0) && !uncached.out.contains("Using cache"), "{uncached:?}");
-        let first_layers = |image| c.ok(&format!("{layers} {image}")).split(',').take(3).collect::<Vec<_>>().join(",");
-        assert_eq!(first_layers("shop:uncached"), first_layers("shop:2.0"), "identical files produce identical layers");
+        assert_eq!(
+            first_three_layers(&c, "shop:uncached"),
+            first_three_layers(&c, "shop:2.0"),
+            "identical files produce identical layers"
+        );
 
-        c.ok("manager1 run -d --name one shop:2.0");
-        let script = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";
-        let printed = c.ok(&format!("manager1 exec one sh -c '{script}'"));
-        assert_eq!(printed, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
-        let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
-        // If the sandbox's user namespace maps only one user ID, root owns every file.
-        assert!(["7:8", "0:0"].contains(&owner.as_str()), "{owner}");
+        shop_has_its_files_and_settings(&c);
 
         c.ok("manager1 service create -d --name shop --replicas 2 shop:2.0");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "2/2");
     }
+}
+
+fn first_three_layers(c: &Cluster, image: &str) -> Vec<String> {
+    let layers = c.ok(&format!("manager1 inspect -f '{{{{json .RootFS.Layers}}}}' {image}"));
+    layers.split(',').take(3).map(str::to_owned).collect()
+}
+
+fn shop_has_its_files_and_settings(c: &Cluster) {
+    c.ok("manager1 run -d --name one shop:2.0");
+    let script = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";
+    let printed = c.ok(&format!("manager1 exec one sh -c '{script}'"));
+    assert_eq!(printed, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
+
+    let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
+    // If the sandbox's user namespace maps only one user ID, root owns every file.
+    assert!(["7:8", "0:0"].contains(&owner.as_str()), "{owner}");
 }
 
 #[test]
@@ -129,6 +141,17 @@ fn start_sleeping_build(c: &Cluster, dockerfile: &str) -> Child {
 fn commit_and_import_create_images() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
+    commit_keeps_files_and_applies_changes(&c);
+    import_accepts_only_a_whole_archive(&c);
+
+    // The two new images can be pruned once the containers from those steps are gone.
+    c.ok("manager1 rm -f one two");
+    let pruned = c.ok("manager1 image prune -af");
+    assert!(pruned.contains("untagged: made:1") && pruned.contains("untagged: imported:1"), "{pruned}");
+    assert!(c.ok("manager1 images").contains("swarmlab/web"), "built-in images aren't pruned");
+}
+
+fn commit_keeps_files_and_applies_changes(c: &Cluster) {
     c.ok("manager1 run -d --name one swarmlab/tools:1.0 sh -c 'echo x > /srv/x; rm /etc/group; echo done; exec sleep 1000'");
     c.until("manager1 logs one", |out| out == "done");
     c.ok("manager1 commit -m why -a me -c 'ENV A=b' -c 'CMD [\"cat\", \"/srv/x\"]' one made:1");
@@ -141,7 +164,9 @@ fn commit_and_import_create_images() {
     assert_eq!(c.ok("manager1 run --rm made:1 sh -c 'echo $A; test -e /etc/group || echo gone'"), "b\ngone");
     assert_eq!(c.ok("manager1 inspect -f '{{.Author}} {{.Comment}}' made:1"), "me why");
     c.refused("manager1 commit -c 'RUN x' one", 1, "run is not a valid change command");
+}
 
+fn import_accepts_only_a_whole_archive(c: &Cluster) {
     let imported = c.feed("manager1 import -c 'CMD [\"/a\"]' - imported:1", &archive(&[("a", FILE, "text")]));
     assert!(imported.code == Some(0) && imported.out.starts_with("sha256:"), "{imported:?}");
     c.ok("manager1 create --name two imported:1");
@@ -153,11 +178,6 @@ fn commit_and_import_create_images() {
     let cut = archive(&[("a", FILE, &"text".repeat(1000))]);
     assert_eq!(c.feed("manager1 import - cut:1", &cut[..2000]).code, Some(1));
     assert_eq!(c.ok("manager1 images -aq"), before);
-
-    c.ok("manager1 rm -f one two");
-    let pruned = c.ok("manager1 image prune -af");
-    assert!(pruned.contains("untagged: made:1") && pruned.contains("untagged: imported:1"), "{pruned}");
-    assert!(c.ok("manager1 images").contains("swarmlab/web"), "built-in images aren't pruned");
 }
 
 #[test]

@@ -87,21 +87,26 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
         let exercises = actual["exercises"].as_array().unwrap();
         let statuses = exercises.iter().map(status_letters).collect::<Vec<_>>().join(" ");
 
-        let graded = student.standing.as_deref() == Some("graded");
-        let copied_from: Vec<&str> = actual["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
-        let notes = actual["notes"].to_string();
-
-        let standing_matches = actual["standing"].as_str() == student.standing.as_deref();
-        let points_match = actual["points"].as_f64() == student.points;
-        let statuses_match = !graded || Some(&statuses) == student.holds.as_ref();
-        let copying_matches = copied_from == student.fits.iter().map(String::as_str).collect::<Vec<_>>();
-        let notes_match = student.says.as_ref().is_none_or(|phrase| notes.contains(phrase.as_str()));
-
-        if !(standing_matches && points_match && statuses_match && copying_matches && notes_match) {
+        if !is_expected_grade(student, actual, &statuses) {
             wrong.push(format!("{student:#?}\ngot {statuses:?}, {} points: {actual:#}", actual["points"]));
         }
     }
     assert!(wrong.is_empty(), "{} of {} grades differ:\n{}", wrong.len(), ids.len(), wrong.join("\n\n"));
+}
+
+/// Returns whether the `actual` grade, whose checks have these `statuses`, is the one that the student should get.
+fn is_expected_grade(student: &forty::Student, actual: &Value, statuses: &str) -> bool {
+    let graded = student.standing.as_deref() == Some("graded");
+    let copied_from: Vec<&str> = actual["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
+    let notes = actual["notes"].to_string();
+
+    let standing_matches = actual["standing"].as_str() == student.standing.as_deref();
+    let points_match = actual["points"].as_f64() == student.points;
+    let statuses_match = !graded || student.holds.as_deref() == Some(statuses);
+    let copying_matches = copied_from == student.fits.iter().map(String::as_str).collect::<Vec<_>>();
+    let notes_match = student.says.as_ref().is_none_or(|phrase| notes.contains(phrase.as_str()));
+
+    standing_matches && points_match && statuses_match && copying_matches && notes_match
 }
 
 /// Returns the first letter of each check's status, or `-` for an exercise without an answer.

@@ -81,19 +81,23 @@ fn pages_receive_updates_and_changes_need_permission() {
 
     let id = cluster.ok("manager1 service inspect shop --format {{.ID}}").trim().to_owned();
     let remove = json!({ "do": "remove", "service": id });
-    assert_eq!(
-        post_action(&console, &origin_of(&console), &remove).0,
-        "HTTP/1.1 403 Forbidden",
-        "the console is read-only"
-    );
+    let (status, _) = post_action(&console, &origin_of(&console), &remove);
+    assert_eq!(status, "HTTP/1.1 403 Forbidden", "the console is read-only");
 
-    // A request needs both the access key in its path and the console's own host name.
-    let path = console.address.split_once(console.host()).unwrap().1;
-    for (path, host) in [("/", console.host()), (path, "example.org"), ("/live", console.host())] {
+    requests_need_the_key_and_the_consoles_host(&console);
+    changes_need_the_right_origin_and_version(&cluster, &id);
+}
+
+fn requests_need_the_key_and_the_consoles_host(console: &Book) {
+    let (_, path_with_key) = console.address.split_once(console.host()).unwrap();
+    for (path, host) in [("/", console.host()), (path_with_key, "example.org"), ("/live", console.host())] {
         assert_eq!(console.get(path, host).0, "HTTP/1.1 404 Not Found", "{path} of {host}");
     }
+}
 
-    let console = open(&cluster, "two", &["--allow-changes"]);
+fn changes_need_the_right_origin_and_version(cluster: &Cluster, id: &str) {
+    let console = open(cluster, "two", &["--allow-changes"]);
+    let remove = json!({ "do": "remove", "service": id });
     assert_eq!(
         post_action(&console, "http://example.org", &remove).0,
         "HTTP/1.1 403 Forbidden",

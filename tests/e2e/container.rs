@@ -98,20 +98,26 @@ fn logs_can_be_followed_and_health_is_reported() {
     c.ok("manager1 run -d --name talker swarmlab/tools:1.0 sh -c 'echo first; read line; echo last'");
     c.ok("manager1 rm -f talker");
     c.ok("manager1 run -d -i --name talker swarmlab/tools:1.0 sh -c 'echo first; read line; echo got $line'");
+
     let mut follow = c.command("manager1", &["logs", "-f", "talker"]).stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(follow.stdout.take().unwrap()).lines();
-    assert_eq!(lines.next().unwrap().unwrap(), "first");
+    let mut lines = BufReader::new(follow.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(lines.next().unwrap(), "first");
+
     assert_eq!(c.feed("manager1 attach talker", b"word\n").code, Some(0));
-    assert_eq!(lines.next().unwrap().unwrap(), "got word");
+    assert_eq!(lines.next().unwrap(), "got word");
     assert!(lines.next().is_none(), "`logs -f` exits with the container");
     assert!(follow.wait().unwrap().success());
 
+    health_checks_set_the_status(&c);
+    c.ok("manager1 rm -f sick well talker");
+}
+
+fn health_checks_set_the_status(c: &Cluster) {
     c.ok("manager1 run -d --name sick --health-cmd false --health-interval 100ms --health-retries 2 swarmlab/tools:1.0 sleep 1000");
     c.until("manager1 inspect -f {{.State.Health.Status}} sick", |out| out == "unhealthy");
     c.ok("manager1 run -d --name well --health-cmd true --health-interval 100ms swarmlab/tools:1.0 sleep 1000");
     c.until("manager1 inspect -f {{.State.Health.Status}} well", |out| out == "healthy");
     assert!(c.ok("manager1 ps -f name=sick").contains("(unhealthy)"));
-    c.ok("manager1 rm -f sick well talker");
 }
 
 #[test]

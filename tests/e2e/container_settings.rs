@@ -77,15 +77,28 @@ fn log_drivers_keep_or_send_the_output() {
     c.user.ok(&["cluster", "up", "c", "--workers", "0", "--share", shared.to_str().unwrap()]);
     let talk = "sh -c 'echo hello; sleep 1000'";
 
+    syslog_sends_and_keeps_the_output(&c, &collector, talk);
+    gelf_sends_json_over_udp(&c);
+
+    let id = service(&c, "none", "--log-driver none", talk);
+    c.refused(&format!("manager1 logs {id}"), 1, "configured logging driver does not support reading");
+    service(&c, "local", "--log-driver local --log-opt env=TEA -e TEA=assam", talk);
+    c.until("manager1 service logs --details local", |out| out.contains("TEA=assam hello"));
+}
+
+fn syslog_sends_and_keeps_the_output(c: &Cluster, collector: &UnixDatagram, talk: &str) {
     let options = "--log-opt syslog-address=unixgram:///shared/log --log-opt syslog-facility=local0 --log-opt tag=shop";
-    service(&c, "syslog", &format!("--log-driver syslog {options}"), talk);
-    let mut message = [0; 200];
-    let length = collector.recv(&mut message).unwrap();
-    let message = String::from_utf8_lossy(&message[..length]);
+    service(c, "syslog", &format!("--log-driver syslog {options}"), talk);
+
+    let mut buffer = [0; 200];
+    let length = collector.recv(&mut buffer).unwrap();
+    let message = String::from_utf8_lossy(&buffer[..length]);
     // The priority is 8 times the facility (local0 is 16), plus the severity (info is 6).
     assert!(message.starts_with("<134>") && message.contains(" shop[") && message.ends_with("]: hello\n"), "{message}");
     c.until("manager1 service logs --raw syslog", |out| out == "hello");
+}
 
+fn gelf_sends_json_over_udp(c: &Cluster) {
     let options = "--log-opt gelf-address=udp://127.0.0.1:12201 --log-opt gelf-compression-type=none";
     let watch = format!(
         "timeout 60 tcpdump -i lo -c 1 -A udp port 12201 & docker run -d --log-driver gelf {options} {TOOLS} sh -c 'while sleep 0.2; do echo hello; done'; wait"
@@ -93,11 +106,6 @@ fn log_drivers_keep_or_send_the_output() {
     let captured = c.user.sh("manager1", &watch);
     assert!(captured.contains(r#""short_message":"hello""#), "{captured}");
     c.refused(&format!("manager1 run --log-driver gelf {TOOLS} true"), 125, "gelf-address is a required parameter");
-
-    let id = service(&c, "none", "--log-driver none", talk);
-    c.refused(&format!("manager1 logs {id}"), 1, "configured logging driver does not support reading");
-    service(&c, "local", "--log-driver local --log-opt env=TEA -e TEA=assam", talk);
-    c.until("manager1 service logs --details local", |out| out.contains("TEA=assam hello"));
 }
 
 #[test]

@@ -171,23 +171,18 @@ fn canvass_download_becomes_a_gradebook_import() {
     ]);
     teacher.write("submissions/all.zip", zip(&[("export/submissions.zip", download)]));
     teacher.write("submissions/final.md", sheet("somebody", "green"));
+    let points_by_login = || teacher.points_in("grades/canvas.csv", Columns { student: 3, points: 5 });
 
     // Canvas flags late work but gives no time, so those grades wait for the teacher.
     let printed = teacher.run("grade submissions --trusted", 1);
     assert!(printed.contains("the late penalty of 53, 54 is unknown"), "{printed}");
-    assert_eq!(
-        teacher.points_in("grades/canvas.csv", Columns { student: 3, points: 5 }),
-        "aquill=5 aquill2=0 emoss=5 flund=5"
-    );
+    assert_eq!(points_by_login(), "aquill=5 aquill2=0 emoss=5 flund=5");
 
     // The teacher can waive the penalty.
     let printed = teacher.run("grade submissions --trusted --ignore-status", 1);
     assert!(printed.contains("final.md: unmatched: `somebody` is not in the roster"), "{printed}");
     assert!(printed.contains("[late] was not applied to 53, 54, because Canvas says"), "{printed}");
-    assert_eq!(
-        teacher.points_in("grades/canvas.csv", Columns { student: 3, points: 5 }),
-        "aquill=5 aquill2=0 jgross=5 creed=5 emoss=5 flund=5"
-    );
+    assert_eq!(points_by_login(), "aquill=5 aquill2=0 jgross=5 creed=5 emoss=5 flund=5");
 
     // The teacher supplies the missing owner and times. Jürgen now loses 20%, but Cy has an extension.
     teacher.configure("[extensions]\ncreed = \"2026-10-07\"\n[owners]\n\"final.md\" = \"Hal Ng\"\n");
@@ -196,10 +191,7 @@ fn canvass_download_becomes_a_gradebook_import() {
     assert!(
         teacher.read("grades/canvas.csv").starts_with("Student,ID,SIS User ID,SIS Login ID,Section,Homework (991)\n")
     );
-    assert_eq!(
-        teacher.points_in("grades/canvas.csv", Columns { student: 3, points: 5 }),
-        "aquill=5 aquill2=0 jgross=4 creed=5 emoss=5 flund=5 hng=5"
-    );
+    assert_eq!(points_by_login(), "aquill=5 aquill2=0 jgross=4 creed=5 emoss=5 flund=5 hng=5");
 
     // Feedback keeps the name and format of the student's file. A ZIP archive starts with `PK`.
     let feedback = teacher.feedback();
@@ -402,19 +394,7 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
         "identifier,github_username,github_id,name\nAda Quill,adaq,1,\nBob Ng,bobn,2,\nCy Reed,cyr,3,\nDee Fox,deef,4,\n",
     );
 
-    teacher.write("right.md", right());
-    teacher.write("wrong.md", wrong());
-    teacher.write("uses-file.md", sheet("", "$(cat ./tea.txt)"));
-    teacher.write("tea.txt", "green");
-    // Usage: commit REPOSITORY SOURCE DESTINATION DAY. The deadline is on day 05. Ada solves it in time, and breaks
-    // her sheet weeks later. Bob is wrong at first, and right one day late. Dee adds a forgotten file as late.
-    let made = teacher.sh(
-        "commit() { git init -q $1; cp $2 $1/$3; git -C $1 add .; GIT_COMMITTER_DATE=2026-10-$4T01:00:00Z git -C $1 -c user.name=a -c user.email=a@b commit -qm x; }
-         commit hw-adaq right.md sheet.md 05; commit hw-adaq wrong.md README.md 20; commit hw-adaq wrong.md sheet.md 21
-         commit hw-bobn wrong.md sheet.md 05; commit hw-bobn right.md sheet.md 06; commit hw-bobn wrong.md README.md 20
-         commit hw-deef uses-file.md sheet.md 05; commit hw-deef tea.txt tea.txt 06",
-    );
-    assert_eq!(made.code, Some(0), "{made:?}");
+    commit_on_time_and_late_work(&teacher);
 
     teacher.run("class fetch hw-{} --out local", 0);
     teacher.run("class ci --for github --shards 2", 0);
@@ -437,6 +417,22 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
         wrong_build.code == Some(2) && wrong_build.err.contains("isn't the build that swarmlab.sha256 pins"),
         "{wrong_build:?}"
     );
+}
+
+fn commit_on_time_and_late_work(teacher: &Teacher) {
+    teacher.write("right.md", right());
+    teacher.write("wrong.md", wrong());
+    teacher.write("uses-file.md", sheet("", "$(cat ./tea.txt)"));
+    teacher.write("tea.txt", "green");
+    // Usage: commit REPOSITORY SOURCE DESTINATION DAY. The deadline is on day 05. Ada solves it in time, and breaks
+    // her sheet weeks later. Bob is wrong at first, and right one day late. Dee adds a forgotten file as late.
+    let made = teacher.sh(
+        "commit() { git init -q $1; cp $2 $1/$3; git -C $1 add .; GIT_COMMITTER_DATE=2026-10-$4T01:00:00Z git -C $1 -c user.name=a -c user.email=a@b commit -qm x; }
+         commit hw-adaq right.md sheet.md 05; commit hw-adaq wrong.md README.md 20; commit hw-adaq wrong.md sheet.md 21
+         commit hw-bobn wrong.md sheet.md 05; commit hw-bobn right.md sheet.md 06; commit hw-bobn wrong.md README.md 20
+         commit hw-deef uses-file.md sheet.md 05; commit hw-deef tea.txt tea.txt 06",
+    );
+    assert_eq!(made.code, Some(0), "{made:?}");
 }
 
 #[test]
@@ -582,6 +578,10 @@ fn partners_get_their_mark_however_they_are_listed() {
     teacher.run("grade in --trusted", 0);
     assert_eq!(teacher.points(), "ada=5 bob=5 cy=5 dee=5 eli=5 123456=5");
 
+    a_canvas_group_needs_a_list_of_its_members(&teacher);
+}
+
+fn a_canvas_group_needs_a_list_of_its_members(teacher: &Teacher) {
     // Canvas names a group's file after the group, and gives only one member's ID.
     teacher
         .write("roster.csv", "Student,ID,SIS Login ID,Section,Homework (9)\nAda Quill,51,ada,A,\nBob Ng,52,bob,A,\n");
@@ -693,6 +693,11 @@ fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
     teacher.run("grade renamed --trusted", 0);
     assert!(teacher.points().starts_with("ada=5 "));
 
+    repeated_times_and_bad_extensions_are_errors(&teacher, times);
+}
+
+/// `times` has four lines, one of which is Ada's.
+fn repeated_times_and_bad_extensions_are_errors(teacher: &Teacher, times: &str) {
     for name in ["ada", "Ada Quill"] {
         teacher.write("submitted.csv", format!("{times}{name},2026-10-07 09:00\n"));
         assert!(teacher.run("grade in --trusted", 2).contains("submitted.csv:5: `ada` is listed twice"));

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::io::{Read, Write as _};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
@@ -128,30 +128,39 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
             clients.push(scope.spawn(move || client(manager, socket, count, &stop)));
         }
 
-        let all_managers = [0, 1, 2];
-        await_writes(&acknowledged, &all_managers);
-        for round in 0..rounds {
-            let victim = random.usize(..MANAGERS.len());
-            let fault = random.choice([Fault::Power, Fault::Daemon, Fault::Partition, Fault::QuorumLoss]).unwrap();
-            println!("round {round}: {} {fault:?}", MANAGERS[victim]);
-
-            inject_and_repair(&c, fault, victim, &acknowledged);
-            await_writes(&acknowledged, &all_managers);
-        }
-
+        inject_random_faults(&c, rounds, &mut random, &acknowledged);
         drop(stop_senders);
         clients.into_iter().flat_map(|client| client.join().unwrap()).collect::<Vec<Written>>()
     });
 
+    assert_all_stored_in_order(&history, &sockets);
+}
+
+/// Injects one fault in each round. All managers must accept writes before and after each.
+fn inject_random_faults(c: &Cluster, rounds: u64, random: &mut fastrand::Rng, acknowledged: &[AtomicUsize]) {
+    let all_managers = [0, 1, 2];
+    await_writes(acknowledged, &all_managers);
+    for round in 0..rounds {
+        let victim = random.usize(..MANAGERS.len());
+        let fault = random.choice([Fault::Power, Fault::Daemon, Fault::Partition, Fault::QuorumLoss]).unwrap();
+        println!("round {round}: {} {fault:?}", MANAGERS[victim]);
+
+        inject_and_repair(c, fault, victim, acknowledged);
+        await_writes(acknowledged, &all_managers);
+    }
+}
+
+/// Waits until the managers agree, and asserts that they have every acknowledged write in a consistent order.
+fn assert_all_stored_in_order(history: &[Written], sockets: &[PathBuf; 3]) {
     let logs = || sockets.each_ref().map(|socket| stored_configs(socket));
     let [log, ..] = poll("all managers have the same configs", logs, |[one, two, three]| {
         !one.is_empty() && one == two && two == three
     });
 
-    for write in &history {
+    for write in history {
         assert!(log.contains_key(&write.name), "{} was acknowledged and is lost", write.name);
     }
-    check_order(&history, &log);
+    check_order(history, &log);
     println!("{} writes acknowledged, {} stored", history.len(), log.len());
 }
 

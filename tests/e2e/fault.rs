@@ -188,13 +188,7 @@ fn delay_applies_until_healed_with_or_without_netem() {
         assert_eq!(fault(&user, "delay node1 700 --jitter 100"), changed);
         assert!(connect_time(&user) >= Duration::from_millis(600));
 
-        assert_eq!(fault(&user, "kill node1"), "node1: power cut\n");
-        assert_eq!(fault(&user, "start node1"), "node1: running\n");
-        user.sh("node1", &format!("swarmlab lab-image web --port {PORT} >/dev/null 2>&1 &"));
-        eventually("the server answers again", || {
-            let line = format!("timeout 5 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
-            if user.sh("node2", &line) == "reached\n" { Ok(()) } else { Err("not yet".into()) }
-        });
+        restart_node1_and_its_server(&user);
         assert!(connect_time(&user) >= Duration::from_millis(600), "the delay survives a restart");
         assert!(fault(&user, "ls").ends_with(changed));
 
@@ -206,4 +200,14 @@ fn delay_applies_until_healed_with_or_without_netem() {
         });
         user.ok(&["cluster", "down", "c"]);
     }
+}
+
+fn restart_node1_and_its_server(user: &User) {
+    assert_eq!(fault(user, "kill node1"), "node1: power cut\n");
+    assert_eq!(fault(user, "start node1"), "node1: running\n");
+    user.sh("node1", &format!("swarmlab lab-image web --port {PORT} >/dev/null 2>&1 &"));
+    eventually("the server answers again", || {
+        let line = format!("timeout 5 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
+        if user.sh("node2", &line) == "reached\n" { Ok(()) } else { Err("not yet".into()) }
+    });
 }

@@ -149,15 +149,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
 
         // Removing the service closes the port.
         api.set(json!([]), json!([]));
-        eventually("the port is closed", || match TcpStream::connect((Ipv4Addr::LOCALHOST, port)) {
-            Ok(_) => Err("open".into()),
-            Err(_) => Ok(()),
-        });
-        // The forwarder closes a listener before it reports the change, so wait for the report.
-        eventually("the port isn't listed", || {
-            let listed = user.ok(&["cluster", "ports", "c"]);
-            if listed == "No ports are published.\n" { Ok(()) } else { Err(listed) }
-        });
+        await_closed_and_unlisted(&user, port);
 
         user.ok(&["cluster", "down", "c"]);
         eventually("the forwarder has exited", || match user.processes() {
@@ -165,6 +157,18 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             left => Err(format!("{left:?}")),
         });
     }
+}
+
+fn await_closed_and_unlisted(user: &User, port: u16) {
+    eventually("the port is closed", || match TcpStream::connect((Ipv4Addr::LOCALHOST, port)) {
+        Ok(_) => Err("open".into()),
+        Err(_) => Ok(()),
+    });
+    // The forwarder closes a listener before it reports the change, so wait for the report.
+    eventually("the port isn't listed", || {
+        let listed = user.ok(&["cluster", "ports", "c"]);
+        if listed == "No ports are published.\n" { Ok(()) } else { Err(listed) }
+    });
 }
 
 #[test]

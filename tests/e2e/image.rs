@@ -95,13 +95,11 @@ fn images_are_listed_named_loaded_and_removed_and_bad_archives_change_nothing() 
         c.refused("manager1 rmi nosuch", 1, "No such image: nosuch:latest");
         c.refused("manager1 tag nosuch mine", 1, "No such image: nosuch:latest");
 
-        let layer = layer(b"hello\n");
-        let good = archive(&layer, &sha256(&layer));
+        let content = layer(b"hello\n");
+        let digest = sha256(&content);
+        let good = archive(&content, &digest);
         let truncated = &good[..good.len() / 2];
-        let mut damaged = layer.clone();
-        // The file's content starts after its 512-byte header.
-        damaged[514] ^= 0xff;
-        let damaged = archive(&damaged, &sha256(&layer));
+        let damaged = archive(&with_a_changed_byte(&content), &digest);
         for bad in [&b"no archive at all"[..], truncated, &damaged[..]] {
             let done = c.feed("manager1 load", bad);
             assert!(done.code == Some(1) && !done.err.is_empty(), "{done:?}");
@@ -119,4 +117,12 @@ fn images_are_listed_named_loaded_and_removed_and_bad_archives_change_nothing() 
         c.ok("manager1 rmi made:1");
         assert_eq!(c.ok(list), before);
     }
+}
+
+/// Returns a copy of a layer in which one byte of the first file's content differs.
+fn with_a_changed_byte(layer: &[u8]) -> Vec<u8> {
+    const TAR_HEADER_SIZE: usize = 512;
+    let mut damaged = layer.to_vec();
+    damaged[TAR_HEADER_SIZE + 2] ^= 0xff;
+    damaged
 }

@@ -64,6 +64,15 @@ impl Machine {
         output
     }
 
+    /// Returns an `unshare` command that runs in the home directory, with the environment that `swarmlab` gets.
+    fn unshare(&self, args: &[&str]) -> Command {
+        let swarmlab = self.c.user.command(&[]);
+        let mut command = Command::new("unshare");
+        command.args(args).current_dir(&self.home);
+        command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command
+    }
+
     fn names(&self) -> Vec<String> {
         let listed = self.says("image ls", 0, "");
         listed
@@ -252,8 +261,12 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
         assert_eq!((m.names().len(), m.leftovers(), m.copies_of("layer.json")), (0, 0, 0), "{words}");
     }
 
-    // Three concurrent pulls download each missing blob only once.
     hub.set_fault(None);
+    concurrent_pulls_download_each_missing_blob_once(&m, &hub);
+    pruning_repairs_a_damaged_index(&m);
+}
+
+fn concurrent_pulls_download_each_missing_blob_once(m: &Machine, hub: &Hub) {
     hub.take_requests();
     std::thread::scope(|scope| {
         for _ in 0..3 {
@@ -261,8 +274,9 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
         }
     });
     assert_eq!(hub.take_requests().iter().filter(|line| line.contains("/blobs/")).count(), 2, "three pulls at once");
+}
 
-    // Pruning repairs a damaged index.
+fn pruning_repairs_a_damaged_index(m: &Machine) {
     m.write("swarmlab/images/index.json", "{");
     m.says("image ls", 2, "run `swarmlab image prune --all`");
     m.says("image prune --all", 0, "Freed 5.13kB");
@@ -577,10 +591,7 @@ fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
     let script = "mkdir -p swarmlab/images && mount -t tmpfs -o size=1m none swarmlab/images && \
                   ! ../swarmlab image pull big >&2 && ls -A swarmlab/images/tmp && ../swarmlab image pull nginx >/dev/null && \
                   ../swarmlab image ls";
-    let swarmlab = m.c.user.command(&[]);
-    let mut command = Command::new("unshare");
-    command.args(["--map-root-user", "--mount", "sh", "-c", script]).current_dir(&m.home);
-    command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let mut command = m.unshare(&["--map-root-user", "--mount", "sh", "-c", script]);
     if let Some(uid) = m.c.user.uid() {
         std::os::unix::process::CommandExt::uid(&mut command, uid);
     }
@@ -605,15 +616,9 @@ fn a_cache_that_cannot_be_id_mapped_is_copied_to_the_nodes() {
                   ../swarmlab cluster exec c manager1 sh -ec 'docker run -d --name one nginx >&2; docker cp one:/page - | tar -tv --numeric-owner'
                   find . \"$SWARMLAB_STATE_DIR\" -name page | wc -l";
 
-    let swarmlab = m.c.user.command(&[]);
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-ec", script]).current_dir(&m.home);
-    command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let done = CommandResult::of(command.output().unwrap());
+    let done = CommandResult::of(m.unshare(&["--mount", "sh", "-ec", script]).output().unwrap());
 
-    // The file keeps its owner, and exists twice: in the cache and on the node.
-    assert!(
-        done.code == Some(0) && done.out.contains(" 101/101 ") && done.out.trim_end().ends_with("page\n2"),
-        "{done:?}"
-    );
+    assert_eq!(done.code, Some(0), "{done:?}");
+    assert!(done.out.contains(" 101/101 "), "the file keeps its owner: {done:?}");
+    assert!(done.out.trim_end().ends_with("page\n2"), "the cache and the node each have a copy: {done:?}");
 }

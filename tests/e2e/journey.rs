@@ -139,9 +139,7 @@ fn the_first_lab_leads_into_chapter_1_in_a_small_terminal() {
     window.types(&format!("{CTRL_G}n"));
     window.sees("Step 2 of");
 
-    // A terminal sends the line breaks of pasted text as CR.
-    window.enter("\x1b[200~tr '\\n' '|' <<END\rone: 1\r  two: 2\rEND\x1b[201~");
-    window.sees("one: 1|  two: 2|");
+    pasted_lines_keep_their_breaks_and_indentation(&mut window);
 
     // Skip ahead to the first exercise, and ask for all its hints.
     window.types(&format!("{CTRL_G}{}", "n".repeat(12)));
@@ -152,6 +150,16 @@ fn the_first_lab_leads_into_chapter_1_in_a_small_terminal() {
     }
     window.types(&format!("{CTRL_G}q"));
     assert_eq!(window.finish(), Some(0));
+}
+
+fn pasted_lines_keep_their_breaks_and_indentation(window: &mut impl Shells) {
+    const PASTE_START: &str = "\x1b[200~";
+    const PASTE_END: &str = "\x1b[201~";
+
+    // A terminal sends the line breaks of pasted text as CR.
+    let pasted = ["tr '\\n' '|' <<END", "one: 1", "  two: 2", "END"].join("\r");
+    window.enter(&format!("{PASTE_START}{pasted}{PASTE_END}"));
+    window.sees("one: 1|  two: 2|");
 }
 
 #[test]

@@ -338,13 +338,17 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         learner.says("check 5", 0);
         assert_eq!(learner.state("tidy"), "done");
 
-        // When an exercise asks the learner to find something out, neither `check` nor `hint` reveals the answer.
-        learner.sh("worker1", "echo worker1 > /root/leader");
-        let printed = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
-        contains(&printed, &["not yet: The file names the leader.", "no answer yet, or a wrong one"]);
-        assert!(!printed.contains("manager1"), "{printed}");
+        a_riddles_answer_stays_hidden(&learner);
         learner.says("stop --discard", 0);
     }
+}
+
+fn a_riddles_answer_stays_hidden(learner: &Learner) {
+    // When an exercise asks the learner to find something out, neither `check` nor `hint` reveals the answer.
+    learner.sh("worker1", "echo worker1 > /root/leader");
+    let printed = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
+    contains(&printed, &["not yet: The file names the leader.", "no answer yet, or a wrong one"]);
+    assert!(!printed.contains("manager1"), "{printed}");
 }
 
 #[test]

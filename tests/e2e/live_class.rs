@@ -230,8 +230,14 @@ fn joining_requires_the_right_certificate_and_secret() {
     drop(impostor);
     assert!(refused(gone).contains("To start the lab without joining a class, omit `--class`"));
 
-    // The class code that students join with doesn't give access to the teacher's page, and student requests require
-    // TLS.
+    plain_http_finds_nothing(&class, code);
+
+    let second = CommandResult::of(learner.command(&["class", "open", "7"]).env("HOME", &home).output().unwrap());
+    assert!(second.code == Some(2) && second.err.contains("a class is already open"), "{second:?}");
+}
+
+/// The students' class code doesn't give access to the teacher's page, and student requests require TLS.
+fn plain_http_finds_nothing(class: &Class, code: &str) {
     for path in [format!("/{code}/"), "/class".to_owned(), "/".to_owned()] {
         let (host, _) = class.page.trim_start_matches("http://").split_once('/').unwrap();
         let mut stream = TcpStream::connect(host).unwrap();
@@ -240,9 +246,6 @@ fn joining_requires_the_right_certificate_and_secret() {
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.starts_with("HTTP/1.1 404"), "{path}: {answer}");
     }
-
-    let second = CommandResult::of(learner.command(&["class", "open", "7"]).env("HOME", &home).output().unwrap());
-    assert!(second.code == Some(2) && second.err.contains("a class is already open"), "{second:?}");
 }
 
 #[test]

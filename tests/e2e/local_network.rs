@@ -40,29 +40,8 @@ fn containers_on_a_user_defined_network_reach_each_other() {
         assert_ne!(c.docker(&line("run --rm TOOLS FETCH http://web/")).code, Some(0));
         assert_ne!(c.docker(&line("run --rm TOOLS FETCH http://10.77.0.9/")).code, Some(0));
 
-        // Connect the running container to a second network.
-        docker("network connect --alias late other web");
-        assert!(docker("exec web ls /sys/class/net").contains("eth1"));
-        reach(&c, "run --rm --network other TOOLS FETCH http://late/");
-        c.refused(&line("network connect other web"), 1, "endpoint with name web already exists in network other");
-        c.refused(
-            &line("network rm other"),
-            1,
-            "error while removing network: network other has active endpoints (name:\"web\"",
-        );
-        docker("network disconnect other web");
-        assert!(!docker("exec web ls /sys/class/net").contains("eth1"));
-        reach(&c, "run --rm --network own TOOLS FETCH http://web/"); // The first network is still connected.
-        assert_eq!(docker("network rm other"), "other");
-
-        // A second container shares the network namespace of `web`.
-        reach(&c, "run --rm --network container:web TOOLS FETCH http://127.0.0.1/");
-        assert_eq!(docker("run --rm --network container:web TOOLS hostname"), docker("exec web hostname"));
-        c.refused(
-            &line("run --rm --network container:web -p 80:80 TOOLS true"),
-            125,
-            "port publishing and the container type",
-        );
+        web_joins_and_leaves_a_second_network(&c);
+        another_container_shares_the_network_namespace_of_web(&c);
 
         // Removing the container removes its endpoint.
         docker("rm -f web");
@@ -70,6 +49,35 @@ fn containers_on_a_user_defined_network_reach_each_other() {
         assert_eq!(docker("network rm own"), "own");
         c.refused(&line(&format!("network inspect {id}")), 1, "not found");
     }
+}
+
+fn web_joins_and_leaves_a_second_network(c: &Cluster) {
+    let docker = |text: &str| c.ok(&line(text));
+    docker("network connect --alias late other web");
+    assert!(docker("exec web ls /sys/class/net").contains("eth1"));
+    reach(c, "run --rm --network other TOOLS FETCH http://late/");
+    c.refused(&line("network connect other web"), 1, "endpoint with name web already exists in network other");
+    c.refused(
+        &line("network rm other"),
+        1,
+        "error while removing network: network other has active endpoints (name:\"web\"",
+    );
+
+    docker("network disconnect other web");
+    assert!(!docker("exec web ls /sys/class/net").contains("eth1"));
+    reach(c, "run --rm --network own TOOLS FETCH http://web/"); // The first network is still connected.
+    assert_eq!(docker("network rm other"), "other");
+}
+
+fn another_container_shares_the_network_namespace_of_web(c: &Cluster) {
+    let docker = |text: &str| c.ok(&line(text));
+    reach(c, "run --rm --network container:web TOOLS FETCH http://127.0.0.1/");
+    assert_eq!(docker("run --rm --network container:web TOOLS hostname"), docker("exec web hostname"));
+    c.refused(
+        &line("run --rm --network container:web -p 80:80 TOOLS true"),
+        125,
+        "port publishing and the container type",
+    );
 }
 
 #[test]
@@ -102,13 +110,7 @@ fn published_ports_reach_only_their_containers() {
         assert_eq!(docker("inspect -f {{.State.Status}} late"), "created");
         docker("rm late");
 
-        // Without a host port, the engine picks an ephemeral one (32768 or above). From a range, it picks the first.
-        docker("run -d --name any -p 127.0.0.1::80 -p 9000-9010:81/udp WEB");
-        let ports = docker("port any");
-        assert!(ports.contains("80/tcp -> 127.0.0.1:") && ports.contains("81/udp -> 0.0.0.0:9000"), "{ports}");
-        let port = docker("port any 80").rsplit(':').next().unwrap().to_owned();
-        assert!(port.parse::<u16>().unwrap() >= 32768, "{port}");
-        reach(&c, &format!("run --rm --network host TOOLS FETCH http://127.0.0.1:{port}/"));
+        the_engine_picks_unspecified_ports(&c, "any");
 
         // A port is released when its container stops, and allocated again when it starts.
         docker("stop -t 0 web");
@@ -120,6 +122,18 @@ fn published_ports_reach_only_their_containers() {
         reach(&c, "run --rm --network host TOOLS FETCH http://127.0.0.1:8080/");
         docker("rm -f web any");
     }
+}
+
+fn the_engine_picks_unspecified_ports(c: &Cluster, container: &str) {
+    let docker = |text: &str| c.ok(&line(text));
+
+    // Without a host port, the engine picks an ephemeral one (32768 or above). From a range, it picks the first.
+    docker(&format!("run -d --name {container} -p 127.0.0.1::80 -p 9000-9010:81/udp WEB"));
+    let ports = docker(&format!("port {container}"));
+    assert!(ports.contains("80/tcp -> 127.0.0.1:") && ports.contains("81/udp -> 0.0.0.0:9000"), "{ports}");
+    let port = docker(&format!("port {container} 80")).rsplit(':').next().unwrap().to_owned();
+    assert!(port.parse::<u16>().unwrap() >= 32768, "{port}");
+    reach(c, &format!("run --rm --network host TOOLS FETCH http://127.0.0.1:{port}/"));
 }
 
 #[test]

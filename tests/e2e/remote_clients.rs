@@ -36,19 +36,24 @@ fn certificates(client_dir: &Path) -> rustls::ServerConfig {
         std::fs::set_permissions(client_dir.join(name), std::fs::Permissions::from_mode(0o644)).unwrap();
     }
 
+    let (engine_certificate, engine_key) = signed("localhost");
+    server_config(authority.der().clone(), &engine_certificate, &engine_key)
+}
+
+/// Configures a server with this PEM certificate and key. It accepts only clients that `authority` has signed.
+fn server_config(authority: CertificateDer<'static>, certificate: &str, key: &str) -> rustls::ServerConfig {
     let mut roots = RootCertStore::empty();
-    roots.add(authority.der().clone()).unwrap();
+    roots.add(authority).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build().unwrap();
 
-    let (engine_certificate, engine_key) = signed("localhost");
     rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_client_cert_verifier(verifier)
         .with_single_cert(
-            vec![CertificateDer::from_pem_slice(engine_certificate.as_bytes()).unwrap()],
-            PrivateKeyDer::from_pem_slice(engine_key.as_bytes()).unwrap(),
+            vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()],
+            PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap(),
         )
         .unwrap()
 }

@@ -168,6 +168,12 @@ fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
     browser.until_text(".wb-quiz-score", "1 of 2 right");
     browser.until_text(".wb-chapter-score", "quiz 1/");
 
+    join_as_ada(browser, &class);
+    teacher_sees_her_hand_and_then_her_solution(browser, &class);
+    assert_eq!(browser.value("document.documentElement.scrollWidth <= innerWidth"), true);
+}
+
+fn join_as_ada(browser: &mut Browser, class: &Class) {
     // The dialog refuses an incomplete address until the rest is typed, and accepts a name that looks like an option.
     browser.click("#mdbook-sidebar-toggle");
     browser.click_text(".wb-course button", "Join a class");
@@ -178,8 +184,9 @@ fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
     browser.until_text("dialog[open]", "none of your commands");
     browser.enter_line("--Ada");
     browser.until_text("main h1", "Why orchestration");
+}
 
-    // The teacher sees her raised hand, and then her solution.
+fn teacher_sees_her_hand_and_then_her_solution(browser: &mut Browser, class: &Class) {
     browser.run("step-init", 0);
     browser.click_text("#step-scale-web button", "Check");
     browser.click_text("#step-scale-web button", "Set it up");
@@ -195,7 +202,6 @@ fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
     browser.click_text("#step-scale-web button", "Check");
     browser.until_text("#step-scale-web .wb-verdict", "Solved");
     class.awaits("she has solved it", |ada| ada["steps"]["scale-web"]["is"] == "solved");
-    assert_eq!(browser.value("document.documentElement.scrollWidth <= innerWidth"), true);
 }
 
 #[test]

@@ -42,6 +42,16 @@ fn every_mark_is_the_verdict_of_the_lab() {
     let seeds = std::env::var("SWARMLAB_SEEDS").unwrap_or_else(|_| "1,2,3,4,5".into());
     let trials: Vec<Trial> = seeds.split(',').flat_map(|seed| trials(seed.parse().unwrap())).collect();
 
+    let counts = count_outcomes(&trials);
+    let count = |outcome| counts.get(&outcome).copied().unwrap_or(0);
+    println!("{} answers: {counts:?}", trials.len());
+    assert!(!trials.is_empty());
+    assert_eq!(count(Outcome::WrongMark) + count(Outcome::Broken), 0);
+    assert!(count(Outcome::TeacherAsked) * 100 <= trials.len(), "at most 1% of the answers may need the teacher");
+}
+
+/// Runs the trials in parallel, and returns how often each outcome occurred.
+fn count_outcomes(trials: &[Trial]) -> BTreeMap<Outcome, usize> {
     let queue = Mutex::new(trials.iter());
     let counts = Mutex::new(BTreeMap::new());
     let work = || {
@@ -63,12 +73,7 @@ fn every_mark_is_the_verdict_of_the_lab() {
         }
     });
 
-    let counts = counts.into_inner().unwrap();
-    let count = |outcome| counts.get(&outcome).copied().unwrap_or(0);
-    println!("{} answers: {counts:?}", trials.len());
-    assert!(!trials.is_empty());
-    assert_eq!(count(Outcome::WrongMark) + count(Outcome::Broken), 0);
-    assert!(count(Outcome::TeacherAsked) * 100 <= trials.len(), "at most 1% of the answers may need the teacher");
+    counts.into_inner().unwrap()
 }
 
 /// Picks one example answer for each chosen exercise of the book. An even seed picks wrong answers.
@@ -148,11 +153,10 @@ impl Trial {
     fn compare_with_grader(&self, student: &Student, check: &CommandResult, screen: &str) -> Outcome {
         let (grader_exit_code, results) = student.grade(&[]);
         let grade = &results["grades"][0]["exercises"][0];
-        let grader_statuses = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
-        let lab_statuses = check.out.lines().filter_map(status_in);
 
         let is_solved = check.code == Some(0);
-        let agrees = if grade["answered"] == true { lab_statuses.eq(grader_statuses) } else { !is_solved };
+        let has_same_statuses = statuses_agree(&check.out, grade);
+        let agrees = if grade["answered"] == true { has_same_statuses } else { !is_solved };
         let is_right_answer = !matches!(self.answer.kind, ExampleKind::Wrong { .. });
         let outcome = match grader_exit_code {
             // The lab itself must accept a right answer and reject a wrong one.
@@ -183,6 +187,12 @@ impl Trial {
             println!("Visit: {} in {}, seed {}: {}", visit["end"], self.from, self.seed, visit["output"]);
         }
     }
+}
+
+/// Returns whether the lab's output and the grade give each check the same status.
+fn statuses_agree(lab_output: &str, grade: &serde_json::Value) -> bool {
+    let grader_statuses = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
+    lab_output.lines().filter_map(status_in).eq(grader_statuses)
 }
 
 /// Returns the status of the check that a line of `swarmlab check` reports.

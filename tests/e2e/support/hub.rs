@@ -122,27 +122,39 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
         return;
     }
 
-    let Response { status, header, mut body } = match state.files.get(path) {
-        _ if is_cdn && authorization.is_some() => Response::new(400, "the CDN got credentials"),
-        Some(blob) if is_cdn => Response::new(200, blob.clone()),
-        _ if path == "/token" => issue_token(authorization),
-        _ => challenge(path, authorization, registry).unwrap_or_else(|| look_up(&state, path, cdn)),
+    let Response { status, header, mut body } = if is_cdn && authorization.is_some() {
+        Response::new(400, "the CDN got credentials")
+    } else if is_cdn && let Some(blob) = state.files.get(path) {
+        Response::new(200, blob.clone())
+    } else if path == "/token" {
+        issue_token(authorization)
+    } else {
+        challenge(path, authorization, registry).unwrap_or_else(|| look_up(&state, path, cdn))
     };
 
     // The client repeats a request after a challenge or a redirect, so record only the status of those.
     state.requests.push(if [401, 307].contains(&status) { status.to_string() } else { format!("{method} {path}") });
 
-    let length = body.len();
-    let is_gzipped_layer = body.starts_with(&[0x1f, 0x8b]);
-    match state.fault {
-        Some(Fault::Corrupt) if is_gzipped_layer => body[length / 2] ^= 1,
-        Some(Fault::Cut) if is_gzipped_layer => body.truncate(length / 2),
-        _ => {}
-    }
+    let announced_length = body.len();
+    damage_layer(&mut body, state.fault);
     drop(state);
 
-    let _ = write!(client, "HTTP/1.1 {status} Status\r\n{header}Content-Length: {length}\r\nConnection: close\r\n\r\n");
+    let _ = write!(
+        client,
+        "HTTP/1.1 {status} Status\r\n{header}Content-Length: {announced_length}\r\nConnection: close\r\n\r\n"
+    );
     let _ = client.write_all(if method == "HEAD" { &[] } else { &body });
+}
+
+/// Applies the fault to a response's body if that is a gzipped layer.
+fn damage_layer(body: &mut Vec<u8>, fault: Option<Fault>) {
+    let is_gzipped_layer = body.starts_with(&[0x1f, 0x8b]);
+    let middle = body.len() / 2;
+    match fault {
+        Some(Fault::Corrupt) if is_gzipped_layer => body[middle] ^= 1,
+        Some(Fault::Cut) if is_gzipped_layer => body.truncate(middle),
+        _ => {}
+    }
 }
 
 fn issue_token(authorization: Option<&str>) -> Response {

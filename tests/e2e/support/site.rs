@@ -58,13 +58,7 @@ impl Site {
         }
         let (status, body) = std::fs::read(&path).map_or(("404 Not Found", Vec::new()), |body| ("200 OK", body));
         let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-        let kind = match extension {
-            "html" => "text/html",
-            "js" | "mjs" => "text/javascript",
-            "css" => "text/css",
-            "svg" => "image/svg+xml",
-            _ => "application/octet-stream",
-        };
+        let kind = content_type(extension);
 
         // `cuts_image` makes the next download of a `.zst` file break off halfway.
         let size = body.len();
@@ -76,5 +70,15 @@ impl Site {
         )
         .ok()?;
         client.write_all(&body[..bytes_to_send]).ok()
+    }
+}
+
+fn content_type(extension: &str) -> &'static str {
+    match extension {
+        "html" => "text/html",
+        "js" | "mjs" => "text/javascript",
+        "css" => "text/css",
+        "svg" => "image/svg+xml",
+        _ => "application/octet-stream",
     }
 }
