@@ -5,13 +5,13 @@
 : "${cache:?}" "${release:?}" "${scratch:?}" "${user:?}"
 
 # The registry client against a real registry and a real proxy, on loopback.
-real_registry() {
+images_pull_from_a_registry() {
   install_programs docker-registry tinyproxy:tinyproxy-bin
   cargo test --test distribution -- --ignored
 }
 
 # Real software and the book's sections with it, in images pulled by an ordinary user from a registry on loopback.
-real_software() {
+real_software_runs() {
   conda_environment traefik-3.7 traefik=3.7
   tests/real-software/run "$release" "$user" "$cache/traefik-3.7/bin/traefik"
 }

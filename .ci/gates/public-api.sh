@@ -12,7 +12,7 @@ semver_checks_version=0.51.0
 accepted_finding='trait container_runtime::Kept gained ContainerMetadata '
 
 # Code that was written against a release still compiles, as far as `cargo semver-checks` can tell.
-public_api() {
+released_api_is_kept() {
   local root=$cache/semver-checks-$semver_checks_version commit baseline file crate failed=0
   [ -x "$root/bin/cargo-semver-checks" ] || CARGO_TARGET_DIR=$scratch/semver-checks CARGO_PROFILE_DEV_DEBUG=0 \
     cargo install --quiet --debug --locked --root "$root" "cargo-semver-checks@$semver_checks_version"

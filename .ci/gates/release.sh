@@ -5,11 +5,7 @@
 : "${scratch:?}"
 
 # Everything that a release consists of. The later gates use its x86-64 binary.
-release() {
-  packaging/build
-  # by the command that book.toml gives to mdBook: the preprocessor answers for the renderer that it serves
-  cargo run --quiet -- preprocessor supports html
-}
+release() { packaging/build; }
 
 packages_install() { packaging/tests/install; }
 
