@@ -54,7 +54,7 @@ fn execute(args: Args) -> Result<(), CliError> {
     let _ = std::io::stdout().flush();
 
     let console = Console { managers, name, key, changes: args.allow_changes, local: true };
-    console.serve(&listener).map_err(CliError::usage)
+    console.serve(&listener).map_err(|message| CliError::Other(message.into()))
 }
 
 /// Returns the display name of the swarm and clients for its managers.
@@ -101,7 +101,7 @@ fn local_swarm(name: &str, cluster: &dyn Cluster) -> Result<(String, Vec<Docker>
 fn endpoint(hosts: &[String]) -> Result<docker_endpoint::Endpoint, CliError> {
     let found =
         docker_endpoint::find(&ConnectOptions { hosts, ..ConnectOptions::default() }, &|name| std::env::var(name).ok());
-    found.map_err(CliError::usage)
+    found.map_err(|message| CliError::Other(message.into()))
 }
 
 fn remote_manager(hosts: &[String]) -> Result<Docker, CliError> {
@@ -112,6 +112,9 @@ fn remote_manager(hosts: &[String]) -> Result<Docker, CliError> {
 fn managers(cluster: &dyn Cluster) -> Result<Vec<Docker>, CliError> {
     let managers = cluster.nodes().iter().filter(|node| node.role == Role::Manager);
     managers
-        .map(|node| Docker::at(&format!("unix://{}", cluster.socket(&node.name)?.display())).map_err(CliError::usage))
+        .map(|node| {
+            Docker::at(&format!("unix://{}", cluster.socket(&node.name)?.display()))
+                .map_err(|message| CliError::Other(message.into()))
+        })
         .collect()
 }

@@ -43,6 +43,14 @@ pub enum CliError {
     Usage(String),
 }
 
+/// An error whose message already includes that of its cause.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct Explained {
+    message: String,
+    source: Cause,
+}
+
 impl CliError {
     /// Creates an error from a message.
     pub fn usage(text: impl Into<String>) -> Self {
@@ -52,6 +60,11 @@ impl CliError {
     /// Wraps an error of another type.
     pub fn other(error: impl std::error::Error + Send + Sync + 'static) -> Self {
         Self::Other(Box::new(error))
+    }
+
+    /// Wraps an error, and shows `message` in place of its own.
+    pub fn explained(message: String, error: impl Into<Cause>) -> Self {
+        Self::other(Explained { message, source: error.into() })
     }
 
     /// Creates an error from the problems in a file, one per line.

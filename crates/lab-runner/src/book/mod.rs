@@ -19,7 +19,7 @@ use crate::preprocessor::Swarmlab;
 pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, CliError> {
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
-    let to_error = |error: mdbook_driver::errors::Error| CliError::usage(format!("{error:#}"));
+    let to_error = |error: mdbook_driver::errors::Error| CliError::explained(format!("{error:#}"), error);
 
     let file = root.join("book.toml");
     let mut config = if file.exists() { Config::from_disk(file).map_err(to_error)? } else { Config::default() };

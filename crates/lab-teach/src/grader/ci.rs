@@ -101,7 +101,7 @@ impl Autograder<'_> {
                 .replace("@URL@", &url)
                 .replace("@IMAGES@", &images.join(" "))
                 .replace("@ARCHIVE@", &archive);
-            files.add("", path, text.into_bytes()).map_err(|error| CliError::usage(error.to_string()))?;
+            files.add("", path, text.into_bytes()).map_err(CliError::other)?;
         }
         Ok(files)
     }

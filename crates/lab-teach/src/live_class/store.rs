@@ -79,7 +79,7 @@ impl ClassStore {
     pub fn last(&self) -> Result<Option<SavedClass>, CliError> {
         let remedy =
             "rename the file and run `swarmlab class open` again. This opens a new class, so students have to rejoin";
-        self.read().map_err(|error| CliError::usage(error.with_remedy(remedy)))
+        self.read().map_err(|error| CliError::explained(error.with_remedy(remedy), error))
     }
 
     fn read(&self) -> Result<Option<SavedClass>, versioned_file::FormatError> {

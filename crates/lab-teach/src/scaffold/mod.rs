@@ -27,7 +27,7 @@ fn check_name(name: &str) -> Result<(), CliError> {
 fn files_of(texts: impl IntoIterator<Item = (String, String)>) -> Result<Files, CliError> {
     let mut files = Files::new();
     for (path, text) in texts {
-        files.add("", &path, text.into_bytes()).map_err(|error| CliError::usage(error.to_string()))?;
+        files.add("", &path, text.into_bytes()).map_err(CliError::other)?;
     }
     Ok(files)
 }
@@ -45,7 +45,7 @@ pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str
     let path = dir.join(ASSIGNMENT);
     let io = CliError::io("cannot update assignment.toml");
     let before = fs::read(&path).map_err(&io)?;
-    let text = classroom::decode(ASSIGNMENT, &before).map_err(|error| CliError::usage(error.to_string()))?;
+    let text = classroom::decode(ASSIGNMENT, &before).map_err(CliError::other)?;
     let mut toml = format!("{}\n", text.trim_end());
 
     let files = match from {

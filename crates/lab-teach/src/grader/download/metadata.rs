@@ -148,7 +148,7 @@ pub fn times(
     due: Option<&Due>,
     key: impl Fn(String) -> String,
 ) -> Result<BTreeMap<String, Metadata>, CliError> {
-    let text = decode(file, bytes).map_err(|error| CliError::usage(error.to_string()))?;
+    let text = decode(file, bytes).map_err(CliError::other)?;
 
     let mut all = BTreeMap::new();
     // A row has a name, a time, and then any number of student ids.
