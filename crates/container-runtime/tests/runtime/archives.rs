@@ -35,8 +35,16 @@ impl Tar {
     // Write the header directly, because the tar crate's builder rejects the unsafe names that these tests need.
     fn entry(mut self, path: &str, kind: tar::EntryType, target: &str, content: &[u8]) -> Self {
         let mut h = tar::Header::new_gnu();
-        h.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
-        h.as_old_mut().linkname[..target.len()].copy_from_slice(target.as_bytes());
+        let tar::OldHeader { name, linkname, .. } = h.as_old_mut();
+        for (field, text, long_form) in
+            [(name, path, tar::EntryType::GNULongName), (linkname, target, tar::EntryType::GNULongLink)]
+        {
+            match field.get_mut(..text.len()) {
+                Some(start) => start.copy_from_slice(text.as_bytes()),
+                None => self = self.entry("././@LongLink", long_form, "", text.as_bytes()),
+            }
+        }
+
         h.set_entry_type(kind);
         h.set_mode(if kind == tar::EntryType::Directory { 0o755 } else { 0o644 });
         h.set_uid(0);

@@ -148,14 +148,11 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
 pub async fn a_symlink_cannot_lead_out_of_its_layer(lab: Lab) -> Lab {
     // A symlink that points outside the layer is harmless, because it is resolved as if the layer's directory were `/`.
     let target = format!("/../../../../../..{}", lab.dir.display());
-    let fits_in_tar_header = target.len() < 100;
-    if fits_in_tar_header {
-        let dir_in_layer = &lab.dir.to_str().unwrap()[1..];
-        let layer = Tar::default().dir(dir_in_layer).link("l", &target).file("l/outside", "x").end();
-        let archive = archives::docker("bad:1", &[layer], serde_json::json!({"Cmd": ["true"]}));
-        lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
-        assert!(!lab.dir.join("outside").exists());
-    }
+    let dir_in_layer = &lab.dir.to_str().unwrap()[1..];
+    let layer = Tar::default().dir(dir_in_layer).link("l", &target).file("l/outside", "x").end();
+    let archive = archives::docker("bad:1", &[layer], serde_json::json!({"Cmd": ["true"]}));
+    lab.runtime.load_images(std::io::Cursor::new(archive)).await.unwrap();
+    assert!(!lab.dir.join("outside").exists());
     lab
 }
 
