@@ -21,10 +21,15 @@ pub fn read_ports(config: &Fields<'_>, host: Option<&Fields<'_>>) -> Result<Desi
         read_bindings(bindings, &mut settings)?;
     }
 
+    check_count(&settings)?;
+    Ok(settings)
+}
+
+fn check_count(settings: &DesiredPorts) -> Result<()> {
     if settings.publish.len() > MAX_PORTS || settings.exposed.len() > MAX_PORTS {
         return Err(InvalidField::Value(format!("a container may publish and expose at most {MAX_PORTS} ports")));
     }
-    Ok(settings)
+    Ok(())
 }
 
 fn read_bindings(bindings: &Map<String, Value>, settings: &mut DesiredPorts) -> Result<()> {
@@ -39,6 +44,8 @@ fn read_bindings(bindings: &Map<String, Value>, settings: &mut DesiredPorts) -> 
         };
         for binding in list {
             settings.publish.extend(read_binding(binding, &ports)?);
+            // Each binding repeats a whole range, so a short request could fill the memory.
+            check_count(settings)?;
         }
     }
     Ok(())
@@ -103,6 +110,15 @@ mod tests {
             ]
         );
         assert_eq!(settings.exposed, BTreeSet::from([dns, tcp(80), tcp(81), tcp(90)]));
+    }
+
+    #[test]
+    fn reading_stops_at_the_limit() {
+        let mut bindings = vec![json!({}); MAX_PORTS + 1];
+        bindings.push(json!({"HostIp": "never read"}));
+
+        let error = read(json!({}), json!({"PortBindings": {"80/tcp": bindings}})).unwrap_err();
+        assert!(error.to_string().contains("at most"), "{error}");
     }
 
     #[test]
