@@ -240,17 +240,12 @@ mod tests {
         assert_eq!(with_context_flag("default", &[host_var]).unwrap(), "tcp://a:1");
         assert_eq!(with_context_flag("mine", &[host_var]).unwrap(), "unix:///mine.sock");
         assert_eq!(with_host_flag("unix:///x", &[host_var, context_var]).unwrap(), "unix:///x");
-    }
 
-    #[test]
-    fn errors_name_the_missing_file() {
-        let home = tempfile::tempdir().unwrap();
-        let reason = selected(home.path(), &[], "other", &[]).unwrap_err();
+        // Errors name the missing file.
+        let reason = with_context_flag("other", &[]).unwrap_err();
         assert!(reason.contains("context \"other\": context not found: open "), "{reason}");
         assert!(reason.ends_with("/meta.json: no such file or directory"), "{reason}");
-
-        let env = [("DOCKER_HOST", "tcp://a:1"), ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/none")];
-        let reason = selected(home.path(), &[], "", &env).unwrap_err();
+        let reason = with_env(&[host_var, ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/none")]).unwrap_err();
         assert_eq!(reason, "unable to resolve docker endpoint: open /none/ca.pem: no such file or directory");
     }
 }

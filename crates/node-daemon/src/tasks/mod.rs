@@ -124,7 +124,7 @@ impl EngineTasks {
         }
     }
 
-    /// Pulls a task's image, and returns whether it is one of swarmlab's own. A failed pull matters only if the node
+    /// Pulls a task's image, and returns whether it's based on a built-in one. A failed pull matters only if the node
     /// doesn't have the image.
     async fn pull_image(&self, task: &Task) -> Result<bool, RunnerError> {
         let image = &task.spec.container.image;

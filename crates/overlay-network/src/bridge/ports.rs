@@ -360,11 +360,8 @@ mod tests {
 
         ports.release("a");
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("the port should be free immediately");
-    }
 
-    #[tokio::test]
-    async fn a_forwarded_udp_port_replies_from_the_published_port() {
-        let ports = PortAllocator::default();
+        // The owner can then forward a UDP port, where the reply must come from the published port.
         let echo = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         let port = ports.reserve("a", PortProtocol::Udp, &LOCAL, HostPorts::Any).unwrap();
         ports.forward("a", PortProtocol::Udp, port, echo.local_addr().unwrap());

@@ -48,14 +48,6 @@ fn an_attachment_is_a_task_without_a_service_on_its_own_node() {
     assert_ne!(attached(&mut leader, &attach(node, "open", "c0ffef")), id);
     let listed = leader.ask(&ControlRequest::ListTasks(TaskFilters::default())).unwrap();
     assert_eq!(listed, ControlResponse::Objects(Vec::new()), "Docker lists no attachments");
-}
-
-#[test]
-fn an_attachment_is_detached_once_and_only_by_its_node() {
-    let mut leader = Leader::of(1, 2);
-    overlay(&mut leader, "open", true);
-    let node = worker(&leader, 0);
-    let id = attached(&mut leader, &attach(node, "open", "c0ffee"));
 
     let other = worker(&leader, 1);
     assert_eq!(
