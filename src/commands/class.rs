@@ -222,8 +222,9 @@ fn hand_out(
     update::print_frozen(&revision);
     warn_of_own_chapters(&revision.class);
 
-    let packed = if student.is_none() { assignment::pack_for_moodle(&revision.class, &out)? } else { None };
-    if let Some(packed) = packed {
+    if student.is_none()
+        && let Some(packed) = assignment::pack_for_moodle(&revision.class, &out)?
+    {
         say!("To deliver them in Moodle, upload {} as multiple feedback files.", packed.display());
     } else if worksheet.is_some() {
         return Err(CliError::usage(

@@ -446,11 +446,16 @@ mod tests {
         fs::write(&note, "mine").unwrap();
         fs::write(dir.join("nodes/manager1/daemon.log"), "old").unwrap();
         fs::write(dir.join(KEPT), "").unwrap();
-        assert!(running(base, "lab") && !is_kept(&dir) && reap(base).is_empty());
+        assert!(running(base, "lab"));
+        assert!(!is_kept(&dir), "only a sandbox that has stopped counts as kept");
+        assert!(reap(base).is_empty(), "a running sandbox isn't reaped");
         assert!(create(base, &resuming).is_err(), "it still runs");
+
         clean_up(&dir).unwrap();
         drop(lock);
-        assert!(is_kept(&dir) && list(base).is_empty() && reap(base).is_empty());
+        assert!(is_kept(&dir));
+        assert!(list(base).is_empty());
+        assert!(reap(base).is_empty(), "a kept sandbox isn't reaped");
 
         // Resuming keeps the disks, but not the logs. Without `KEPT`, the cleanup removes everything.
         let (_, lock) = create(base, &resuming).unwrap();

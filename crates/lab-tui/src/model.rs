@@ -276,7 +276,7 @@ impl Model {
         Vec::new()
     }
 
-    /// Returns the step that a key selects in the list of steps, or `None` if the key doesn't move the selection.
+    /// Returns the step that a key selects in the list of steps, or `None` if it isn't a navigation key.
     fn moved_selection(&self, at: usize, code: KeyCode) -> Option<usize> {
         let last = self.lab.steps.len() - 1;
         let wanted = match code {

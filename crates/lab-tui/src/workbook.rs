@@ -233,7 +233,8 @@ impl Workbook {
                     _ => self.key(self.model.tab, &key),
                 },
                 Effect::Type(step, command) => self.command(step, command),
-                Effect::Open(tab) if self.shells.get(tab).is_some_and(Option::is_some) => {}
+                // The tab already has a shell.
+                Effect::Open(tab) if matches!(self.shells.get(tab), Some(Some(_))) => {}
                 Effect::Open(tab) | Effect::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
                 Effect::Close(tab) => self.shells.truncate(tab),
 
@@ -244,7 +245,7 @@ impl Workbook {
                 }),
                 Effect::Passed(step) => self.in_background(move |active| {
                     let passed = active.lab.steps.get(step).cloned()?;
-                    active.move_past(&passed).ok()?;
+                    let _ = active.move_past(&passed);
                     None
                 }),
 

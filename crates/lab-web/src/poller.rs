@@ -22,6 +22,8 @@ use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace};
 struct LabPoller {
     course: Course,
     watchers: Option<Watchers>,
+    /// The board's revision after the last poll.
+    revision: u64,
     state: LabState,
 }
 
@@ -48,26 +50,30 @@ struct LabView<'a> {
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
     let mut poller = LabPoller::default();
-    let mut revision = 0;
     while woken.recv().is_ok() {
-        let mut pace = Pace::begin();
-        while app.has_pages() {
-            // Coalesce pending wake-ups into one poll.
-            while woken.try_recv().is_ok() {}
-            poller.poll(app, &mut pace);
-
-            // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
-            // Plots don't count, because they also change in an idle lab.
-            let (latest_revision, changes) = app.board().since(revision);
-            revision = latest_revision;
-            let changed = changes.keys().any(|name| name != crate::picture::PLOTS);
-            pace.wait(changed, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
-        }
+        poller.poll_while_connected(app, woken);
+        // No page is left to show the results of checks.
         poller.watchers = None;
     }
 }
 
 impl LabPoller {
+    fn poll_while_connected(&mut self, app: &Arc<AppState>, woken: &Receiver<()>) {
+        let mut pace = Pace::begin();
+        while app.has_pages() {
+            // Coalesce pending wake-ups into one poll.
+            while woken.try_recv().is_ok() {}
+            self.poll(app, &mut pace);
+
+            // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
+            // Plots don't count, because they also change in an idle lab.
+            let (latest_revision, changes) = app.board().since(self.revision);
+            self.revision = latest_revision;
+            let changed = changes.keys().any(|name| name != crate::picture::PLOTS);
+            pace.wait(changed, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
+        }
+    }
+
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
         if app.take_new_book() {
             self.course = Course::default();

@@ -149,7 +149,7 @@ impl Engine {
             let used: Vec<String> = before.endpoints.iter().map(|endpoint| endpoint.interface.clone()).collect();
             new.interface = free_interface(&used);
         }
-        let wanted = new.attachment.clone();
+        let new_attachment = new.attachment.clone();
         let network_id = new.network.id();
 
         // A request to join a swarm network must list all of the container's swarm networks.
@@ -159,13 +159,15 @@ impl Engine {
             planned.extend(self.current_overlays(id, entry, &before).await?);
         }
 
+        // Record the attachment. The block releases the record's lock before the next await.
         {
             let mut record = entry.record();
             let mut attachments = record.attachments();
-            attachments.retain(|one| one.network != wanted.network);
-            attachments.push(wanted);
+            attachments.retain(|one| one.network != new_attachment.network);
+            attachments.push(new_attachment);
             record.attachments = Some(attachments);
         }
+
         if let Err(error) = self.add_endpoints(id, entry, pid, &planned, &before.endpoints).await {
             self.leave_one(id, entry, &network_id).await;
             let mut record = entry.record();

@@ -89,8 +89,8 @@ fn base(hook: &Hook, drops: bool) -> String {
     format!("type {} hook {point} priority {priority}; policy {policy};", hook.kind)
 }
 
-/// Formats a chain's rules. In our own tables, the rules that stand in for one `numgen` rule are shown as that rule,
-/// followed by a comment, so that a listing reads the same on every kernel.
+/// Formats a chain's rules. On a kernel without `numgen`, our tables replace a balancing rule with one stand-in per
+/// backend. Those are merged again, so that a listing reads the same on every kernel.
 fn chain_rules<'r>(
     rules: impl Iterator<Item = &'r filter::Rule>,
     anonymous: &AnonymousSets,

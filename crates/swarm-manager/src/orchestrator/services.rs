@@ -227,7 +227,8 @@ impl Component for ServiceOrchestrator {
             (Event::Removed(_), Object::Task(_)) => {}
             (_, Object::Task(task)) => self.on_task(task, None, store),
 
-            (Event::Updated { old: Object::Node(old), .. }, Object::Node(node)) if !affects_orchestration(old, node) => {}
+            (Event::Updated { old: Object::Node(old), .. }, Object::Node(node))
+                if !affects_orchestration(old, node) => {}
             // A new node raises `max_slots`.
             (Event::Created(_), Object::Node(node)) if self.max_tasks_per_node.is_some() => {
                 self.mark_dirty(store.services().iter().map(|service| service.id));

@@ -75,7 +75,8 @@ fn remote_endpoints(namespace: &ModelNamespace) -> Result<BTreeSet<RemoteEndpoin
     Ok(by_mac.into_values().collect())
 }
 
-/// Returns a service's backends according to the kernel. `balanced` lists the kernel's backends for each virtual IP.
+/// Returns backends that equal the service's own unless the kernel has wrong ones. `balanced` lists the kernel's backends
+/// for each virtual IP.
 fn read_backends(
     namespace: &ModelNamespace,
     balanced: &BTreeMap<IpAddr, Vec<IpAddr>>,
@@ -91,7 +92,7 @@ fn read_backends(
             return Err(PathError::MissingRule { vip: *vip, service: service.name.clone() });
         };
 
-        // If several services claim the virtual IP, the kernel may serve any of them, so use this service's own list.
+        // Several services may claim one virtual IP, and the kernel is right if it has the backends of any of them.
         if belongs_to_a_claimant(view, *vip, found) {
             backends.extend(backends_for(service, *vip));
         } else {

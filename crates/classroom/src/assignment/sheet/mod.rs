@@ -392,8 +392,10 @@ pub fn write(
     let mut out = format!("# {}\n\n", assignment.title);
     out.push_str(&format!("- Assignment: `{}`\n- Edition: `{}`\n", assignment.id, assignment.edition));
     out.push_str(&format!("{}\n", release_line()));
-    let recipient = if assignment.handed_out { assignment.student.as_deref() } else { student };
-    out.extend(recipient.map(|id| format!("- Variant: `{id}`\n")));
+    let variant_owner = if assignment.handed_out { assignment.student.as_deref() } else { student };
+    if let Some(id) = variant_owner {
+        out.push_str(&format!("- Variant: `{id}`\n"));
+    }
     match student {
         Some(student) => out.push_str(&format!("- Student: `{student}`\n")),
         None => out.push_str("- Student:\n"),
@@ -410,7 +412,7 @@ pub fn write(
         out.push_str(&format!("\n{}\n", assignment.text.trim()));
     }
 
-    // `Stamp` recognizes the sheets of earlier releases by their wording of this paragraph, so don't return to it.
+    // `Stamp` recognizes old sheets by this paragraph, so its wording must differ from theirs.
     out.push_str(
         "\nIn each exercise's block, write the commands that solve it. Start each command with its node's prompt, as in a\n\
          terminal. You can leave their output in. Put any files that your commands need next to this sheet.\n",

@@ -50,6 +50,7 @@ pub fn link(uploads: &mut [Pending], class: &mut Class) {
 }
 
 /// Returns the uploads that name a student, each with Moodle's label and that student's position in the roster.
+/// Leaves out those without a label, and marks contested ones instead of returning them.
 fn find_authors<'u>(
     uploads: &'u mut [Pending],
     class: &Class,

@@ -261,13 +261,15 @@ fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: 
     let top_path = format!("{}{top_entry}", at.prefix);
 
     // The teacher's [owners] take precedence over the metadata, and that over the name.
-    let owners =
-        [&path, name, &top_path, top_entry].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));
+    let owner_keys = [&path, name, &top_path, top_entry];
+    let metadata_keys = [name, top_entry];
+    let owners = owner_keys.into_iter().find_map(|key| class.assignment.exceptions.owners_of(key));
     let is_doubtful = at.is_doubtful && owners.is_none();
+
     // Each student is a list of keys, such as an id, an email address and a name.
     let students = match owners {
         Some(owners) => owners.into_iter().map(|id| vec![id]).collect(),
-        None => index.students(&[name, top_entry]),
+        None => index.students(&metadata_keys),
     };
     let named = students_of(class, &students).unwrap_or_else(|| identify(top_entry, titles, class));
     let unknown = students.iter().filter(|keys| class.directory.find_any(keys).is_none());
@@ -276,8 +278,8 @@ fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: 
         positions(&named).iter().map(|position| class.roster.students[*position].id.as_str()).collect();
     let time_in_name = || read_time(&Label::parse(top_entry)?.time, class.assignment.due.as_ref());
     Pending {
-        submitted: index.time(&[name, top_entry], &ids),
-        received: index.received(&[name, top_entry]).or_else(time_in_name).or_else(|| time_in_worksheet(&named, class)),
+        submitted: index.time(&metadata_keys, &ids),
+        received: index.received(&metadata_keys).or_else(time_in_name).or_else(|| time_in_worksheet(&named, class)),
         unknown: unknown.map(|keys| keys.join(" ")).collect(),
         is_assigned: !students.is_empty(),
         is_doubtful,
