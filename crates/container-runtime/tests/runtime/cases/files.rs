@@ -42,7 +42,7 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     // Copy a file in before the start, and overwrite it after the container has printed it.
     let script = "cat /srv/in; mkdir /srv/d; echo out > /srv/d/f; until grep -q meanwhile /srv/in; do sleep 0.05; done";
     let id = lab.create(sh(script)).await;
-    put(&lab, &id, "/srv", Tar::default().file("in", "before").end()).await.unwrap();
+    put(&lab, &id, "/srv", Tar::default().file("in", "before\n").end()).await.unwrap();
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "before").await;
     put(&lab, &id, "/srv/", Tar::default().file("in", "meanwhile").end()).await.unwrap();
