@@ -206,6 +206,18 @@ fn a_lab_on_the_dockerd_engine_resumes_too() {
     }
 }
 
+#[test]
+fn dockerd_keeps_its_heartbeat_along_with_its_election_timeout() {
+    if test_skip::require_program("dockerd") {
+        private_machine::run(|| {
+            let account = learner(users().remove(0));
+            account.expect("start chapter-11 --engine dockerd", 0, &[]);
+            account.expect("shell manager1 -- docker info", 0, &["Heartbeat Period: 5 seconds"]);
+            account.expect("stop --discard", 0, &["Deleted the cluster"]);
+        });
+    }
+}
+
 /// Returns an archive of `made:1`, whose files only root could normally extract and read.
 fn image_with_protected_files() -> Vec<u8> {
     let mut layer = tar::Builder::new(Vec::new());

@@ -235,6 +235,15 @@ struct SandboxCluster {
 }
 
 impl SandboxCluster {
+    /// Returns the nodes' heartbeat period. One that was chosen for quick elections is too short for slow ones: the new
+    /// leader would mark healthy nodes as down while they still look for it.
+    fn heartbeat(&self, spec: &ClusterSpec) -> Duration {
+        if spec.election_timeout.is_some() && !self.daemon.shortens_elections() {
+            return formation::HEARTBEAT;
+        }
+        spec.heartbeat.unwrap_or(formation::HEARTBEAT)
+    }
+
     /// Turns an empty sandbox into a running cluster, which is either new or in the `saved` state. The sandbox began
     /// to boot at `booted`.
     fn bring_up(
@@ -250,7 +259,7 @@ impl SandboxCluster {
         };
         self.start_daemons(&powered_off, progress)?;
         if spec.form_swarm && saved.is_none() {
-            self.form_swarm(spec.heartbeat.unwrap_or(formation::HEARTBEAT), progress)?;
+            self.form_swarm(self.heartbeat(spec), progress)?;
         }
         self.write_record()?;
 

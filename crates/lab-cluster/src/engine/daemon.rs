@@ -35,6 +35,11 @@ pub trait Daemon: Send + Sync {
         true
     }
 
+    /// Returns `true` if the daemon honours [`NodePlan::election_timeout`].
+    fn shortens_elections(&self) -> bool {
+        false
+    }
+
     /// Returns `true` if the daemon pulls outside images through the lab's [image gateway](lab_images::gateway).
     fn uses_image_cache(&self) -> bool {
         false

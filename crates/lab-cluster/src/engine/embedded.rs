@@ -109,6 +109,10 @@ impl Daemon for NodeDaemon {
         }
     }
 
+    fn shortens_elections(&self) -> bool {
+        true
+    }
+
     fn stores_disks_in(&self, disk_dir: &Path) -> bool {
         *self == Self::Here || container_disks::is_marked(disk_dir)
     }
