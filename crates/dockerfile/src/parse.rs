@@ -418,11 +418,14 @@ fn nanos(flag: &str, text: &str) -> Result<i64, InstructionError> {
     if text.is_empty() {
         return Err(invalid());
     }
+    // Only a lone zero needs no unit.
+    if text == "0" {
+        return Ok(0);
+    }
 
-    // Each round reads a number and its unit. Only a final zero needs no unit.
     let mut rest = text;
     let mut sum = 0.0;
-    while !rest.is_empty() && rest != "0" {
+    while !rest.is_empty() {
         let (part, after) = duration_part(rest).ok_or_else(invalid)?;
         sum += part;
         rest = after;
@@ -461,6 +464,15 @@ mod tests {
 
     fn parse_error(text: &str) -> String {
         parse(text, "Dockerfile").unwrap_err().to_string()
+    }
+
+    #[test]
+    fn only_a_lone_zero_needs_no_unit() {
+        assert_eq!(nanos("interval", "0").unwrap(), 0);
+        assert_eq!(nanos("interval", "1m0s").unwrap(), 60_000_000_000);
+        for text in ["1s0", "00", "5", ""] {
+            assert!(matches!(nanos("interval", text), Err(InstructionError::InvalidDuration { .. })), "{text}");
+        }
     }
 
     #[test]
