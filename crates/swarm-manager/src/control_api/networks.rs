@@ -149,6 +149,7 @@ fn check_vxlan_ids(store: &Store, driver: &Driver) -> Result<(), ControlError> {
         .filter_map(|id| id.parse().ok())
         .collect();
 
+    let mut listed = BTreeSet::new();
     for text in requested.split(',').map(str::trim) {
         let shown: String = text.chars().take(16).collect();
         let id: u32 = text.parse().ok().filter(|id| *id <= MAX_VXLAN_ID).ok_or_else(|| {
@@ -156,6 +157,10 @@ fn check_vxlan_ids(store: &Store, driver: &Driver) -> Result<(), ControlError> {
         })?;
         if used.contains(&id) {
             let message = format!("could not assign vxlan id {id}: it is in use by another network");
+            return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
+        }
+        if !listed.insert(id) {
+            let message = format!("could not assign vxlan id {id}: it is listed twice");
             return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
         }
     }

@@ -128,6 +128,10 @@ fn drivers_and_options_are_checked() {
             "{bad}"
         );
     }
+    assert_eq!(
+        leader.refused(&with_driver(driver("overlay", &[(vxlan, "5000, 5000")]))),
+        "could not assign vxlan id 5000: it is listed twice"
+    );
 
     assert_eq!(
         leader.refused(&create("n", |spec| spec.scope = "local".to_owned())),
