@@ -321,3 +321,21 @@ fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
     std::thread::sleep(CRASH_WINDOW);
     browser.crash_and_reopen().until_text(".wb-score", "2 of ");
 }
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn a_file_that_does_not_fit_into_the_cache_is_left_out() {
+    let publisher = Publisher::new();
+    let mut browser = Browser::open_with_little_storage(&publisher.url("chapter-7.html"));
+    browser.until("window.isAlive && navigator.serviceWorker.controller");
+
+    // If the service worker relayed this download, Firefox would report its cancellation as an uncaught error.
+    let keep_image = "(async () => {
+        const script = performance.getEntriesByType('resource').find((entry) => entry.name.endsWith('/edition.js'));
+        const { currentEdition, keep } = await import(script.name);
+        const image = `machine/${(await currentEdition()).machine.image.file}`;
+        await keep([image]);
+        return [Boolean(await caches.match(image)), Boolean(await caches.match('edition.json'))];
+    })()";
+    assert_eq!(browser.value(keep_image), serde_json::json!([false, true]));
+}

@@ -35,7 +35,7 @@ export async function keepPage() {
 
     // The service worker hasn't seen what was loaded before it started.
     const loaded = /** @type {PerformanceResourceTiming[]} */ (performance.getEntriesByType("resource"));
-    await keep([location.href, ROOT.href], "no-cache");
+    await keep([location.href, ROOT.href], "no-store");
     await keep(loaded.filter((entry) => entry.initiatorType !== "fetch").map((entry) => entry.name));
   } catch {
     // The book still works online, and the dialog "Your work" says what's missing.
@@ -45,7 +45,7 @@ export async function keepPage() {
 /**
  * Caches the files that aren't cached yet.
  * @param {string[]} paths
- * @param {RequestCache} mode How to use the browser's HTTP cache.
+ * @param {"force-cache" | "no-store"} mode How to use the browser's HTTP cache. Both bypass the service worker.
  */
 export async function keep(paths, mode = "force-cache") {
   const cache = await openCache();

@@ -7,6 +7,8 @@ import { NAME, write } from "./database.js";
 /** How long a page waits for a network that neither answers nor fails, if there is a copy. */
 const NETWORK_TIMEOUT_MS = 4000;
 const ROOT = new URL("../..", import.meta.url).href;
+/** The cache modes of the requests whose responses the page stores itself (edition.js). */
+const STORED_BY_PAGE = ["no-store", "force-cache"];
 const NOT_STORED = "You're offline, and this page hasn't been loaded before. Go back, or reconnect and reload.";
 
 /** TypeScript can't have the types of both a page and a worker. */
@@ -34,9 +36,8 @@ worker.onmessage = (/** @type {Extendable & MessageEvent} */ event) => {
 };
 
 worker.onfetch = (/** @type {Extendable & { request: Request, respondWith: Function }} */ event) => {
-  // The page caches what it requests with "no-store", once it has checked it.
   const { method, url, cache } = event.request;
-  if (method === "GET" && url.startsWith(ROOT) && cache !== "no-store") {
+  if (method === "GET" && url.startsWith(ROOT) && !STORED_BY_PAGE.includes(cache)) {
     event.respondWith(respond(event.request, event));
   }
 };
@@ -55,8 +56,7 @@ async function respond(request, event) {
     return stored;
   }
 
-  // The page says when the HTTP cache has a file that it loaded before this worker started.
-  const fetched = fetch(request, { cache: request.cache === "force-cache" ? request.cache : "no-cache" }).then((response) => {
+  const fetched = fetch(request, { cache: "no-cache" }).then((response) => {
     if (cache && response.ok) {
       event.waitUntil(cache.put(address, response.clone()).catch(() => {}));
     }
