@@ -210,7 +210,7 @@ fn a_lab_on_the_dockerd_engine_resumes_too() {
 fn dockerd_keeps_its_heartbeat_along_with_its_election_timeout() {
     if test_skip::require_program("dockerd") {
         private_machine::run(|| {
-            let account = learner(users().remove(0));
+            let account = Account::new(users().remove(0));
             account.expect("start chapter-11 --engine dockerd", 0, &[]);
             account.expect("shell manager1 -- docker info", 0, &["Heartbeat Period: 5 seconds"]);
             account.expect("stop --discard", 0, &["Deleted the cluster"]);
