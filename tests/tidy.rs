@@ -123,6 +123,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "dockerfile",
             ],
         ),
+        ("atomic-file", &[]),
         ("versioned-file", &[]),
         ("test-skip", &[]),
         ("kubernetes-export", &["docker-api", "docker-cli"]),
@@ -155,7 +156,10 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "versioned-file",
             ],
         ),
-        ("lab-runner", &["lab-cluster", "lab-images", "lab-sandbox", "lab", "classroom", "docker-cli"]),
+        (
+            "lab-runner",
+            &["lab-cluster", "lab-images", "lab-sandbox", "lab", "classroom", "docker-cli", "versioned-file"],
+        ),
         (
             "lab-learner",
             &[
@@ -195,7 +199,8 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         let Some(dependencies) = allowed.get(package.as_str()) else {
             panic!("crate {package} has no place in tests/tidy.rs and ARCHITECTURE.md");
         };
-        for sibling in siblings {
+        // Every crate that writes files uses `atomic-file`.
+        for sibling in siblings.into_iter().filter(|sibling| sibling != "atomic-file") {
             assert!(dependencies.contains(&sibling.as_str()), "{package} must not depend on {sibling}");
         }
     }

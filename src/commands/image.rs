@@ -203,14 +203,12 @@ fn save(cache: &Cache, images: &[ImageReference], output: Option<&Path>) -> Resu
     let failed = |error: std::io::Error| CliError::caused_by(format!("cannot write {}", path.display()), error);
 
     // An existing file is replaced only by a complete archive.
-    let mut builder = tempfile::Builder::new();
-    builder.prefix(".swarmlab-").permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
-    let partial = builder.tempfile_in(path.parent().unwrap_or(Path::new("."))).map_err(failed)?;
+    let partial = atomic_file::AtomicFile::create(path, atomic_file::ORDINARY).map_err(failed)?;
     let out = partial.as_file().try_clone().map_err(failed)?;
     cache.save(images, out.into()).map_err(std::io::Error::other).map_err(failed)?;
-    let archive = partial.persist(path).map_err(std::io::Error::other).map_err(failed)?;
+    partial.commit().map_err(failed)?;
 
-    let bytes = archive.metadata().map_or(0, |metadata| metadata.len());
+    let bytes = path.metadata().map_or(0, |metadata| metadata.len());
 
     println!("Wrote {} ({}). Others can add it with `swarmlab image load`.", path.display(), size(bytes));
     Ok(())

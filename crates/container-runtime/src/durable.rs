@@ -3,10 +3,11 @@
 //! A file is a checksum line followed by JSON. It is written to a temporary file and renamed into place. There is no
 //! locking, because each file has a single writer (the daemon or a shim).
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::path::Path;
 
+use atomic_file::AtomicFile;
 use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
@@ -33,23 +34,14 @@ pub(crate) fn write_synced<T: Serialize>(path: &Path, value: &T) -> Result<()> {
 fn replace<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<()> {
     let body =
         serde_json::to_vec(value).map_err(|e| Error::internal(format!("failed to encode {}: {e}", path.display())))?;
-    write_and_rename(path, &body, sync).context(|| format!("failed to write {}", path.display()))
+    write_checksummed(path, &body, sync).context(|| format!("failed to write {}", path.display()))
 }
 
-fn write_and_rename(path: &Path, body: &[u8], sync: bool) -> std::io::Result<()> {
-    let tmp = path.with_extension("tmp");
-    let mut file = File::create(&tmp)?;
+fn write_checksummed(path: &Path, body: &[u8], sync: bool) -> std::io::Result<()> {
+    let mut file = AtomicFile::create_via(path, path.with_extension("tmp"), atomic_file::ORDINARY)?;
     let checksum = hex(&Sha256::digest(body));
     file.write_all(&[checksum.as_bytes(), b"\n", body].concat())?;
-    if sync {
-        file.sync_all()?;
-    }
-
-    fs::rename(&tmp, path)?;
-    match path.parent() {
-        Some(dir) if sync => File::open(dir)?.sync_all(),
-        _ => Ok(()),
-    }
+    if sync { file.commit_synced() } else { file.commit() }
 }
 
 /// Reads and verifies a state file. Returns `None` if it doesn't exist.

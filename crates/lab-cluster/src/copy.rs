@@ -55,14 +55,13 @@ fn receive_file(mut file: tar::Entry<'_, impl Read>, target: &Path) -> io::Resul
         return Err(io::Error::other("no such directory"));
     }
 
-    let mut partial = tempfile::NamedTempFile::new_in(target.parent().unwrap_or(Path::new(".")))?;
+    let mut partial = atomic_file::AtomicFile::create(target, atomic_file::PRIVATE)?;
     if io::copy(&mut file, &mut partial)? != file.size() {
         return Err(io::Error::other(format!("the copy ended early; the limit is {} GiB", MAX_BYTES >> 30)));
     }
 
     partial.as_file().set_permissions(fs::Permissions::from_mode(file.header().mode()? & 0o755))?;
-    partial.persist(target)?;
-    Ok(())
+    partial.commit()
 }
 
 fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path) -> io::Result<()> {

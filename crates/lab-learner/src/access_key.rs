@@ -62,8 +62,5 @@ pub fn load_or_create(access: Access) -> Result<String, CliError> {
 /// Replaces the key's file with one that only its owner can read.
 fn save(dir: &Path, access: Access, key: &str) -> io::Result<()> {
     fs::create_dir_all(dir)?;
-    let mut file = tempfile::NamedTempFile::new_in(dir)?;
-    file.write_all(key.as_bytes())?;
-    file.persist(dir.join(access.file_name()))?;
-    Ok(())
+    atomic_file::write_private(&dir.join(access.file_name()), key.as_bytes())
 }

@@ -234,12 +234,8 @@ impl ProgressFile {
         let io = |why| ProgressError::Io { path: path.to_owned(), why };
         let folder = path.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(folder).map_err(io)?;
-        let mut file = tempfile::NamedTempFile::new_in(folder).map_err(io)?;
         let text = serde_json::to_string_pretty(self).map_err(|e| io(io::Error::other(e)))?;
-        file.write_all(text.as_bytes()).map_err(io)?;
-        file.as_file().sync_all().map_err(io)?;
-        file.persist(path).map_err(|error| io(error.error))?;
-        Ok(())
+        atomic_file::write_private(path, text.as_bytes()).map_err(io)
     }
 
     /// Returns a persistent directory for a lab's fixture files, for a cluster that keeps running after the `swarmlab`

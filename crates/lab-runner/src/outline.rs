@@ -83,6 +83,6 @@ pub fn outline(content: &Content) -> Result<Vec<ChapterOutline>, ContentError> {
 
     let chapters = parse()?;
     // A cache that can't be written only costs time.
-    let _ = serde_json::to_vec(&(build, &chapters)).map(|json| fs::write(path, json));
+    let _ = serde_json::to_vec(&(build, &chapters)).map(|json| atomic_file::write(&path, &json));
     Ok(chapters)
 }

@@ -1,6 +1,5 @@
 //! Writes the output of a chapter's commands into its Markdown and its samples.
 
-use std::io::Write;
 use std::path::Path;
 
 use lab::report::Report;
@@ -18,7 +17,7 @@ pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Res
     let rewritten = Source { chapter, ..source.clone() };
     if rewritten != *source {
         let path = folder.join(format!("book/src/{}.md", lab.id));
-        replace(&path, &rewritten.chapter).map_err(|why| ContentError::Io { path, why })?;
+        atomic_file::edit(&path, rewritten.chapter.as_bytes()).map_err(|why| ContentError::Io { path, why })?;
     }
 
     // The samples must match the new recordings.
@@ -27,7 +26,7 @@ pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Res
     let samples = before.updated(&lab, &outputs);
     if samples != before {
         let path = folder.join(Samples::path(&lab.id));
-        std::fs::write(&path, samples.to_toml()).map_err(|why| ContentError::Io { path, why })?;
+        atomic_file::edit(&path, samples.to_toml().as_bytes()).map_err(|why| ContentError::Io { path, why })?;
     }
     Ok(rewritten != *source || samples != before)
 }
@@ -46,13 +45,4 @@ fn demo_outputs(report: &Report) -> Vec<NewOutput> {
     }
 
     outputs
-}
-
-/// Replaces a file atomically, so that an interruption can't lose the author's text.
-fn replace(path: &Path, text: &str) -> std::io::Result<()> {
-    let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(Path::new(".")))?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().set_permissions(std::fs::metadata(path)?.permissions())?;
-    file.persist(path).map_err(|error| error.error)?;
-    Ok(())
 }

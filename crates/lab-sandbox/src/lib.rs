@@ -376,10 +376,10 @@ impl Sandbox {
         let dir = self.disk_dir()?;
         let path = dir.join(state::BACKUP);
         backup::check_replaceable(&path)?;
-        let archive = tempfile::NamedTempFile::new_in(&dir).map_err(io_error("create the backup file"))?;
-        self.request_with(&Request::BackUp { node: node.into() }, &[archive.as_fd()])?;
-        archive.as_file().sync_all().map_err(io_error("save the backup"))?;
-        archive.persist(path).map(drop).map_err(io_error("save the backup"))
+        let archive =
+            atomic_file::AtomicFile::create(&path, atomic_file::PRIVATE).map_err(io_error("create the backup file"))?;
+        self.request_with(&Request::BackUp { node: node.into() }, &[archive.as_file().as_fd()])?;
+        archive.commit_synced().map_err(io_error("save the backup"))
     }
 
     /// Restores the backup to a node that is powered off.

@@ -6,7 +6,7 @@
 //! binary, and a deleted file can't be bind-mounted.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -66,10 +66,7 @@ fn install(cache: Option<&Path>, dir: &Path, installed: &Path) -> io::Result<()>
 
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
     if !cached.exists() {
-        let temporary = cache.join(format!(".{COPY}{id}.{}", std::process::id()));
-        let result = copy_to(&temporary).and_then(|()| fs::rename(&temporary, &cached));
-        if result.is_err() {
-            let _ = fs::remove_file(&temporary);
+        if copy_to(&cached).is_err() {
             return copy_to(installed);
         }
         remove_other_builds(cache, &cached);
@@ -119,13 +116,15 @@ fn remove_other_builds(cache: &Path, copy: &Path) {
 }
 
 fn copy_to(to: &Path) -> io::Result<()> {
-    let mut copy = File::create_new(to)?;
+    let next = atomic_file::AtomicFile::create(to, atomic_file::PRIVATE)?;
+    let mut copy = next.as_file();
     io::copy(&mut File::open("/proc/self/exe")?, &mut copy)?;
     let book = range_in_file(embedded::bytes())?;
     copy.seek(SeekFrom::Start(book.start))?;
     io::copy(&mut io::repeat(0).take(book.end - book.start), &mut copy)?;
-    copy.flush()?;
-    copy.set_permissions(fs::Permissions::from_mode(0o755))
+
+    copy.set_permissions(fs::Permissions::from_mode(0o755))?;
+    next.commit()
 }
 
 /// Returns the offsets of `bytes` in this program's file.

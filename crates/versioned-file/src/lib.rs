@@ -4,7 +4,7 @@
 //! returns an empty default, because the caller would then overwrite the file with that default.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
@@ -111,21 +111,14 @@ impl FileFormat {
 /// Atomically replaces a file, and makes it readable only by its owner. After a power loss, the file holds either the
 /// old or the new value.
 pub fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let directory = path.parent().unwrap_or(Path::new("."));
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(&serde_json::to_vec(value)?)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    File::open(directory)?.sync_all()
+    atomic_file::write_private(path, &serde_json::to_vec(value)?)
 }
 
 /// Replaces a file atomically, creating its directory if necessary. Unlike [`write()`], this doesn't sync to disk.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(folder)?;
-    let next = folder.join(format!(".next-{}", std::process::id()));
-    std::fs::write(&next, content)?;
-    std::fs::rename(&next, path)
+    atomic_file::write(path, content)
 }
 
 #[cfg(test)]

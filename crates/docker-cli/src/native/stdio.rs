@@ -70,18 +70,13 @@ pub async fn write(path: &str, mut content: ByteStream) -> Result<(), StreamErro
         return copy_to_file(&mut file, &mut content).await;
     }
 
-    let temp_path = folder.join(format!(".docker_temp_{}", std::process::id()));
-    let opened = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path);
-    let mut file = opened.map_err(|source| StreamError::Open { path: temp_path.clone(), source })?;
-    let written = copy_to_file(&mut file, &mut content).await;
-    let written = written.and_then(|()| std::fs::rename(&temp_path, path).map_err(StreamError::Io));
-    if written.is_err() {
-        let _ = std::fs::remove_file(&temp_path);
-    }
-    written
+    let opened = atomic_file::AtomicFile::create(path, atomic_file::PRIVATE);
+    let mut file = opened.map_err(|source| StreamError::Open { path: path.to_owned(), source })?;
+    copy_to_file(&mut file, &mut content).await?;
+    Ok(file.commit()?)
 }
 
-async fn copy_to_file(file: &mut std::fs::File, content: &mut ByteStream) -> Result<(), StreamError> {
+async fn copy_to_file(file: &mut impl Write, content: &mut ByteStream) -> Result<(), StreamError> {
     while let Some(piece) = content.next().await {
         let piece = piece.map_err(|message| StreamError::Content { message })?;
         file.write_all(&piece)?;

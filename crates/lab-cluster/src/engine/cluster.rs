@@ -320,9 +320,7 @@ impl SandboxCluster {
         let text = serde_json::to_vec_pretty(&self.record).map_err(|error| io(error.into()))?;
 
         // Write atomically, because other processes may be listing clusters.
-        let next = self.sandbox.dir().join("cluster.json.next");
-        fs::write(&next, text).map_err(io)?;
-        fs::rename(&next, self.sandbox.dir().join(RECORD)).map_err(io)
+        atomic_file::write(&self.sandbox.dir().join(RECORD), &text).map_err(io)
     }
 
     /// Starts the port forwarder. The lab works without it, so a failure only prints a warning.

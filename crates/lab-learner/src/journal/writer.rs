@@ -308,7 +308,5 @@ fn load<T: DeserializeOwned>(name: &str) -> Option<T> {
 
 /// Replaces a file atomically, because a node can lose power at any moment.
 fn store(name: &str, value: &impl Serialize) -> io::Result<()> {
-    let next = Path::new(DIR).join("next");
-    fs::write(&next, serde_json::to_vec(value)?)?;
-    fs::rename(next, Path::new(DIR).join(name))
+    atomic_file::write(&Path::new(DIR).join(name), &serde_json::to_vec(value)?)
 }

@@ -200,14 +200,8 @@ fn write_link(folder: &Path, digest: &Digest) -> io::Result<()> {
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(path);
     fs::create_dir_all(folder)?;
-    let next = folder.join(format!(".next-{}", random_name()?));
-    let written = File::create(&next).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_data()
-    });
-    let written = written.and_then(|()| fs::rename(&next, path));
-    if written.is_err() {
-        let _ = fs::remove_file(&next);
-    }
-    written
+    let mut file = atomic_file::AtomicFile::create(path, atomic_file::ORDINARY)?;
+    file.write_all(bytes)?;
+    file.as_file().sync_data()?;
+    file.commit()
 }

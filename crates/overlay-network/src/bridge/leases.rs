@@ -4,6 +4,7 @@
 //! of the remaining lines. The file isn't synced to disk, because no container survives a power failure.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -139,8 +140,9 @@ impl Leases {
         let io = |source| NetError::Io { what: format!("write {}", self.file.display()), source };
         let json = serde_json::to_string(&self.state).map_err(|error| io(error.into()))?;
         let next = self.file.with_extension("next");
-        std::fs::write(&next, format!("{:016x}\n{json}", checksum(json.as_bytes()))).map_err(io)?;
-        std::fs::rename(&next, &self.file).map_err(io)
+        let mut file = atomic_file::AtomicFile::create_via(&self.file, next, atomic_file::ORDINARY).map_err(io)?;
+        file.write_all(format!("{:016x}\n{json}", checksum(json.as_bytes())).as_bytes()).map_err(io)?;
+        file.commit().map_err(io)
     }
 }
 

@@ -60,8 +60,7 @@ impl TaskFiles {
         let temporary = self.dir.join("task.new");
         let io = |source| StorageError::Io { action: "write", path: path.clone(), source };
         let content = rmp_serde::to_vec_named(&*without_login(stored)).map_err(|error| io(io::Error::other(error)))?;
-        write_new(&temporary, &content)?;
-        fs::rename(&temporary, &path).map_err(io)
+        write_new(&path, &temporary, &content)?.commit().map_err(io)
     }
 
     /// Deletes a stored task.

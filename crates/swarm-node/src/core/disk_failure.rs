@@ -66,7 +66,5 @@ impl ActiveNode {
 
 fn probe(dir: &Path) -> Result<(), StorageError> {
     let path = dir.join("probe");
-    let written = write_new(&path, &vec![0; PROBE_BYTES]);
-    let _ = std::fs::remove_file(&path);
-    written.map(drop)
+    write_new(&path, &path, &vec![0; PROBE_BYTES]).map(drop)
 }

@@ -7,6 +7,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use atomic_file::AtomicFile;
 use nix::fcntl::{Flock, FlockArg};
 
 use super::{Repair, StorageError, set_aside};
@@ -51,7 +52,8 @@ impl CheckedFile {
     pub fn write(&self, content: &[u8]) -> Result<(), StorageError> {
         let io = |action| StorageError::io(action, &self.path);
         let temporary = with_suffix(&self.path, ".new");
-        write_new(&temporary, content)?.sync_all().map_err(io("sync"))?;
+        let next = write_new(&self.path, &temporary, content)?;
+        next.as_file().sync_all().map_err(io("sync"))?;
 
         if self.path.exists() {
             let previous = with_suffix(&self.path, ".previous");
@@ -63,7 +65,7 @@ impl CheckedFile {
             }
         }
 
-        fs::rename(&temporary, &self.path).map_err(io("replace"))?;
+        next.commit().map_err(io("replace"))?;
         sync_dir_of(&self.path)
     }
 
@@ -119,9 +121,9 @@ impl CheckedFile {
     }
 }
 
-/// Writes a file with its header, readable only by its owner. The caller then renames it into place.
-pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<File, StorageError> {
-    let open = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
+/// Writes the next content of `target` to `path`, with its header and readable only by its owner.
+pub(crate) fn write_new(target: &Path, path: &Path, content: &[u8]) -> Result<AtomicFile, StorageError> {
+    let open = AtomicFile::create_via(target, path.to_owned(), atomic_file::PRIVATE);
     let mut file = open.map_err(StorageError::io("create", path))?;
     #[cfg(test)]
     super::full_disk::check(path)?;

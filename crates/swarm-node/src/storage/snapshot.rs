@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use swarm_manager::consensus::PersistedSnapshot;
 
-use super::file::{check, refuse_newer, sync_dir_of, write_new};
+use super::file::{check, refuse_newer, write_new};
 use super::{SealKey, StorageError};
 
 /// The magic bytes that older releases wrote instead of the header line. A CRC-32 of the rest follows them.
@@ -20,9 +20,7 @@ pub(super) fn write(dir: &Path, key: &SealKey, snapshot: &PersistedSnapshot) -> 
     let mut sealed = Vec::new();
     key.seal(&label(snapshot.index), &content, &mut sealed).map_err(io("encrypt"))?;
     let temporary = dir.join("snapshot.new");
-    write_new(&temporary, &sealed)?.sync_all().map_err(io("sync"))?;
-    fs::rename(&temporary, &path).map_err(io("rename"))?;
-    sync_dir_of(&path)
+    write_new(&path, &temporary, &sealed)?.commit_synced().map_err(io("sync"))
 }
 
 /// Reads a snapshot. Returns `None` if it is corrupt.

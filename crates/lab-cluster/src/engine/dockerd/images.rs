@@ -133,10 +133,7 @@ fn replace_cached(path: &Path, bytes: &[u8]) {
         }
     }
 
-    let next = folder.join(format!("next-{}", std::process::id()));
-    if fs::write(&next, bytes).and_then(|()| fs::rename(&next, path)).is_err() {
-        let _ = fs::remove_file(&next);
-    }
+    let _ = atomic_file::write(path, bytes);
 }
 
 fn cache_dir() -> PathBuf {
