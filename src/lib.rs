@@ -29,6 +29,10 @@ use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
 
+// For the test that tries every path argument.
+#[doc(hidden)]
+pub use commands::parser;
+
 /// Runs the mode that the program name or the first argument selects.
 pub fn main() -> ExitCode {
     embedded::register(Archive { index: book::FILES, bytes: &book::BYTES, magic: &book::MARK });

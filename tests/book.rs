@@ -4,6 +4,7 @@
 use std::fs;
 
 use lab::{Lab, NewOutput};
+use lab_runner::book::Book;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::samples::Samples;
@@ -41,28 +42,90 @@ fn build(page: &str, samples: &str) -> Result<[String; 2], CliError> {
         fs::write(path, text).unwrap();
     }
 
-    let built = lab_runner::book::build(&Content::Folder(root.path().into()), Some(&root.path().join("out")), false)?;
+    let mut book = Book::load(&Content::Folder(root.path().into()), false)?;
+    let built = book.preview()?;
     Ok(["shop.html", "page.html"].map(|name| fs::read_to_string(built.join(name)).unwrap()))
 }
 
-#[test]
-fn building_replaces_an_earlier_build_but_no_other_directory() {
-    let root = tempfile::tempdir().unwrap();
-    let root = root.path();
-    fs::create_dir(root.join("labs")).unwrap();
-    fs::create_dir(root.join("src")).unwrap();
-    fs::write(root.join("src/SUMMARY.md"), "[Page](page.md)\n").unwrap();
-    fs::write(root.join("src/page.md"), "Tea").unwrap();
-    let build_in = |dest: &str| lab_runner::book::build(&Content::Folder(root.into()), Some(&root.join(dest)), false);
-
-    build_in("site").unwrap();
-    build_in("site").unwrap();
-
-    fs::create_dir(root.join("site/.git")).unwrap();
-    for dest in [".", "src", "site"] {
-        assert!(build_in(dest).unwrap_err().to_string().contains("would delete them"), "{dest}");
+/// Returns a directory with the file `secret` and a book in `notes`, to which `files` are added.
+fn notes(files: &[(&str, &str)]) -> (tempfile::TempDir, Content) {
+    let top = tempfile::tempdir().unwrap();
+    let root = top.path().join("notes");
+    fs::create_dir_all(root.join("src")).unwrap();
+    for (name, text) in
+        [("../secret", "mine"), ("src/SUMMARY.md", "[Page](page.md)\n"), ("src/page.md", "Tea")].iter().chain(files)
+    {
+        fs::write(root.join(name), text).unwrap();
     }
-    assert!(root.join("src/page.md").exists() && root.join("site/.git").exists());
+    (top, Content::Folder(root))
+}
+
+#[test]
+fn building_replaces_an_earlier_build_and_nothing_else() {
+    let (_top, content) = notes(&[("src/old.png", "")]);
+    let root = content.folder().unwrap();
+    let build_in = |dest: &str| {
+        let mut book = Book::load(&content, false)?;
+        let out = book.output(Some(&root.join(dest)), Vec::new())?;
+        book.build(&out)?.0.commit()
+    };
+
+    build_in("src/site").unwrap();
+    fs::create_dir(root.join("src/site/.git")).unwrap();
+    fs::remove_file(root.join("src/old.png")).unwrap();
+    build_in("src/site").unwrap();
+
+    for dest in [".", "src"] {
+        assert!(build_in(dest).unwrap_err().to_string().contains("holds the book's sources"), "{dest}");
+    }
+    let present =
+        ["page.md", "site/.git", "site/old.png", "site/site"].map(|name| root.join("src").join(name).exists());
+    assert_eq!(present, [true, true, false, false]);
+}
+
+#[test]
+fn no_path_in_a_book_leaves_its_root() {
+    for file in [
+        ("src/SUMMARY.md", "- [A](page.md)\n  - [B](../../new.md)\n"),
+        ("src/SUMMARY.md", "[A](/nonexistent/new.md)\n"),
+        ("book.toml", "output.html.additional-css = ['../secret']"),
+        ("book.toml", "output.html.input-404 = '../../secret'"),
+        ("book.toml", "output.html.redirect.'/../new.html' = 'page.html'"),
+        ("book.toml", "output.html.theme = '..'"),
+        ("book.toml", "book.src = '..'"),
+        ("src/page.md", "{{#include ../../secret}}"),
+    ] {
+        let (top, content) = notes(&[file]);
+        let error = Book::load(&content, false).err().unwrap().to_string();
+        assert!(error.contains("outside the"), "{file:?}: {error}");
+        assert_eq!(fs::read_dir(&top).unwrap().count(), 2);
+    }
+
+    for target in ["../../secret", "../../absent"] {
+        let (top, content) = notes(&[]);
+        std::os::unix::fs::symlink(target, top.path().join("notes/src/link")).unwrap();
+        assert!(Book::load(&content, false).is_err() && Book::load(&content, true).is_ok(), "{target}");
+    }
+}
+
+#[test]
+fn broken_includes_are_named_with_their_lines() {
+    let page = "{{#include a.yml:web}} {{#include a.yml:2:}}\n\\{{#include shown.yml}}\n{{#include absent.yml}}\n\
+                {{#include a.yml:db}}\n{{#include a.yml:9}}\n{{#include b.md}}";
+    let (_top, content) =
+        notes(&[("src/page.md", page), ("src/a.yml", "# ANCHOR: web\nweb:\n"), ("src/b.md", "{{#include b.md}}")]);
+
+    let broken = Book::load(&content, false).unwrap().broken_includes;
+
+    assert_eq!(
+        Vec::from_iter(broken.iter().map(|line| line.split_once("/notes/src/").unwrap().1)),
+        [
+            "page.md:3: cannot include absent.yml: No such file or directory (os error 2)",
+            "page.md:4: cannot include a.yml: it has no `ANCHOR: db`",
+            "page.md:5: cannot include a.yml: it has no line 9",
+            "b.md:1: cannot include b.md: it includes itself",
+        ]
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
-use lab_runner::book::{build, links};
+use lab_runner::book::{Book, links};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_web::online;
@@ -30,7 +30,7 @@ enum Action {
         #[arg(long, value_name = "MACHINE")]
         online: Option<PathBuf>,
     },
-    /// Build the book in a temporary directory and check every link, anchor, image and quiz
+    /// Build the book in a temporary directory and check every link, anchor, image, include and quiz
     Check {
         /// Check the already built book in this directory instead
         #[arg(long, value_name = "DIR")]
@@ -52,18 +52,28 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 }
 
 fn build_book(content: &Content, dest: Option<&Path>, machine: Option<&Path>) -> Result<ExitCode, CliError> {
+    let inputs = Vec::from_iter(machine.map(Path::to_owned));
     let machine = machine.map(online::Machine::read).transpose().map_err(CliError::other)?;
     if machine.is_some() {
         lab_web::check_libraries().map_err(CliError::other)?;
     }
 
     let default_dest = content.folder().is_none().then_some(Path::new("swarmlab-book"));
-    let built = build(content, dest.or(default_dest), true)?;
+    let mut book = Book::load(content, true)?;
+    book.broken_includes.iter().for_each(|broken| eprintln!("Warning: {broken}"));
+    let out = book.output(dest.or(default_dest), inputs)?;
+    let (batch, html) = book.build(&out)?;
 
-    if let Some(machine) = machine {
-        let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-        online::publish(&built, &content.tree(scratch.path())?, &machine)
-            .map_err(CliError::io("cannot build the online book"))?;
+    if let Some(machine) = &machine {
+        let site = online::site(&batch.path().join(&html), book.root(), machine);
+        for (name, content) in site.map_err(CliError::io("cannot build the online book"))? {
+            batch.add(html.join(name), content)?;
+        }
+    }
+    batch.commit()?;
+
+    let built = lab_runner::paths::resolve(&out.path().join(html));
+    if machine.is_some() {
         say!("Built the book in {}. Upload that directory to any static web host.", built.display());
     } else {
         say!("Built the book in {}. Open {} to read it.", built.display(), built.join("index.html").display());
@@ -72,13 +82,17 @@ fn build_book(content: &Content, dest: Option<&Path>, machine: Option<&Path>) ->
 }
 
 fn check_book(content: &Content, built: Option<&Path>) -> Result<ExitCode, CliError> {
-    let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-    let built = match built {
-        Some(built) => built.to_owned(),
-        None => build(content, Some(scratch.path()), true)?,
+    let check_links = |dir: &Path| links::check(dir).map_err(CliError::io("cannot read the built book"));
+    let found = match built {
+        Some(built) => check_links(built)?,
+        None => {
+            let mut book = Book::load(content, true)?;
+            let mut found = check_links(&book.preview()?)?;
+            found.broken.append(&mut book.broken_includes);
+            found
+        }
     };
 
-    let found = links::check(&built).map_err(CliError::io("cannot read the built book"))?;
     for broken in &found.broken {
         say!("{broken}");
     }

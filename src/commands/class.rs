@@ -53,6 +53,7 @@ enum Action {
     /// Create an assignment from chapters of the book
     New {
         /// Name of the assignment and its folder, such as `week-3`
+        #[arg(value_hint = clap::ValueHint::DirPath)]
         name: String,
         /// Comma-separated list of chapters to take the exercises from
         #[arg(long, required = true, value_delimiter = ',', value_name = "CHAPTER")]
@@ -218,13 +219,12 @@ fn hand_out(
 
     let written = assignment::write_handouts(class, student, &out)?;
     update::print_changes(&revision);
-    print_handouts(written, &out);
+    print_handouts(written.count, &out);
     update::print_frozen(&revision);
     warn_of_own_chapters(&revision.class);
 
-    if student.is_none()
-        && let Some(packed) = assignment::pack_for_moodle(&revision.class, &out)?
-    {
+    if written.is_packed_for_moodle {
+        let packed = out.join(assignment::FOR_MOODLE);
         say!("To deliver them in Moodle, upload {} as multiple feedback files.", packed.display());
     } else if worksheet.is_some() {
         return Err(CliError::usage(

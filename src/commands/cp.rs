@@ -15,11 +15,14 @@ use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab cp`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "A relative path on a node starts at /root. Directories are copied with their contents.")]
+#[command(after_help = "A relative path on a node starts at /root. Directories are copied with their contents; \
+    if that replaces a file on this machine, the old one is kept as NAME.~1~.")]
 pub struct Args {
     /// The file or directory to copy: PATH on this machine, or NODE:PATH
+    #[arg(value_hint = clap::ValueHint::AnyPath)]
     source: String,
     /// Where to put it: NODE:PATH, or PATH on this machine
+    #[arg(value_hint = clap::ValueHint::AnyPath)]
     destination: String,
     /// Use this playground cluster (see `swarmlab cluster up`) instead of the open lab
     #[arg(long, value_name = "NAME")]
@@ -76,7 +79,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
 }
 
 fn receive(mut stream: impl Read, destination: &str, name: &OsStr) -> io::Result<()> {
-    copy::receive(&mut stream, destination.as_ref(), name)?;
+    copy::receive(&mut stream, destination.as_ref(), name, copy::InTheWay::BackUp)?;
     // Read the archive's padding too, so that the sender doesn't fail with a broken pipe.
     io::copy(&mut stream.take(1 << 20), &mut io::sink())?;
     Ok(())

@@ -15,6 +15,7 @@ use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::folder;
+use lab_runner::output::{self, Kind, OutputDir};
 use lab_runner::worker_pool::Jobs;
 use lab_teach::assignment::roster_suggestion;
 use lab_teach::grader::download::{Download, Expectation};
@@ -139,16 +140,25 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         check_machine(args.trusted)?;
     }
 
-    let download = open_download(args, &mut class, &content)?;
-    let scope = Scope::of(args, &class, &download);
     let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
-    let options = grade_options(args, &scope, &out);
+    let nested_out = output::nested(&out, Kind::Grades, &args.folder);
+    if nested_out.is_none() {
+        class.inputs.push(args.folder.clone());
+    }
+    let out = OutputDir::open(&out, Kind::Grades, &class.inputs)?;
+
+    let download = open_download(args, &mut class, &content, nested_out.as_deref())?;
+    let scope = Scope::of(args, &class, &download);
+    if scope == Scope::Class && args.shard.is_none() {
+        out.check(&reports::OF_CLASS)?;
+    }
+    let options = grade_options(args, &scope, out);
     let graded = grader::grade(&class, download, &options, &*engine, &content)?;
 
     if args.shard.is_some() {
-        return Ok(summary::shard(&graded.results, &out));
+        return Ok(summary::shard(&graded.results, options.out.path()));
     }
-    report(args, &class, graded, &scope, &out)
+    report(args, &class, graded, &scope, &options.out)
 }
 
 /// Whose work is graded.
@@ -232,9 +242,17 @@ fn check_machine(trusted: bool) -> Result<(), CliError> {
 }
 
 /// Opens the submissions, and selects the version of the exercises that they answer.
-fn open_download(args: &Args, class: &mut Class, content: &Content) -> Result<Download, CliError> {
-    let expected =
-        Expectation { one: args.format.is_single() && args.student.is_none(), student: args.student.as_deref() };
+fn open_download(
+    args: &Args,
+    class: &mut Class,
+    content: &Content,
+    reports: Option<&Path>,
+) -> Result<Download, CliError> {
+    let expected = Expectation {
+        one: args.format.is_single() && args.student.is_none(),
+        student: args.student.as_deref(),
+        reports,
+    };
     let mut download = Download::open(&args.folder, class, expected)?;
 
     let about_tasks = lab_teach::freeze::select_tasks(class, &download, content)?;
@@ -260,12 +278,12 @@ fn decisions(args: &Args) -> Decisions {
     decisions
 }
 
-fn grade_options(args: &Args, scope: &Scope, out: &Path) -> GradeOptions {
+fn grade_options(args: &Args, scope: &Scope, out: OutputDir) -> GradeOptions {
     GradeOptions {
         decisions: decisions(args),
         shard: args.shard,
-        merged: args.merge.iter().map(|shard| shard.join("replays")).collect(),
-        cache_dir: out.join("replays"),
+        merged: args.merge.clone(),
+        out,
         student: if let Scope::Student(id) = scope { Some(id.clone()) } else { None },
         exercise: args.exercise.clone(),
         again: args.again,
@@ -274,7 +292,7 @@ fn grade_options(args: &Args, scope: &Scope, out: &Path) -> GradeOptions {
 }
 
 /// Writes the reports, prints the results in the chosen format, and returns the exit code.
-fn report(args: &Args, class: &Class, graded: Graded, scope: &Scope, out: &Path) -> Result<ExitCode, CliError> {
+fn report(args: &Args, class: &Class, graded: Graded, scope: &Scope, out: &OutputDir) -> Result<ExitCode, CliError> {
     let Graded { mut results, left_out } = graded;
 
     // Reject an unknown student before anything is written.
@@ -282,20 +300,20 @@ fn report(args: &Args, class: &Class, graded: Graded, scope: &Scope, out: &Path)
     let mut written = reports::Written::default();
     let has_all_grades = left_out == 0 && *scope != Scope::Submission;
     if has_all_grades {
-        written = reports::all(class, &mut results, decisions(args), out).map_err(|error| write_error(out, error))?;
+        written = reports::all(class, &mut results, decisions(args), out)?;
     }
 
     let grades = &results.class;
     let single_grade = scope.single_grade(grades)?;
-    let (single_report, _) = match single_grade {
-        Some(grade) => reports::one(class, &results, grade, out).map_err(|error| write_error(out, error))?,
+    let single_report = match single_grade {
+        Some(grade) => reports::one(class, &results, grade, out)?,
         None => Default::default(),
     };
 
     match (args.format, single_grade) {
         (Format::Pretty, Some(_)) => say!("{}", single_report.trim_end()),
         (Format::Pretty, None) if args.exercise.is_some() => summary::exercise(grades, args.exercise.as_deref()),
-        (Format::Pretty, None) => summary::class(&results, &written, out),
+        (Format::Pretty, None) => summary::class(&results, &written, out.path()),
         (Format::Json, _) => say!("{}", results.json().trim_end()),
         (Format::Csv, _) => say!("{}", table::csv_with(grades, &results.remarks).trim_end()),
         (Format::Nbgrader, _) => say!("{}", table::nbgrader(&class.assignment, grades).trim_end()),
@@ -306,10 +324,6 @@ fn report(args: &Args, class: &Class, graded: Graded, scope: &Scope, out: &Path)
 
     print_notes(&results, single_grade, scope);
     Ok(exit_code(args.format, &results, single_grade, left_out))
-}
-
-fn write_error(out: &Path, error: std::io::Error) -> CliError {
-    CliError::caused_by(out.display().to_string(), with_remedy(error, "choose another folder with --out"))
 }
 
 /// Formats a grade for one of the systems that grade a single submission.

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::Command;
 use lab_runner::error::CliError;
+use lab_runner::output::{Kind, OutputDir};
 
 /// Arguments of `swarmlab completion`.
 #[derive(Debug, clap::Args)]
@@ -36,6 +37,13 @@ pub fn completion(args: &CompletionArgs, mut command: Command) -> ExitCode {
 
 /// Writes a man page for `command` and for each of its subcommands.
 pub fn man_pages(args: &ManArgs, command: Command) -> ExitCode {
-    let written = std::fs::create_dir_all(&args.dir).and_then(|()| clap_mangen::generate_to(command, &args.dir));
-    written.map_err(CliError::io("cannot write the man pages")).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
+    write_man_pages(args, command).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
+}
+
+fn write_man_pages(args: &ManArgs, command: Command) -> Result<(), CliError> {
+    let out = OutputDir::open(&args.dir, Kind::ManPages, &[])?;
+    let mut batch = out.batch()?;
+    batch.replace_all("");
+    clap_mangen::generate_to(command, batch.path()).map_err(CliError::io("cannot write the man pages"))?;
+    batch.commit().map(drop)
 }

@@ -141,7 +141,8 @@ fn not_in_page() -> lab_runner::error::CliError {
     lab_runner::error::CliError::usage("this command isn't available in the online book; install swarmlab to use it")
 }
 
-fn parser() -> clap::Command {
+/// Returns the definition of all commands and their arguments.
+pub fn parser() -> clap::Command {
     help::grouped(Cli::command())
 }
 

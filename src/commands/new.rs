@@ -21,12 +21,14 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(Args { folder, lab }: Args) -> ExitCode {
-    if let Err(error) = lab_teach::scaffold::new_lab(&folder, &lab) {
-        return CliError::report(error);
-    }
+    let chapter = match lab_teach::scaffold::new_lab(&folder, &lab) {
+        Ok(chapter) => chapter,
+        Err(error) => return CliError::report(error),
+    };
+
     let folder = folder.display();
     say!("Created the lab `{lab}`");
-    say!("  its text     {folder}/book/src/{lab}.md");
+    say!("  its text     {}", chapter.display());
     say!("  its checks   {folder}/labs/{lab}/lab.toml");
     say!("  run it       swarmlab run {lab} --labs {folder}");
     say!("  verify it    swarmlab verify {lab} --labs {folder}");

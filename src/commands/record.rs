@@ -38,7 +38,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         return Ok(report::exit_code(report.status));
     }
 
-    let path = folder.join(format!("book/src/{}.md", lab.id));
+    let path = folder.join(content.chapter_file(&lab.id));
     if recordings::update(folder, &source, &lab, &report)? {
         say!("{}: updated the recordings; review the diff before you commit it", path.display());
     } else {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use crate::commands::args::LabsDir;
 use lab_learner::access_key::{self, Access};
 use lab_learner::progress_file::ProgressFile;
-use lab_runner::book;
+use lab_runner::book::Book;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::listener::ShutdownSignal;
@@ -85,9 +85,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
 }
 
 fn build_pages(source: &Source) -> Result<Files, CliError> {
-    let folder = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-    let built = book::build(&source.content, Some(folder.path()), source.named.is_none())?;
-    Files::read(&built).map_err(CliError::io("cannot read the built book"))
+    let mut book = Book::load(&source.content, source.named.is_none())?;
+    Files::read(&book.preview()?).map_err(CliError::io("cannot read the built book"))
 }
 
 /// Prints the address of `page`, and serves the book until Ctrl-C is pressed.

@@ -46,7 +46,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn export(file: &Path) -> Result<(), CliError> {
-    if file.exists() {
+    if file.symlink_metadata().is_ok() {
         return Err(CliError::usage(format!("{} already exists; name another file, or delete it", file.display())));
     }
 

@@ -44,6 +44,7 @@ mod optional;
 #[cfg(feature = "docker")]
 mod own_docker;
 mod partition;
+mod path_arguments;
 mod persistence;
 mod picture;
 mod platforms;

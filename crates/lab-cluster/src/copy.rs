@@ -7,7 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
 /// The hidden subcommand that runs in the node.
@@ -32,19 +32,28 @@ pub fn send(source: &Path, out: impl Write) -> io::Result<()> {
     archive.into_inner()?.flush()
 }
 
+/// What happens to a file that is in the way of one inside a copied directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InTheWay {
+    /// It is replaced.
+    Replace,
+    /// If it differs, it is kept as `NAME.~N~`, with a message.
+    BackUp,
+}
+
 /// Reads what [`send`] wrote, and stores it as `cp -r` would: inside `destination` under `name` if that is a directory,
 /// and otherwise as `destination`. An existing file is replaced only by a complete copy.
 ///
 /// # Errors
 /// Fails if the stream is incomplete or something can't be written.
-pub fn receive(input: impl Read, destination: &Path, name: &OsStr) -> io::Result<()> {
+pub fn receive(input: impl Read, destination: &Path, name: &OsStr, in_the_way: InTheWay) -> io::Result<()> {
     let target = if destination.is_dir() { destination.join(name) } else { destination.to_owned() };
     let mut archive = tar::Archive::new(input.take(MAX_BYTES));
     let mut entries = archive.entries()?;
 
     let first = entries.next().ok_or(io::ErrorKind::UnexpectedEof)??;
     if first.header().entry_type().is_dir() {
-        receive_directory(entries, &target)
+        receive_directory(entries, &target, in_the_way)
     } else {
         receive_file(first, &target)
     }
@@ -64,7 +73,7 @@ fn receive_file(mut file: tar::Entry<'_, impl Read>, target: &Path) -> io::Resul
     partial.commit()
 }
 
-fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path) -> io::Result<()> {
+fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path, in_the_way: InTheWay) -> io::Result<()> {
     if !target.is_dir() {
         fs::create_dir(target)?;
     }
@@ -76,6 +85,8 @@ fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path) -> io:
         if entry.header().entry_type().is_dir() {
             // A read-only directory would refuse its own contents, so wait with its mode until the end.
             directories.push(entry);
+        } else if in_the_way == InTheWay::BackUp {
+            unpack_with_backup(&mut entry, target)?;
         } else {
             entry.unpack_in(target)?;
         }
@@ -87,11 +98,45 @@ fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path) -> io:
     Ok(())
 }
 
+fn unpack_with_backup(entry: &mut tar::Entry<'_, impl Read>, target: &Path) -> io::Result<()> {
+    let root = target.canonicalize()?;
+    let name: PathBuf = entry.path()?.components().filter(|part| *part != Component::RootDir).collect();
+    let path = root.join(name);
+    let is_inside = path.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| dir.starts_with(&root));
+    if !is_inside || !path.symlink_metadata().is_ok_and(|found| !found.is_dir()) {
+        return entry.unpack_in(target).map(drop);
+    }
+
+    let backup = backup_name(&path);
+    fs::rename(&path, &backup)?;
+    match entry.unpack_in(target) {
+        Ok(true) if is_same_file(&path, &backup)? => fs::remove_file(backup),
+        Ok(true) => {
+            eprintln!("Note: the file that was in the way is now {backup:?}.");
+            Ok(())
+        }
+        skipped_or_failed => fs::rename(&backup, &path).and(skipped_or_failed.map(drop)),
+    }
+}
+
+/// Returns the first free name of the form that `cp --backup=numbered` uses.
+fn backup_name(path: &Path) -> PathBuf {
+    let mut number = 1;
+    loop {
+        let mut name: PathBuf = path.components().collect();
+        name.as_mut_os_string().push(format!(".~{number}~"));
+        if name.symlink_metadata().is_err() {
+            return name;
+        }
+        number += 1;
+    }
+}
+
 /// Adds the contents of a directory that [`send`] wrote to `destination`, and replaces nothing. If a name is taken by
 /// something else, `suffix` is appended until it is free. Returns the paths that got a suffix.
 fn merge(input: impl Read, destination: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
     let staging = tempfile::tempdir_in(destination)?;
-    receive(input, staging.path(), OsStr::new(""))?;
+    receive(input, staging.path(), OsStr::new(""), InTheWay::Replace)?;
     move_contents(staging.path(), destination, suffix)
 }
 
@@ -122,10 +167,14 @@ fn move_contents(from: &Path, to: &Path, suffix: &OsStr) -> io::Result<Vec<PathB
     Ok(renamed)
 }
 
-/// Returns whether both paths are regular files with the same content.
+/// Returns whether both paths are regular files with the same content, or links with the same target.
 fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
     let first = one.symlink_metadata()?;
     let second = other.symlink_metadata()?;
+    if first.is_symlink() && second.is_symlink() {
+        return Ok(fs::read_link(one)? == fs::read_link(other)?);
+    }
+
     let may_be_equal = first.is_file() && second.is_file() && first.len() == second.len();
     Ok(may_be_equal && fs::read(one)? == fs::read(other)?)
 }
@@ -137,7 +186,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         [verb, path] if verb == "send" => (path, send(path.as_ref(), io::stdout().lock())),
         [verb, path, name] if verb == "receive" => {
             let mut input = io::stdin().lock();
-            let received = receive(&mut input, path.as_ref(), name);
+            let received = receive(&mut input, path.as_ref(), name, InTheWay::Replace);
             // Read the rest of the stream, so that the sender doesn't fail with a broken pipe.
             (path, received.and_then(|()| io::copy(&mut input, &mut io::sink()).map(drop)))
         }
@@ -214,7 +263,7 @@ mod tests {
         add("link", tar::EntryType::Symlink, dir.path());
         add("link/through", tar::EntryType::Regular, Path::new(""));
 
-        assert!(receive(&archive.into_inner().unwrap()[..], dir.path(), "copy".as_ref()).is_err());
+        assert!(receive(&archive.into_inner().unwrap()[..], dir.path(), "copy".as_ref(), InTheWay::BackUp).is_err());
         // Only `copy` was created, and the program in it has lost its setuid bit.
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
         assert_eq!(dir.path().join("copy/program").metadata().unwrap().permissions().mode() & 0o7777, 0o755);

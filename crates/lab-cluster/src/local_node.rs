@@ -4,11 +4,11 @@
 mod firewall;
 mod sysctls;
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::net::{IpAddr, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, chown};
+use std::os::unix::fs::{OpenOptionsExt, chown};
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -85,6 +85,8 @@ pub enum NodeError {
     #[error("{what}: {source}")]
     Io { what: String, source: io::Error },
     #[error(transparent)]
+    Claim(#[from] node_daemon::ClaimError),
+    #[error(transparent)]
     Engine(#[from] EngineError),
 }
 
@@ -132,8 +134,7 @@ impl LocalNode {
     /// Runs the daemon until it is interrupted. `on_ready` is called when the daemon first responds.
     pub fn run(&self, on_ready: &dyn Fn()) -> Result<(), NodeError> {
         let Self { state_dir, socket, .. } = self;
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(state_dir);
-        created.map_err(io_error(format!("cannot create {}", state_dir.display())))?;
+        node_daemon::claim_paths(state_dir, socket)?;
 
         let log = state_dir.join("daemon.log");
         let groups = Groups::create(state_dir);

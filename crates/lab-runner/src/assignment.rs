@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use classroom::assignment::{Assignment, Edition};
+use classroom::assignment::{Assignment, Edition, FROZEN};
 use classroom::course::{Directory, Gradebook, read_time};
 use classroom::{Roster, limits};
 use jiff::Timestamp;
@@ -13,6 +13,7 @@ use lab::{Diagnostic, Source};
 
 use crate::content::Content;
 use crate::error::CliError;
+use crate::folder::ASSIGNMENT;
 use crate::tasks::{Tasks, in_folder};
 
 /// The names that a roster may have, unless `assignment.toml` gives another.
@@ -36,6 +37,8 @@ pub struct Class {
     pub times: BTreeMap<usize, Timestamp>,
     /// Problems found in the roster.
     pub notes: Vec<Diagnostic>,
+    /// The files and directories that the assignment and its rosters were read from.
+    pub inputs: Vec<PathBuf>,
 }
 
 impl Class {
@@ -62,6 +65,7 @@ impl Class {
             gradebooks: Vec::new(),
             times: BTreeMap::new(),
             notes: Vec::new(),
+            inputs: [ASSIGNMENT, FROZEN, "secret.txt", "exercises"].map(|name| folder.join(name)).into(),
         };
         for file in files {
             class.add_roster(&file)?;
@@ -71,6 +75,7 @@ impl Class {
 
     /// Reads a file as the roster or, if there already is one, as a further source of ids, groups and times.
     pub fn add_roster(&mut self, file: &Path) -> Result<(), CliError> {
+        self.inputs.push(file.to_owned());
         let mut bytes = Vec::new();
         let read = File::open(file).and_then(|file| file.take(limits::ROSTER_BYTES as u64 + 1).read_to_end(&mut bytes));
         read.map_err(|error| CliError::caused_by(format!("{}: cannot read the roster", file.display()), error))?;

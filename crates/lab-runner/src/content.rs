@@ -2,7 +2,7 @@
 //! contains the current directory, or embedded in the binary.
 //!
 //! A [`Content`] is a tree with `book/` and `labs/`. Each directory in `labs/` that has a `lab.toml` is a lab; the
-//! chapter for `labs/chapter-3` is `book/src/chapter-3.md`.
+//! chapter for `labs/chapter-3` is `chapter-3.md` in the book's [source directory](source_dir).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use std::{fs, io};
 use classroom::assignment::Book;
 use lab::{Check, Command, Diagnostic, Lab, Source};
 
+use crate::paths::stays_inside;
 use crate::{fixtures, released};
 use lab_cluster::IN_PAGE;
 use lab_sandbox::embedded;
@@ -61,6 +62,8 @@ pub enum Content {
     Assignment(PathBuf),
 }
 
+/// Where our own book, and a new one, have their chapters.
+const SOURCE_DIR: &str = "book/src";
 /// The name of an assignment's settings file.
 const ASSIGNMENT: &str = "assignment.toml";
 /// The line that marks these settings as a student's copy.
@@ -138,7 +141,7 @@ impl Content {
             return Ok(Self::Assignment(cwd));
         }
 
-        let checkout = cwd.ancestors().find(|f| f.join("labs").is_dir() && f.join("book/src/SUMMARY.md").is_file());
+        let checkout = cwd.ancestors().find(|folder| is_checkout(folder));
         match checkout {
             Some(folder) => Ok(Self::Folder(folder.to_owned())),
             None if embedded::is_empty() => Err(ContentError::Inside),
@@ -206,7 +209,7 @@ impl Content {
             };
         }
 
-        let chapter_name = format!("book/src/{id}.md");
+        let chapter_name = self.chapter_file(id);
         let lab_name = format!("labs/{id}/lab.toml");
         let path = |name: &str| self.folder().map_or_else(|| name.to_owned(), |f| display_path(&f.join(name)));
         self.assemble(Source {
@@ -216,6 +219,16 @@ impl Content {
             lab: self.text(&lab_name)?,
             lab_path: path(&lab_name),
         })
+    }
+
+    /// Returns the path of a lab's chapter, from the root of the tree.
+    pub fn chapter_file(&self, id: &str) -> String {
+        // Releases up to 0.3.0 looked here whatever `book.toml` said.
+        let usual = format!("{SOURCE_DIR}/{id}.md");
+        match self {
+            Self::Folder(folder) if !folder.join(&usual).exists() => format!("{}/{id}.md", source_dir(folder)),
+            _ => usual,
+        }
     }
 
     /// Inlines the other files of a lab in this tree.
@@ -253,7 +266,7 @@ impl Content {
     }
 
     /// Reads a file by its path from the root of the tree.
-    pub(crate) fn text(&self, name: &str) -> Result<String, ContentError> {
+    pub fn text(&self, name: &str) -> Result<String, ContentError> {
         match self {
             Self::Embedded | Self::Assignment(_) if IN_PAGE => read_text(Path::new(LOADED_BOOK).join(name)),
             Self::Embedded | Self::Assignment(_) => {
@@ -359,6 +372,24 @@ impl Content {
             }
         }
     }
+}
+
+/// Returns the directory with the chapters of the book in `root`: the one that mdBook would read, or `book/src` if there is no
+/// mdBook. A setting that leads outside `root` is ignored.
+pub fn source_dir(root: &Path) -> String {
+    let Ok(text) = read_text(root.join("book.toml")) else {
+        return if root.join("src/SUMMARY.md").is_file() { "src" } else { SOURCE_DIR }.to_owned();
+    };
+
+    let settings: toml::Table = text.parse().unwrap_or_default();
+    let named = settings.get("book").and_then(|book| book.get("src")?.as_str()).unwrap_or("src");
+    if stays_inside(named.as_ref()) { named.trim_end_matches('/') } else { SOURCE_DIR }.to_owned()
+}
+
+fn is_checkout(root: &Path) -> bool {
+    let Ok(labs) = labs_in(&root.join("labs")) else { return false };
+    let has_summary = |dir: &str| root.join(dir).join("SUMMARY.md").is_file();
+    has_summary(SOURCE_DIR) || (!labs.is_empty() && has_summary(&source_dir(root)))
 }
 
 /// Returns the names of the subdirectories that have a `lab.toml`.

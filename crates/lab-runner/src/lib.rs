@@ -19,6 +19,8 @@ pub mod folder;
 mod json;
 pub mod listener;
 pub mod outline;
+pub mod output;
+pub mod paths;
 pub mod preprocessor;
 pub mod recordings;
 pub mod released;

@@ -16,7 +16,7 @@ pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Res
         lab::rewrite(&source.chapter_path, &source.chapter, lab, &outputs).map_err(ContentError::Malformed)?;
     let rewritten = Source { chapter, ..source.clone() };
     if rewritten != *source {
-        let path = folder.join(format!("book/src/{}.md", lab.id));
+        let path = folder.join(Content::Folder(folder.to_owned()).chapter_file(&lab.id));
         atomic_file::edit(&path, rewritten.chapter.as_bytes()).map_err(|why| ContentError::Io { path, why })?;
     }
 

@@ -412,16 +412,6 @@ fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: 
     if was_disturbed && !passes { Attempt::Unreliable(replayed) } else { Attempt::Reliable(replayed) }
 }
 
-/// Writes files under `folder`. The paths in [`Files`] can't escape it.
-pub fn write(files: &Files, folder: &Path) -> io::Result<()> {
-    for (path, content) in files.iter() {
-        let to = folder.join(path);
-        fs::create_dir_all(to.parent().unwrap_or(folder))?;
-        fs::write(to, content)?;
-    }
-    Ok(())
-}
-
 /// Copies the submitted files to the working directory of every node that the answer uses.
 fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineError> {
     if answer.files.is_empty() {

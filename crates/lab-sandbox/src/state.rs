@@ -22,6 +22,8 @@ use crate::{
 /// The name of a file whose presence tells the cleanup to keep a sandbox's disks after the sandbox exits. The engine
 /// defines the file's contents.
 pub const KEPT: &str = "kept";
+/// The empty file that marks a state directory. No directory without it is ever deleted, except those of earlier releases.
+const MARKER: &str = ".swarmlab-cluster";
 /// The latest backup of a manager's swarm state. It is kept with the disks.
 pub const BACKUP: &str = "backup.tar";
 /// The spec that the sandbox was booted with.
@@ -145,6 +147,7 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
         Err(error) => return Err(io_error(format!("create {}", dir.display()))(error)),
     }
 
+    File::create(dir.join(MARKER)).map_err(io_error(format!("write to {}", dir.display())))?;
     let lock = OpenOptions::new()
         .create(true)
         .truncate(false)
@@ -161,8 +164,12 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
     Ok((dir, lock))
 }
 
-/// Prepares an existing directory for the sandbox `name`. Fails unless it holds the disks of a stopped sandbox.
+/// Prepares an existing directory for the sandbox `name`. Fails unless it is empty or holds the disks of a stopped sandbox.
 fn reuse_dir(dir: &Path, name: &str) -> Result<(), SandboxError> {
+    if !dir.is_symlink() && fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none()) {
+        return fs::set_permissions(dir, fs::Permissions::from_mode(0o700))
+            .map_err(io_error("make the state directory private"));
+    }
     if is_kept(dir) {
         return keep_only_disks(dir);
     }
@@ -179,7 +186,7 @@ fn reuse_dir(dir: &Path, name: &str) -> Result<(), SandboxError> {
 
 /// Returns `true` if `dir` holds the disks of a stopped sandbox.
 pub fn is_kept(dir: &Path) -> bool {
-    dir.join(KEPT).exists() && is_free(dir)
+    is_ours(dir) && dir.join(KEPT).exists() && is_free(dir)
 }
 
 /// Removes the disks of a stopped sandbox, if there are any.
@@ -196,7 +203,7 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
     program::forget(dir);
 
     let nodes = dir.join("nodes");
-    remove_all_but(dir, &["nodes", "lock", BACKUP, KEPT, container_disks::MARKER])
+    remove_all_but(dir, &["nodes", "lock", MARKER, BACKUP, KEPT, container_disks::MARKER])
         .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| remove_all_but(&node?.path(), &DISKS)))
         .map_err(io_error(format!("clean up {}", dir.display())))
 }
@@ -218,7 +225,8 @@ fn remove_all_but(folder: &Path, stays: &[&str]) -> io::Result<()> {
 /// Takes the lock that keeps state directories from being created while stale ones are being removed. Without it, a new
 /// directory that isn't locked yet could be mistaken for a stale one.
 pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
-    let file = File::create(base.join(".lock")).map_err(io_error("open the lock file that all sandboxes share"))?;
+    let file = File::options().create(true).append(true).open(base.join(".lock"));
+    let file = file.map_err(io_error("open the lock file that all sandboxes share"))?;
     Flock::lock(file, FlockArg::LockExclusive)
         .map_err(|(_, errno)| io_error("lock the parent directory of the sandboxes")(errno))
 }
@@ -271,12 +279,10 @@ pub fn folders(base: &Path) -> Vec<String> {
 
 /// Returns `true` if [`create_locked`] made this directory. `SWARMLAB_STATE_DIR` may hold the user's own files too.
 fn is_ours(dir: &Path) -> bool {
-    let Ok(lock) = fs::symlink_metadata(dir.join("lock")) else {
-        // A process may have been killed before it created the lock file.
-        let is_private = fs::symlink_metadata(dir).is_ok_and(|meta| meta.mode() & 0o777 == 0o700);
-        return is_private && fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none());
-    };
-    lock.is_file() && lock.len() == 0 && lock.mode() & 0o777 == 0o600
+    let has = |name: &str| dir.join(name).is_file();
+    // Releases up to 0.3.0 wrote no marker.
+    let is_unmarked = || has("lock") && dir.join("nodes").is_dir() && (has(SPEC) || has(KEPT));
+    has(MARKER) || is_unmarked()
 }
 
 /// Removes the state of sandboxes that exited without cleaning up. Returns each name with its result.
@@ -491,11 +497,13 @@ mod tests {
     fn the_users_own_directories_are_never_reaped() {
         let base = tempfile::tempdir().unwrap();
         let base = base.path();
-        let files = ["thesis/chapter.tex", "locked/lock"].map(|name| base.join(name));
+        let files = ["thesis/chapter.tex", "locked/lock", "photos/kept"].map(|name| base.join(name));
         for file in &files {
             fs::create_dir(file.parent().unwrap()).unwrap();
-            fs::write(file, "mine").unwrap();
+            fs::write(file, "").unwrap();
+            fs::set_permissions(file, fs::Permissions::from_mode(0o600)).unwrap();
         }
+        discard(base, "photos").unwrap();
         drop(create_locked(base, "dead").unwrap());
         assert_eq!(reap(base).iter().map(|(name, _)| name).collect::<Vec<_>>(), ["dead"]);
         assert!(create_locked(base, "thesis").unwrap_err().to_string().contains("isn't a cluster"));

@@ -8,10 +8,11 @@ use classroom::assignment::{Book, New};
 use classroom::report::upload::moodle_folder;
 use classroom::{Files, Student, archive, limits};
 
-use crate::{freeze, grader};
+use crate::{freeze, scaffold};
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
+use lab_runner::output::{Batch, Kind, OutputDir};
 
 /// Creates an assignment in the directory `name` from the exercises of `chapters`. By default it's due in a week, in
 /// this machine's time zone.
@@ -46,10 +47,10 @@ pub fn create(
     let random = random_secret()?;
     let files = classroom::assignment::create(&New { id: &id, chapters: &sources, due, time_zone: &zone, random })
         .map_err(|found| CliError::diagnostics(&found))?;
-    grader::write_files(&files, &folder)?;
+    let created = scaffold::create_files(&files, &folder)?;
 
     // Report an invalid date or time zone now, not after everyone has submitted.
-    Class::read(&folder, content).inspect_err(|_| drop(fs::remove_dir_all(&folder)))
+    Class::read(&folder, content).inspect_err(|_| created.undo())
 }
 
 fn random_secret() -> Result<[u8; 32], CliError> {
@@ -69,15 +70,29 @@ fn local_time_zone() -> String {
     set.or(linked).unwrap_or_else(|| "UTC".to_owned())
 }
 
+/// The name of the archive with the personal handouts as Moodle's feedback files.
+pub const FOR_MOODLE: &str = "moodle-feedback.zip";
+
+/// What [`write_handouts`] wrote.
+#[derive(Debug)]
+pub struct Handouts {
+    /// The number of handouts.
+    pub count: usize,
+    /// Whether they are also in [`FOR_MOODLE`].
+    pub is_packed_for_moodle: bool,
+}
+
 /// Writes handouts to `out`, as directories and `.zip` files: one handout for `student`, or else one for each variant
-/// of the assignment. Returns the number of handouts written. Fails if a handout would leak an answer.
+/// of the assignment. Fails if a handout would leak an answer.
 ///
 /// The assignment is frozen before the first handout, so that no handout exists without its frozen copy.
-pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Result<usize, CliError> {
+pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Result<Handouts, CliError> {
     let assignment = &class.assignment;
     let students = recipients(class, student)?;
+    let out = OutputDir::open(out, Kind::Handouts, &class.inputs)?;
+    let mut batch = out.batch()?;
 
-    for (position, recipient) in students.iter().enumerate() {
+    for recipient in &students {
         let id = recipient.map(|student| student.id.as_str());
         let edition = assignment.edition_of(id.unwrap_or_default()).map_err(|found| CliError::diagnostics(&found))?;
         let (files, leaks) = assignment.handout(&edition, id);
@@ -91,17 +106,17 @@ pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Resul
             )));
         }
 
-        if position == 0 {
-            freeze::save(class)?;
-        }
-
         let name = recipient.map_or_else(|| assignment.id.clone(), Student::file_name);
-        grader::write_files(&files, &out.join(&name))?;
-        let zip = out.join(format!("{name}.zip"));
-        versioned_file::replace(&zip, &archive::pack(&assignment.id, &files))
-            .map_err(CliError::io("cannot write the handout"))?;
+        batch.replace_all(&name);
+        batch.add_all(&name, &files)?;
+        batch.add(format!("{name}.zip"), archive::pack(&assignment.id, &files))?;
     }
-    Ok(students.len())
+    let is_packed_for_moodle = student.is_none() && pack_for_moodle(class, &batch)?;
+
+    batch.check()?;
+    freeze::save(class)?;
+    batch.commit()?;
+    Ok(Handouts { count: students.len(), is_packed_for_moodle })
 }
 
 /// Returns the students who get a handout of their own. `None` stands for one handout for everyone.
@@ -126,13 +141,13 @@ fn recipients<'c>(class: &'c Class, student: Option<&str>) -> Result<Vec<Option<
     Ok(class.roster.students.iter().map(Some).collect())
 }
 
-/// Packs the personal handouts in `out` as Moodle's feedback files, and returns the archive's path. Returns `None` if all
+/// Packs the personal handouts in `batch` as Moodle's feedback files. Returns `false` if all
 /// students get the same handout, or if no worksheet has a number for each of them.
-pub fn pack_for_moodle(class: &Class, out: &Path) -> Result<Option<PathBuf>, CliError> {
+fn pack_for_moodle(class: &Class, batch: &Batch<'_>) -> Result<bool, CliError> {
     let worksheet = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some());
-    let Some((book, links)) = worksheet else { return Ok(None) };
+    let Some((book, links)) = worksheet else { return Ok(false) };
     if class.assignment.choices.is_empty() || book.has_group_submissions() || links.iter().all(Option::is_none) {
-        return Ok(None);
+        return Ok(false);
     }
 
     let io = CliError::io("cannot pack the handouts");
@@ -140,14 +155,13 @@ pub fn pack_for_moodle(class: &Class, out: &Path) -> Result<Option<PathBuf>, Cli
     for (row, link) in book.students.iter().zip(links) {
         let (Some(number), Some(at)) = (&row.number, link) else { continue };
         let student = &class.roster.students[*at];
-        let handout = fs::read(out.join(format!("{}.zip", student.file_name()))).map_err(&io)?;
+        let handout = fs::read(batch.path().join(format!("{}.zip", student.file_name()))).map_err(&io)?;
         files.push((format!("{}/{}.zip", moodle_folder(student.shown(), number), class.assignment.id), handout));
     }
 
     let files: Vec<_> = files.iter().map(|(path, content)| (path.as_str(), content.as_slice())).collect();
-    let path = out.join("moodle-feedback.zip");
-    versioned_file::replace(&path, &archive::pack_with("", &Files::new(), &files)).map_err(&io)?;
-    Ok(Some(path))
+    batch.add(FOR_MOODLE, archive::pack_with("", &Files::new(), &files))?;
+    Ok(true)
 }
 
 /// Suggests a student id like [`lab::suggestion`], but doesn't list all the ids if the class is large.

@@ -100,10 +100,10 @@ pub fn save(class: &Class) -> Result<(), CliError> {
     let io = |error| CliError::caused_by(format!("cannot write {}", path.display()), error);
     match fs::read(&path) {
         Ok(old) if old == frozen.as_bytes() => return Ok(()),
-        Ok(old) => versioned_file::replace(&dir.join(PREVIOUS), &old).map_err(io)?,
+        Ok(old) => atomic_file::write(&dir.join(PREVIOUS), &old).map_err(io)?,
         Err(_) => {}
     }
-    versioned_file::replace(&path, frozen.as_bytes()).map_err(io)
+    atomic_file::write(&path, frozen.as_bytes()).map_err(io)
 }
 
 fn unknown_release(dir: &Path, releases: &[&str]) -> CliError {

@@ -17,6 +17,8 @@ pub(crate) enum DaemonError {
     #[error("invalid daemon configuration: listener must be a file descriptor above 2, not {0}")]
     InvalidListener(RawFd),
 
+    #[error(transparent)]
+    Claim(#[from] crate::state_dir::ClaimError),
     #[error("failed to start the event loop: {0}")]
     EventLoop(#[source] io::Error),
     #[error("failed to handle {0}: {1}")]

@@ -8,6 +8,7 @@ mod bounded_log;
 mod compat;
 mod error;
 mod serve;
+mod state_dir;
 mod tasks;
 mod this_node;
 
@@ -39,6 +40,7 @@ use crate::error::DaemonError;
 pub use crate::tasks::checkpoint::CHECKPOINT;
 use crate::tasks::{EngineTasks, checkpoint};
 use crate::this_node::ThisNode;
+pub use state_dir::{ClaimError, claim_paths};
 
 /// The environment variable that holds the number of a file descriptor. The daemon writes one byte to that descriptor
 /// when the API socket is ready.
@@ -188,6 +190,8 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| DaemonError::Signal("SIGTERM", error))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| DaemonError::Signal("SIGINT", error))?;
     let inherited_listener = config.listener.map(take_listener).transpose()?;
+
+    claim_paths(&config.state_dir, &config.socket)?;
 
     // Start the container engine.
     let engine_opened_at = std::time::SystemTime::now();

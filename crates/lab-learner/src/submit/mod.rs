@@ -22,7 +22,6 @@ use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::report::count;
 use lab_runner::say;
-use versioned_file::replace;
 
 /// The name of the backup that `submit` makes before it changes the answer sheet. The leading dot keeps the backup out
 /// of the `.zip` file.
@@ -84,7 +83,8 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     let Some(report_path) = &options.report else { return Ok(()) };
     let answers = choices.iter().zip(&work).map(|(choice, work)| report::Answer::of(choice, work)).collect();
     let report = report::Report { file: &file, answers, warnings: &warnings };
-    std::fs::write(report_path, serde_json::json!(report).to_string()).map_err(CliError::io("cannot write the report"))
+    atomic_file::write(report_path, serde_json::json!(report).to_string().as_bytes())
+        .map_err(CliError::io("cannot write the report"))
 }
 
 /// Returns the sheet's text with the chosen answers. `old_sheet` is parsed from `old_text`. If it has no answer blocks or
@@ -218,7 +218,7 @@ fn pack(handout_dir: &Path, homework: &Homework, student: &str) -> Result<String
     let files = folder::submission_files(handout_dir, &assignment.id)?;
     let file_name = format!("{name}.zip");
     let packed = handout_dir.join(&file_name);
-    replace(&packed, &archive::pack(&name, &files)).map_err(CliError::io("cannot write the .zip file"))?;
+    atomic_file::write(&packed, &archive::pack(&name, &files)).map_err(CliError::io("cannot write the .zip file"))?;
 
     say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
     if let Some(due) = &assignment.due {
@@ -335,8 +335,8 @@ fn write_sheet(handout_dir: &Path, old: &str, new: &str) -> Result<(), CliError>
     })?;
 
     if new != old {
-        replace(&handout_dir.join(BACKUP), old.as_bytes()).map_err(CliError::io(BACKUP))?;
-        replace(&handout_dir.join(sheet::FILE), new.as_bytes()).map_err(CliError::io(sheet::FILE))?;
+        atomic_file::write(&handout_dir.join(BACKUP), old.as_bytes()).map_err(CliError::io(BACKUP))?;
+        atomic_file::edit(&handout_dir.join(sheet::FILE), new.as_bytes()).map_err(CliError::io(sheet::FILE))?;
     }
     Ok(())
 }

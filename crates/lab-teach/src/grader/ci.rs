@@ -2,19 +2,16 @@
 //! Each is tied to the running swarmlab binary, so the same version grades for the whole term.
 
 use std::fs;
-use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use classroom::assignment::FROZEN;
 use classroom::{Files, archive};
 use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 use lab_runner::folder;
+use lab_runner::output::{Kind, OWN_DIR, OutputDir};
 use lab_runner::tasks::Basis;
 use sha2::{Digest, Sha256};
-use versioned_file::replace;
-
-use super::write_files;
 
 /// The system that runs the autograder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -39,6 +36,9 @@ pub fn generate(
     release: &str,
     out: &Path,
 ) -> Result<String, CliError> {
+    let inputs = [&class.inputs[..], &[running_program()?]].concat();
+    let out = &OutputDir::open(out, Kind::Autograder, &inputs)?;
+
     let program = fs::read("/proc/self/exe").map_err(CliError::io("cannot read the swarmlab binary"))?;
     let assignment = folder::read(&class.folder)?;
     let extra_files = extra_files(class, basis)?;
@@ -64,7 +64,7 @@ pub fn generate(
     };
     autograder.write_folder(path, template, out)?;
 
-    let mut text = format!("{}: {instructions}", out.display());
+    let mut text = format!("{}: {instructions}", out.path().display());
     if system != System::Kubernetes && release.is_empty() {
         text += ". The job downloads this build of swarmlab, so also set SWARMLAB_URL to the address of ";
         text += &archive_name();
@@ -107,7 +107,7 @@ impl Autograder<'_> {
     }
 
     /// Writes the archive that Gradescope expects, and returns instructions for the teacher.
-    fn pack_for_gradescope(&self, out: &Path) -> Result<String, CliError> {
+    fn pack_for_gradescope(&self, out: &OutputDir) -> Result<String, CliError> {
         if self.shards > 1 {
             return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
         }
@@ -123,9 +123,11 @@ impl Autograder<'_> {
             assignment_folder.iter().map(|(path, content)| (path.as_str(), *content)).collect();
         verbatim.push(("swarmlab", &self.program));
 
-        let zip = out.join("autograder.zip");
-        replace(&zip, &archive::pack_with("", &filled_templates, &verbatim))
-            .map_err(CliError::io("cannot write the autograder"))?;
+        let batch = out.batch()?;
+        batch.add("autograder.zip", archive::pack_with("", &filled_templates, &verbatim))?;
+        batch.commit()?;
+
+        let zip = out.path().join("autograder.zip");
         Ok(format!(
             "{}: upload this file to Gradescope as the assignment's autograder. If Gradescope's containers don't allow namespaces, \
                      its setup fails and names the alternative",
@@ -140,24 +142,27 @@ impl Autograder<'_> {
     }
 
     /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.
-    fn write_folder(&self, path: &str, template: &str, out: &Path) -> Result<(), CliError> {
-        let io = CliError::io("cannot write the autograder");
+    fn write_folder(&self, path: &str, template: &str, out: &OutputDir) -> Result<(), CliError> {
+        let running = running_program()?;
         let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program));
         let files =
             self.fill(&[(path, template), ("grade.sh", include_str!("ci/grade.sh")), ("swarmlab.sha256", &checksum)])?;
 
-        write_files(&files, out)?;
-        write_files(&self.assignment, out)?;
-        for (name, content) in &self.extra_files {
-            replace(&out.join(name), content).map_err(&io)?;
-        }
-        // `Files` is meant for students' submissions, and drops any `.gitignore`.
-        fs::write(out.join(".gitignore"), "/grades/\n/shards/\n/submissions/\n/swarmlab\n").map_err(&io)?;
+        let mut batch = out.batch()?;
+        batch.replace_all("exercises");
+        batch.add_all("", &files)?;
+        batch.add_all("", &self.assignment)?;
+        self.extra_files.iter().try_for_each(|(name, content)| batch.add(name, content))?;
+        batch.add(".gitignore", format!("/grades/\n/shards/\n/submissions*/\n/swarmlab\n/{OWN_DIR}/kept-*\n"))?;
 
         // The link lets the teacher try grade.sh here. It stays out of the repository.
-        let _ = fs::remove_file(out.join("swarmlab"));
-        std::env::current_exe().and_then(|program| symlink(program, out.join("swarmlab"))).map_err(&io)
+        batch.link("swarmlab", &running)?;
+        batch.commit().map(drop)
     }
+}
+
+fn running_program() -> Result<PathBuf, CliError> {
+    std::env::current_exe().map_err(CliError::io("cannot find the swarmlab binary"))
 }
 
 /// Returns the frozen copy and the rosters, by name. They may exceed the size that [`Files`] allows.

@@ -14,7 +14,6 @@ pub mod ci;
 pub mod download;
 pub mod examples;
 mod feedback;
-mod output;
 pub mod progress;
 pub mod proof;
 mod replay_cache;
@@ -41,19 +40,19 @@ use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::digest::{self, key};
 use lab_runner::error::CliError;
-use lab_runner::replay::{Answer, ReplayTiming, Replayed, Replayer, adapt_to_sheet, write};
+use lab_runner::output::OutputDir;
+use lab_runner::replay::{Answer, ReplayTiming, Replayed, Replayer, adapt_to_sheet};
 use lab_runner::worker_pool::{self, Jobs};
 use progress::Progress;
-use replay_cache::ReplayCache;
 
 /// Options for grading.
 #[derive(Debug)]
 pub struct GradeOptions {
-    /// The directory that caches the result of running each answer.
-    pub cache_dir: PathBuf,
+    /// The directory of the reports, which also caches the result of running each answer.
+    pub out: OutputDir,
     /// Run only this part of the answers.
     pub shard: Option<Shard>,
-    /// The caches of other runs. If there are any, their results are used and no answer is run.
+    /// The output directories of other runs. If there are any, their results are used and no answer is run.
     pub merged: Vec<PathBuf>,
     /// Grade only this student.
     pub student: Option<String>,
@@ -149,8 +148,9 @@ pub fn grade(
     content: &Content,
 ) -> Result<Graded, CliError> {
     let Class { assignment, any, roster, notes, .. } = class;
-    let mut replays = Replays::open(options)?;
-    let (intake, attachments) = read_uploads(class, &mut download, &options.cache_dir)?;
+    let cache_dir = options.out.cache_dir(replay_cache::DIR)?;
+    let mut replays = Replays { options, by_key: BTreeMap::new(), left_out: 0 };
+    let (intake, attachments) = read_uploads(class, &mut download, &cache_dir)?;
 
     // List the answers of the submissions that count.
     let counted: Vec<_> =
@@ -239,22 +239,12 @@ fn attempts<'a>(
 /// The replays of one run of grading. Identical answers have the same cache key, so they share one replay.
 struct Replays<'o> {
     options: &'o GradeOptions,
-    cache: ReplayCache,
-    /// The caches of the shards that are merged.
-    merged: Vec<ReplayCache>,
     by_key: BTreeMap<String, Replayed>,
     /// See [`Graded::left_out`].
     left_out: usize,
 }
 
-impl<'o> Replays<'o> {
-    fn open(options: &'o GradeOptions) -> Result<Self, CliError> {
-        let io = CliError::io("cannot create the grading cache");
-        let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
-        let merged: Vec<ReplayCache> = options.merged.iter().cloned().map(ReplayCache::existing).collect();
-        Ok(Self { options, cache, merged, by_key: BTreeMap::new(), left_out: 0 })
-    }
-
+impl Replays<'_> {
     /// Loads the cached replays, and returns the keys of the selected answers that still have to run.
     fn load_cached(&mut self, attempts: &[Attempt<'_>]) -> BTreeSet<String> {
         let mut pending = BTreeSet::new();
@@ -279,11 +269,11 @@ impl<'o> Replays<'o> {
         if let Some(replay) = self.by_key.get(key) {
             return Some(replay.clone());
         }
-        if let Some(replay) = self.merged.iter().find_map(|shard| shard.get(key)) {
-            let _ = self.cache.put(key, &replay);
+        if let Some(replay) = self.options.merged.iter().find_map(|shard| replay_cache::get(shard, key)) {
+            let _ = replay_cache::put(&self.options.out, key, &replay);
             return Some(replay);
         }
-        self.cache.get(key)
+        replay_cache::get(self.options.out.path(), key)
     }
 
     /// Returns this shard's part of the `pending` answers, slowest first.
@@ -307,7 +297,7 @@ impl<'o> Replays<'o> {
         let todo: Vec<_> = dealt.filter(|task| pending.contains(&task.key)).collect();
         self.left_out += pending.len() - todo.len();
 
-        if !self.merged.is_empty() && !todo.is_empty() {
+        if !self.options.merged.is_empty() && !todo.is_empty() {
             return Err(CliError::usage(format!(
                 "{} of the answers are in none of the shards. Every shard must finish, with the same submissions, assignment and build of \
                      swarmlab as this command. To run the missing answers here, repeat it without --merge",
@@ -328,7 +318,7 @@ impl<'o> Replays<'o> {
         worker_pool::run_parallel(options.jobs, todo, work, |task, (replay, took)| {
             progress.done(&task.exercise.id, took);
             if replay.replay.trouble.is_none()
-                && let Err(error) = self.cache.put(&task.key, &replay)
+                && let Err(error) = replay_cache::put(&options.out, &task.key, &replay)
             {
                 cache_error = Some(error);
             }
@@ -337,7 +327,7 @@ impl<'o> Replays<'o> {
         progress.end();
 
         if let Some(error) = cache_error {
-            eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.cache_dir.display());
+            eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.out.path().display());
         }
     }
 
@@ -434,9 +424,4 @@ impl LabHashes {
 fn as_replayed(command: &Command) -> String {
     let pasted: Vec<&str> = facts::pasted_output(command).map(|(_, line)| line).collect();
     format!("{:?}", (&command.node, &command.line, Facts::of(command), pasted))
-}
-
-/// Writes the files of a handout or report under `folder`, creating it if necessary.
-pub fn write_files(files: &Files, folder: &Path) -> Result<(), CliError> {
-    write(files, folder).map_err(|error| CliError::caused_by(folder.display().to_string(), error))
 }

@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::{fs, io};
 
 use classroom::course::{Label, System};
+use classroom::grade::Grade;
 use classroom::report::upload::Export;
 use classroom::report::{self, Decisions, Results, changes, student, systems, table, teacher};
 use lab_runner::assignment::Class;
+use lab_runner::error::CliError;
+use lab_runner::output::{Batch, OutputDir};
 use versioned_file::FileFormat;
 
 use super::feedback::Feedback;
-use super::output::replace;
 
 /// The file name of the teacher's overview page.
 pub const PAGE: &str = "class.html";
@@ -23,6 +24,11 @@ pub const CHANGES: &str = "changes.txt";
 /// The file name of the results.
 pub const RESULTS: &str = "grades.json";
 const FEEDBACK: &str = "feedback.zip";
+const TABLE: &str = "grades.csv";
+const NBGRADER: &str = "nbgrader.csv";
+const JUNIT: &str = "junit.xml";
+/// The files that every run for a class writes.
+pub const OF_CLASS: [&str; 7] = [PAGE, ACCOUNT, TABLE, RESULTS, NBGRADER, JUNIT, FEEDBACK];
 const UPLOADS: [&str; 3] = ["moodle.csv", "canvas.csv", "blackboard.csv"];
 /// The format of [`RESULTS`].
 pub const FORMAT: FileFormat =
@@ -38,22 +44,23 @@ pub struct Written {
 }
 
 /// Writes the reports of the class and of every student. Adds a warning to `results` for each upload that isn't possible.
-pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &Path) -> io::Result<Written> {
-    let before = FORMAT.read::<Results>(&folder.join(RESULTS)).unwrap_or_else(|error| {
+pub fn all(class: &Class, results: &mut Results, decisions: Decisions, out: &OutputDir) -> Result<Written, CliError> {
+    let before = FORMAT.read::<Results>(&out.path().join(RESULTS)).unwrap_or_else(|error| {
         eprintln!("Warning: the grades can't be compared with the previous ones: {error}");
         None
     });
     results.remember(before.as_ref());
 
+    let mut batch = out.batch()?;
     let mut written = Written::default();
-    let warnings = write_uploads(class, results, decisions, folder, &mut written)?;
+    let warnings = write_uploads(class, results, decisions, &mut batch, &mut written)?;
 
     let mut feedback = Feedback::new(class, results);
     for grade in &results.class.grades {
-        let (markdown, page) = one(class, results, grade, folder)?;
+        let (markdown, page) = add_student(class, results, grade, &batch)?;
         feedback.add(grade, &markdown, &page);
     }
-    replace(&folder.join(FEEDBACK), &feedback.pack())?;
+    batch.add(FEEDBACK, feedback.pack())?;
     if written.uploads.iter().any(|(name, _)| *name != "blackboard.csv") {
         written.uploads.push((FEEDBACK, "the students' reports, to upload as feedback files".into()));
     }
@@ -61,20 +68,21 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &
     written.changes = before.map(|before| changes::between(&before, results));
     // A run that changes nothing leaves the list of the latest changes in place.
     if let Some(changes) = written.changes.as_ref().filter(|changes| !changes.is_empty()) {
-        replace(&folder.join(CHANGES), (changes.join("\n") + "\n").as_bytes())?;
+        batch.add(CHANGES, (changes.join("\n") + "\n").as_bytes())?;
     }
 
     results.warnings.extend(warnings);
     for (name, text) in [
         (PAGE, teacher::html_of(results)),
         (ACCOUNT, results.account()),
-        ("grades.csv", table::csv_with(&results.class, &results.remarks)),
+        (TABLE, table::csv_with(&results.class, &results.remarks)),
         (RESULTS, results.json()),
-        ("nbgrader.csv", table::nbgrader(&class.assignment, &results.class)),
-        ("junit.xml", systems::junit(&results.class)),
+        (NBGRADER, table::nbgrader(&class.assignment, &results.class)),
+        (JUNIT, systems::junit(&results.class)),
     ] {
-        replace(&folder.join(name), text.as_bytes())?;
+        batch.add(name, text.as_bytes())?;
     }
+    batch.commit()?;
     Ok(written)
 }
 
@@ -83,11 +91,11 @@ fn write_uploads(
     class: &Class,
     results: &mut Results,
     decisions: Decisions,
-    folder: &Path,
+    batch: &mut Batch<'_>,
     written: &mut Written,
-) -> io::Result<Vec<String>> {
+) -> Result<Vec<String>, CliError> {
     // An outdated file must not be uploaded by mistake.
-    UPLOADS.iter().for_each(|name| drop(fs::remove_file(folder.join(name))));
+    UPLOADS.iter().for_each(|name| batch.withdraw(name));
 
     // The roster may be an earlier export of the same system.
     let newest: BTreeMap<_, _> = class.gradebooks.iter().map(|(book, links)| (book.system(), (book, links))).collect();
@@ -96,7 +104,7 @@ fn write_uploads(
         match Export::new(&class.assignment, results, &class.roster, book, links).with(decisions).grade_file() {
             Ok(None) => {}
             Ok(Some(file)) => {
-                replace(&folder.join(file.name), file.text.as_bytes())?;
+                batch.add(file.name, file.text.as_bytes())?;
                 results.record(&file);
                 written.uploads.push((file.name, file.advice));
             }
@@ -122,20 +130,28 @@ fn missing_gradebook(results: &Results) -> Option<String> {
     Some(format!("there is no file to upload; to get one, pass {export} with --roster, with its columns unchanged"))
 }
 
-/// Writes one student's report, and returns it as Markdown and as HTML.
-pub fn one(
+/// Writes one student's report, and returns it as Markdown.
+pub fn one(class: &Class, results: &Results, grade: &Grade, out: &OutputDir) -> Result<String, CliError> {
+    let batch = out.batch()?;
+    let (markdown, _) = add_student(class, results, grade, &batch)?;
+    batch.commit()?;
+    Ok(markdown)
+}
+
+/// Adds a student's report, and returns it as Markdown and as HTML.
+fn add_student(
     class: &Class,
     results: &Results,
-    grade: &classroom::grade::Grade,
-    folder: &Path,
-) -> io::Result<(String, String)> {
+    grade: &Grade,
+    batch: &Batch<'_>,
+) -> Result<(String, String), CliError> {
     let id = &grade.student.id;
     // This can't fail in practice, because grading has already built this version of the assignment.
     let edition = class.assignment.edition_of(results.variant_of(id)).unwrap_or_else(|_| class.any.clone());
     let markdown = student::markdown_with(&class.assignment, &edition, grade, results.remarks_of(id));
     let page = student::page_of(&class.assignment, grade, &markdown);
-    let path = folder.join("students").join(grade.student.file_name());
-    replace(&path.with_extension("html"), page.as_bytes())?;
-    replace(&path.with_extension("md"), markdown.as_bytes())?;
+    let path = Path::new("students").join(grade.student.file_name());
+    batch.add(path.with_extension("html"), page.as_bytes())?;
+    batch.add(path.with_extension("md"), markdown.as_bytes())?;
     Ok((markdown, page))
 }

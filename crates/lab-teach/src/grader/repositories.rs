@@ -11,6 +11,7 @@ use classroom::{Student, csv, sheet};
 use jiff::Timestamp;
 use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
+use lab_runner::output::{Kind, OutputDir};
 
 use super::download::{TIMES, UNFETCHED};
 
@@ -37,8 +38,7 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
     }
 
     let io = CliError::io("cannot fetch the repositories");
-    fs::create_dir_all(out).map_err(&io)?;
-    let out = out.canonicalize().map_err(&io)?;
+    let out = OutputDir::open(out, Kind::UserFiles, &class.inputs)?;
     // Git runs in a temporary directory, so a local path must be absolute.
     let template = match template.contains(':') {
         true => template.to_owned(),
@@ -52,9 +52,12 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
         let scratch = tempfile::tempdir().map_err(&io)?;
         let git = Git { dir: scratch.path(), token };
         let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
+        let batch = out.batch()?;
 
-        match clone(&git, &template.replace("{}", &name)).and_then(|()| check_out(&git, class, &students, &out)) {
+        match clone(&git, &template.replace("{}", &name)).and_then(|()| check_out(&git, class, &students, batch.path()))
+        {
             Ok(rows) => {
+                batch.commit()?;
                 times.push_str(&rows);
                 found += 1;
             }
@@ -69,10 +72,12 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
         }
     }
 
-    fs::write(out.join(TIMES), times).map_err(&io)?;
+    let batch = out.batch()?;
+    batch.add(TIMES, times)?;
     if !unfetched.is_empty() {
-        fs::write(out.join(UNFETCHED), unfetched).map_err(&io)?;
+        batch.add(UNFETCHED, unfetched)?;
     }
+    batch.commit()?;
     Ok(found)
 }
 
@@ -140,23 +145,17 @@ fn is_absent(url: &str, message: &str) -> bool {
         || message.contains("ERROR: Repository not found")
 }
 
-/// Writes a folder for each commit to grade, and returns their rows of [`TIMES`]. After an error, no folder is left.
+/// Writes a folder for each commit to grade, and returns their rows of [`TIMES`].
 fn check_out(git: &Git<'_>, class: &Class, students: &[&Student], out: &Path) -> Result<String, FetchError> {
-    let staging = tempfile::tempdir_in(out)?;
     let mut rows = String::new();
     for (suffix, Commit { hash, time }) in ["", "-late"].into_iter().zip(commits(git, class, &students[0].id)?) {
         let name = format!("{}{suffix}", students[0].file_name());
-        let folder = staging.path().join(&name);
+        let folder = out.join(&name);
         fs::create_dir(&folder)?;
         git.run(&["--work-tree", &folder.to_string_lossy(), "read-tree", "--reset", "-u", &hash])?;
 
         let ids = students.iter().map(|student| student.id.as_str());
         rows.push_str(&csv::row([name.as_str(), &time.to_string()].into_iter().chain(ids)));
-    }
-
-    for entry in fs::read_dir(staging.path())? {
-        let entry = entry?;
-        fs::rename(entry.path(), out.join(entry.file_name()))?;
     }
     Ok(rows)
 }
@@ -245,7 +244,9 @@ impl Git<'_> {
     /// Returns Git's output, or its own message as the error.
     fn run(&self, args: &[&str]) -> Result<String, FetchError> {
         let mut git = Command::new("git");
-        git.current_dir(self.dir).args(args).env("GIT_TERMINAL_PROMPT", "0").env("LC_ALL", "C").stdin(Stdio::null());
+        // With `safe.bareRepository=explicit`, Git uses a bare repository only if it is named.
+        git.current_dir(self.dir).arg("--git-dir").arg(self.dir);
+        git.args(args).env("GIT_TERMINAL_PROMPT", "0").env("LC_ALL", "C").stdin(Stdio::null());
         if let Some(token) = self.token {
             // In the URL or an argument, the token would appear in messages and process lists.
             let header = format!(

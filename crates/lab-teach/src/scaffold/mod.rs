@@ -1,15 +1,17 @@
 //! Creates working examples for a teacher to adapt: an exercise in an assignment, or a lab in a book of their own.
 
-use std::fs;
-use std::path::Path;
+mod settings;
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use classroom::Files;
-use lab_runner::content::Content;
+use lab_runner::content::{Content, source_dir};
 use lab_runner::error::CliError;
 use lab_runner::folder::ASSIGNMENT;
+use lab_runner::output::{Kind, OutputDir, Written};
 
 use crate::freeze::{Adopt, Revision};
-use crate::grader::write_files;
 
 /// Fills in a template. `count` is the number of replicas that the exercise asks for.
 fn fill(template: &str, name: &str, count: &str) -> String {
@@ -32,6 +34,20 @@ fn files_of(texts: impl IntoIterator<Item = (String, String)>) -> Result<Files, 
     Ok(files)
 }
 
+/// Creates files for the user to edit. Fails if another file is in the way of one.
+pub(crate) fn create_files(files: &Files, dir: &Path) -> Result<Written, CliError> {
+    let out = OutputDir::open(dir, Kind::UserFiles, &[])?;
+    let batch = out.batch()?;
+    batch.add_all("", files)?;
+    batch.commit()
+}
+
+#[allow(clippy::disallowed_methods, reason = "the user asked for an addition to this file")]
+fn extend_file(path: &Path, content: &[u8]) -> Result<(), CliError> {
+    atomic_file::edit(path, content)
+        .map_err(|error| CliError::caused_by(format!("cannot update {}", path.display()), error))
+}
+
 /// Adds the exercise `name` to the assignment in `dir`: a copy of `from` (`CHAPTER/STEP`), or else an example. After an error,
 /// the assignment is unchanged.
 pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str>) -> Result<(), CliError> {
@@ -43,8 +59,7 @@ pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str
     }
 
     let path = dir.join(ASSIGNMENT);
-    let io = CliError::io("cannot update assignment.toml");
-    let before = fs::read(&path).map_err(&io)?;
+    let before = fs::read(&path).map_err(CliError::io("cannot read assignment.toml"))?;
     let text = classroom::decode(ASSIGNMENT, &before).map_err(CliError::other)?;
     let mut toml = format!("{}\n", text.trim_end());
 
@@ -58,13 +73,13 @@ pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str
         }
         None => example_exercise(name, &mut toml)?,
     };
-    write_files(&files, dir)?;
-    versioned_file::replace(&path, toml.as_bytes()).map_err(&io)?;
+    let created = create_files(&files, dir)?;
+    let added = extend_file(&path, toml.as_bytes()).and_then(|()| Revision::prepare(dir, content, Adopt::Edits));
 
     // Undo both changes if the assignment is no longer valid.
-    Revision::prepare(dir, content, Adopt::Edits).map(drop).inspect_err(|_| {
-        let _ = versioned_file::replace(&path, &before);
-        let _ = fs::remove_dir_all(&own);
+    added.map(drop).inspect_err(|_| {
+        let _ = extend_file(&path, &before);
+        created.undo();
     })
 }
 
@@ -81,7 +96,7 @@ fn example_exercise(name: &str, toml: &mut String) -> Result<Files, CliError> {
         format!("{placeholder} = {{ from = 2, to = 6 }}\n{number} = {{ from = 1000000, to = 9999999 }}\n");
 
     toml.push_str(&(exercise_table(name, name) + include_str!("hidden.toml")));
-    *toml = with_placeholders(toml, &definitions);
+    *toml = with_keys(toml, "[variant]", "# Values that differ per student.\n", &definitions);
 
     let templates = [("chapter.md", include_str!("exercise.md")), ("lab.toml", include_str!("exercise.toml"))];
     files_of(templates.map(|(file, template)| {
@@ -90,11 +105,11 @@ fn example_exercise(name: &str, toml: &mut String) -> Result<Files, CliError> {
     }))
 }
 
-/// Inserts `definitions` at the top of the `[variant]` table, which is added if it is missing.
-fn with_placeholders(toml: &str, definitions: &str) -> String {
-    let is_header = |line: &str| line.split('#').next().is_some_and(|code| code.trim() == "[variant]");
+/// Inserts `definitions` at the top of the table with this header. A missing table is added, after `comment`.
+fn with_keys(toml: &str, header: &str, comment: &str, definitions: &str) -> String {
+    let is_header = |line: &str| line.split('#').next().is_some_and(|code| code.trim() == header);
     if !toml.lines().any(is_header) {
-        return format!("{toml}\n# Values that differ per student.\n[variant]\n{definitions}");
+        return format!("{toml}\n{comment}{header}\n{definitions}");
     }
     toml.lines().map(|line| format!("{line}\n{}", if is_header(line) { definitions } else { "" })).collect()
 }
@@ -111,36 +126,57 @@ fn copy_exercise(content: &Content, chapter: &str, step: &str, name: &str) -> Re
     Ok(files)
 }
 
-/// Creates the lab `name` in the book in `dir`, and the book if there is none.
-pub fn new_lab(dir: &Path, name: &str) -> Result<(), CliError> {
+/// Creates the lab `name` in the book in `dir`, and the book if there is none. Returns the chapter's path.
+pub fn new_lab(dir: &Path, name: &str) -> Result<PathBuf, CliError> {
     check_name(name)?;
-    let chapter = format!("book/src/{name}.md");
+    let source = source_dir(dir);
+    let chapter = format!("{source}/{name}.md");
     let lab = format!("labs/{name}/lab.toml");
     if let Some(taken) = [&chapter, &lab].into_iter().map(|path| dir.join(path)).find(|path| path.exists()) {
         return Err(CliError::usage(format!("{} already exists; choose another name with --lab", taken.display())));
     }
 
-    let io = CliError::io("cannot read the book");
-    let contents = "book/src/SUMMARY.md";
-    let summary = if dir.join(contents).exists() {
-        fs::read_to_string(dir.join(contents)).map_err(&io)?
-    } else {
-        "# Summary\n\n".into()
-    };
-    let summary =
-        format!("{}\n{}", summary.strip_suffix('\n').unwrap_or(&summary), fill("- [TITLE](NAME.md)\n", name, ""));
-    let mut texts = vec![(chapter, example_chapter(name)), (lab, example_lab(name)), (contents.to_owned(), summary)];
+    let summary_path = dir.join(&source).join("SUMMARY.md");
+    let summary = read_if_present(&summary_path)?.unwrap_or_else(|| "# Summary\n\n".into());
+    let summary = with_chapter(&summary, &fill("- [TITLE](NAME.md)", name, ""));
 
-    // Add the files that all chapters share, unless the book has them already.
-    let scratch = tempfile::tempdir().map_err(&io)?;
-    let built_in = Content::Embedded.tree(scratch.path())?;
-    let mut shared = vec![("book.toml".to_owned(), fill(include_str!("book.toml"), name, ""))];
-    for path in ["book/theme/swarmlab.css", "book/theme/reading.js", "book/theme/swarmlab.js"] {
-        shared.push((path.to_owned(), fs::read_to_string(built_in.join(path)).map_err(&io)?));
+    let theme = Path::new(&source).with_file_name("theme").to_string_lossy().into_owned();
+    let settings_path = dir.join("book.toml");
+    let old_settings = read_if_present(&settings_path)?;
+    let template = fill(include_str!("book.toml"), name, "").replace("SOURCE", &source);
+    let new_settings = settings::with_labs(old_settings.as_ref().unwrap_or(&template), &theme)
+        .map_err(|error| CliError::caused_by(settings_path.display().to_string(), error))?;
+
+    let mut texts = vec![(chapter.clone(), example_chapter(name)), (lab, example_lab(name))];
+    for file in
+        settings::ASSETS.iter().flat_map(|(_, files)| *files).filter(|file| !dir.join(&theme).join(file).exists())
+    {
+        texts.push((format!("{theme}/{file}"), Content::Embedded.text(&format!("book/theme/{file}"))?));
     }
-    texts.extend(shared.into_iter().filter(|(path, _)| !dir.join(path).exists()));
 
-    write_files(&files_of(texts)?, dir)
+    create_files(&files_of(texts)?, dir)?;
+    extend_file(&summary_path, summary.as_bytes())?;
+    if old_settings.as_ref() != Some(&new_settings) {
+        extend_file(&settings_path, new_settings.as_bytes())?;
+    }
+    Ok(dir.join(chapter))
+}
+
+fn read_if_present(path: &Path) -> Result<Option<String>, CliError> {
+    match fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        text => text.map(Some).map_err(|error| CliError::caused_by(format!("cannot read {}", path.display()), error)),
+    }
+}
+
+/// Adds `entry` after the last numbered chapter, because mdBook allows none after an appendix.
+fn with_chapter(summary: &str, entry: &str) -> String {
+    let is_numbered = |line: &&str| ["- [", "* [", "+ ["].iter().any(|start| line.trim_start().starts_with(start));
+    let mut lines: Vec<&str> = summary.lines().collect();
+    lines.insert(lines.iter().rposition(is_numbered).map_or(lines.len(), |last| last + 1), entry);
+
+    let newline = if summary.contains("\r\n") { "\r\n" } else { "\n" };
+    lines.join(newline) + newline
 }
 
 /// Returns a chapter that ends with the example exercise, without that exercise's own heading.

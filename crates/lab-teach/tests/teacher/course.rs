@@ -14,6 +14,7 @@ use classroom::{archive, csv};
 use lab::report::CheckReport;
 use lab::{Command, Status};
 use lab_runner::assignment::Class;
+use lab_runner::output::{Kind, OutputDir};
 use lab_teach::grader::download::{Download, Expectation, Pending};
 use lab_teach::grader::reports;
 
@@ -147,6 +148,7 @@ impl Course {
             gradebooks: Vec::new(),
             times: BTreeMap::new(),
             notes: Vec::new(),
+            inputs: Vec::new(),
         };
         for file in ["roster.csv", "worksheet.csv"].map(|name| self.path(name)).iter().filter(|file| file.exists()) {
             class.add_roster(file).unwrap();
@@ -156,7 +158,9 @@ impl Course {
 
     pub fn open(&self, path: &str) -> (Class, Download) {
         let mut class = self.class();
-        let download = Download::open(&self.path(path), &mut class, Expectation { one: false, student: None }).unwrap();
+        let download =
+            Download::open(&self.path(path), &mut class, Expectation { one: false, student: None, reports: None })
+                .unwrap();
         (class, download)
     }
 
@@ -165,7 +169,8 @@ impl Course {
         let (class, download) = self.open(path);
         assert!(!download.is_single);
         let mut results = self.results(&class, download);
-        reports::all(&class, &mut results, self.decisions, &self.path("grades")).unwrap();
+        let out = OutputDir::open(&self.path("grades"), Kind::Grades, &class.inputs).unwrap();
+        reports::all(&class, &mut results, self.decisions, &out).unwrap();
         results
     }
 

@@ -1,6 +1,6 @@
 //! What Moodle's own exports say about dates, statuses, grades, groups and anonymous participants.
 
-use lab_teach::assignment::{pack_for_moodle, write_handouts};
+use lab_teach::assignment::write_handouts;
 
 use crate::course::{Course, sheet};
 
@@ -176,7 +176,6 @@ fn personal_handouts_state_the_late_rule_and_become_feedback_files() {
     course.add_variants();
     let class = course.class();
     write_handouts(&class, None, &course.path("out")).unwrap();
-    pack_for_moodle(&class, &course.path("out")).unwrap();
 
     let ada = format!("out/{}", class.roster.find("ada@example.org").unwrap().file_name());
     let own = std::fs::read(course.path(&format!("{ada}.zip"))).unwrap();

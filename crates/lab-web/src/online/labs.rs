@@ -32,7 +32,7 @@ pub fn select(source: &Path) -> io::Result<Tree> {
             ["labs", id, "lab.toml"] => {
                 let chapter = format!("book/src/{id}.md");
                 let assembled = content.source(id).map_err(io::Error::other)?;
-                refuse_link(&root.join(&chapter))?;
+                refuse_link(&root.join(content.chapter_file(id)))?;
 
                 count(&mut total, (assembled.chapter.len() + assembled.lab.len()) as u64)?;
                 selected.insert(chapter, assembled.chapter.into_bytes());

@@ -5,8 +5,8 @@ pub(crate) mod labs;
 mod machine;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use serde_json::json;
 
@@ -17,8 +17,8 @@ pub use machine::{Machine, MachineError};
 /// Files, by their relative paths.
 type Tree = BTreeMap<String, Vec<u8>>;
 
-/// Turns a built book into the online book. `source` is the directory that has its `book/` and `labs/`.
-pub fn publish(book: &Path, source: &Path, machine: &Machine) -> io::Result<()> {
+/// Returns the files that make a built book the online book. `source` is the directory that has its `book/` and `labs/`.
+pub fn site(book: &Path, source: &Path, machine: &Machine) -> io::Result<Tree> {
     let front_end: Tree = files::front_end().map(|(path, text)| (path, text.into())).collect();
     let live_dir = format!("live-{}", hash(&front_end));
     let mut site: Tree = front_end.into_iter().map(|(path, bytes)| (format!("{live_dir}/{path}"), bytes)).collect();
@@ -37,12 +37,10 @@ pub fn publish(book: &Path, source: &Path, machine: &Machine) -> io::Result<()> 
     let edition = json!({ "id": id, "labs": labs_file, "machine": machine.manifest, "scripts": scripts });
     site.insert("edition.json".into(), edition.to_string().into());
 
-    for (name, bytes) in site {
-        let path = book.join(&name);
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(path, files::inject_scripts(&name, bytes, &live_dir, Some(&id)))?;
+    for (name, bytes) in &mut site {
+        *bytes = files::inject_scripts(name, std::mem::take(bytes), &live_dir, Some(&id));
     }
-    Ok(())
+    Ok(site)
 }
 
 fn hash(tree: &Tree) -> String {

@@ -19,7 +19,6 @@ use crate::journal::{self, Event, Header};
 use crate::progress_file::ProgressFile;
 use lab_cluster::engine::{Cluster, Command, ExecOptions, ExecResult};
 use lab_runner::error::CliError;
-use versioned_file::replace;
 
 const FILE: &str = ".typed.json";
 const FORMAT_VERSION: u32 = 1;
@@ -161,7 +160,7 @@ impl Notes {
             let message = "the file has reached its size limit. Run `swarmlab submit`, then rename the file";
             return Err(io::Error::new(ErrorKind::FileTooLarge, message));
         }
-        replace(path, &bytes)
+        atomic_file::write(path, &bytes)
     }
 
     /// Starts a new attempt at an exercise, on fresh nodes. The previous attempt is kept unless all its commands were

@@ -34,7 +34,11 @@ fetch() {
     echo "REPOSITORIES is not set; set it to the URL of the students' repositories, with {} for the student id" >&2
     exit 2
   fi
-  rm -rf submissions
+  if [ -e submissions ]; then
+    earlier=$(mktemp -d submissions-XXXXXX)
+    mv submissions "$earlier"
+    echo "Moved the earlier submissions to $earlier." >&2
+  fi
   "$program" class fetch "$REPOSITORIES" .
 }
 # Grading never downloads. It stops if an image is still missing, and continues if this machine already had it.

@@ -91,6 +91,8 @@ pub struct Expectation<'a> {
     pub one: bool,
     /// The student that a single submission belongs to.
     pub student: Option<&'a str>,
+    /// The subdirectory of the download that the reports go to, if they do.
+    pub reports: Option<&'a Path>,
 }
 
 impl Download {
@@ -101,7 +103,10 @@ impl Download {
     pub fn open(path: &Path, class: &mut Class, expected: Expectation<'_>) -> Result<Self, CliError> {
         let path = path.canonicalize().map_err(|error| CliError::caused_by(path.display().to_string(), error))?;
         let name = decode_name(path.file_name().unwrap_or_default().as_encoded_bytes());
-        let root = Node::Disk(path.clone());
+        let mut root = Node::Disk(path.clone());
+        if let Some(reports) = expected.reports.filter(|reports| path.join(reports).exists()) {
+            root = root.without(reports);
+        }
         let gradescope = metadata::gradescope_run(&path);
         let mut listing = Listing::default();
 

@@ -149,6 +149,19 @@ impl Node {
         }
     }
 
+    /// Returns this folder without the entry at a relative path.
+    pub fn without(&self, path: &Path) -> Self {
+        let mut parts = path.iter();
+        let name = decode_name(parts.next().unwrap_or_default().as_bytes());
+        let rest = parts.as_path();
+
+        let mut children = (*self.children()).clone();
+        if let Some(child) = children.remove(&name).filter(|_| !rest.as_os_str().is_empty()) {
+            children.insert(name, child.without(rest));
+        }
+        Self::Folder(Rc::new(children))
+    }
+
     fn copy(&self, limit: u64, to: &mut impl io::Write) -> io::Result<u64> {
         match self {
             Self::Disk(path) if path.symlink_metadata()?.is_file() => io::copy(&mut File::open(path)?.take(limit), to),
