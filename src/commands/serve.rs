@@ -99,7 +99,7 @@ async fn serve(args: &Args, source: Source, files: Files, page: &str) -> Result<
     print_addresses(args, &source, port, &format!("{key}/{page}"));
 
     let is_public = args.listen != Ipv4Addr::LOCALHOST;
-    let hosts = AllowedHosts { port, is_public, names: args.allow_host.clone() };
+    let hosts = AllowedHosts { is_public, names: args.allow_host.clone() };
     let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
     tokio::select! {
         () = lab_web::serve(listener, hosts, files, source, key) => {}

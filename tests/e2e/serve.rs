@@ -374,6 +374,7 @@ fn pages_need_the_key_and_an_allowed_host(book: &Book, key: &str) {
     let own_host = book.host();
     let status = |path: &str, host: &str| book.get(path, host).0;
     assert_eq!(status(&format!("/{key}/chapter-7.html"), own_host), "HTTP/1.1 200 OK");
+    assert_eq!(status(&format!("/{key}/chapter-7.html"), "localhost:1"), "HTTP/1.1 200 OK", "through a forwarded port");
 
     for (path, host) in [
         ("/".to_owned(), own_host),

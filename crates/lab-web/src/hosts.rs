@@ -7,15 +7,12 @@ use std::net::IpAddr;
 
 use hyper::http::uri::Authority;
 
-/// The names under which browsers may reach the server.
+/// The names under which browsers may reach the server. The port can be any, because it may be forwarded.
 #[derive(Debug, Clone)]
 pub struct AllowedHosts {
-    /// The port on which the server listens.
-    pub port: u16,
-    /// Whether the server listens on more than loopback. It may then be behind a port mapping, so every IP address and
-    /// `localhost` are accepted, with any port.
+    /// Whether the server listens on more than loopback. Every IP address is then accepted.
     pub is_public: bool,
-    /// Additional host names, such as that of a proxy. They are accepted with any port.
+    /// Additional host names, such as that of a proxy.
     pub names: Vec<String>,
 }
 
@@ -26,8 +23,7 @@ impl AllowedHosts {
         let name = authority.host();
         let is_address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok();
         let is_loopback = ["localhost", "127.0.0.1", "[::1]"].contains(&name);
-        let has_port = authority.port_u16().unwrap_or(80) == self.port;
-        self.has_name(name) || (is_loopback && has_port) || (self.is_public && (is_loopback || is_address))
+        self.has_name(name) || is_loopback || (self.is_public && is_address)
     }
 
     /// Returns whether a page from `origin` may open a WebSocket in a request for `host`. A proxy may have added TLS, and
@@ -49,11 +45,11 @@ mod tests {
 
     #[test]
     fn other_names_are_accepted_only_when_listed() {
-        let local = AllowedHosts { port: 7789, is_public: false, names: Vec::new() };
-        let public = AllowedHosts { is_public: true, names: vec!["lab.example.org".into()], ..local.clone() };
+        let local = AllowedHosts { is_public: false, names: Vec::new() };
+        let public = AllowedHosts { is_public: true, names: vec!["lab.example.org".into()] };
 
-        assert!(local.has_host("localhost:7789") && public.has_host("localhost:7789"));
-        for host in ["localhost:8000", "192.0.2.1:7789", "[2001:db8::1]:7789", "LAB.example.org"] {
+        assert!(local.has_host("localhost:7790") && local.has_host("[::1]") && public.has_host("localhost:7790"));
+        for host in ["192.0.2.1:7789", "[2001:db8::1]:7789", "LAB.example.org"] {
             assert!(public.has_host(host) && !local.has_host(host), "only a public server accepts {host}");
         }
         for host in ["lab.example.org.example.com:7789", "127.0.0.1.example.com:7789", ""] {

@@ -83,13 +83,12 @@ impl Console {
             return Err(StartError::NoManager);
         }
 
-        let port = listener.local_addr().map_err(StartError::LocalAddress)?.port();
         let about = json!({ "name": self.name, "changes": self.changes });
         let state = Arc::new(AppState {
             hub: Hub::new(self.managers, about),
             key: self.key,
             changes: self.changes,
-            local: self.local.then_some(port),
+            local: self.local,
         });
 
         for follow in [Hub::poll_forever, Hub::watch_events_forever] {

@@ -46,19 +46,16 @@ pub struct AppState {
     pub key: String,
     /// Whether services and nodes may be changed.
     pub changes: bool,
-    /// The listening port that a request's `Host` header must name, together with `localhost` or `127.0.0.1`. If
-    /// `None`, any host is accepted.
-    pub local: Option<u16>,
+    /// Whether a request's `Host` header must name loopback. The port can be any, because it may be forwarded.
+    pub local: bool,
 }
 
 impl AppState {
     /// Returns the part of `path` after the access key, or `None` if the key or the host is wrong.
     fn authorize<'p>(&self, host: &str, path: &'p str) -> Option<&'p str> {
         // Check the `Host` header to prevent DNS rebinding.
-        if let Some(port) = self.local
-            && host != format!("127.0.0.1:{port}")
-            && host != format!("localhost:{port}")
-        {
+        let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+        if self.local && !["localhost", "127.0.0.1", "[::1]"].contains(&name) {
             return None;
         }
         path.strip_prefix('/')?.strip_prefix(self.key.as_str())
