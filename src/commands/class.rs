@@ -113,6 +113,9 @@ enum Action {
         /// Number of machines that share the work
         #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=200))]
         shards: u8,
+        /// This release's binary for the machines that grade, if their architecture differs [default: this program]
+        #[arg(long, value_name = "FILE")]
+        binary: Option<PathBuf>,
         /// Output folder [default: a folder named after the system, in the assignment folder]
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
@@ -182,8 +185,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             hand_out(&assignment_dir(folder)?, &content, student.as_deref(), roster.as_deref(), out.clone())?;
         }
         Action::Add { name, folder, from } => add_exercise(&assignment_dir(folder)?, &content, name, from.as_deref())?,
-        Action::Ci { folder, system, shards, out } => {
-            generate_autograder(&assignment_dir(folder)?, &content, *system, *shards, out.clone())?;
+        Action::Ci { folder, system, shards, binary, out } => {
+            generate_autograder(&assignment_dir(folder)?, &content, *system, *shards, binary.as_deref(), out.clone())?;
         }
         Action::Fetch { url, folder, out } => fetch(&assignment_dir(folder)?, &content, url, out.clone())?,
         Action::Table { folders } => return print_table(folders),
@@ -251,6 +254,7 @@ fn generate_autograder(
     content: &Content,
     system: ci::System,
     shards: u8,
+    binary: Option<&Path>,
     out: Option<PathBuf>,
 ) -> Result<(), CliError> {
     let Revision { class, basis, .. } = Revision::prepare(dir, content, Adopt::Nothing)?;
@@ -260,7 +264,8 @@ fn generate_autograder(
 
     let system_name = system.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
     let out = out.unwrap_or_else(|| class.folder.join(system_name));
-    let instructions = ci::generate(system, &class, &basis, shards, env!("SWARMLAB_RELEASE"), &out)?;
+    let release = ci::Release { version: env!("SWARMLAB_VERSION"), address: env!("SWARMLAB_RELEASE") };
+    let instructions = ci::generate(system, &class, &basis, shards, release, binary, &out)?;
     say!("{instructions}");
     Ok(())
 }

@@ -417,6 +417,21 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
         wrong_build.code == Some(2) && wrong_build.err.contains("isn't the build that swarmlab.sha256 pins"),
         "{wrong_build:?}"
     );
+    a_job_from_another_architecture_gets_the_runners_release(&teacher);
+}
+
+fn a_job_from_another_architecture_gets_the_runners_release(teacher: &Teacher) {
+    let (other, elf_machine) = if cfg!(target_arch = "x86_64") { ("aarch64", "267") } else { ("x86_64", "076") };
+    teacher.sh(&format!(r"printf '\177ELF%14s\{elf_machine}\000' '' >other"));
+    teacher.run("class ci --for github --shards 2 --binary other", 0);
+    teacher.run("class ci --for gradescope --binary other", if other == "x86_64" { 0 } else { 2 });
+    teacher.sh("rm github/swarmlab; mv release swarmlab-linux-$(uname -m).tar.xz");
+
+    let merge =
+        |file: &str| teacher.sh(&format!("PATH=/usr/bin:/bin SWARMLAB_URL=file://{file} sh github/grade.sh merge"));
+    let done = merge(&format!("$PWD/swarmlab-linux-{other}.tar.xz"));
+    assert_eq!(done.code, Some(0), "{done:?}");
+    assert_eq!(merge("/bin/true").code, Some(2));
 }
 
 fn commit_on_time_and_late_work(teacher: &Teacher) {

@@ -2,6 +2,7 @@
 //! Each is tied to the running swarmlab binary, so the same version grades for the whole term.
 
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use classroom::assignment::FROZEN;
@@ -27,19 +28,22 @@ pub enum System {
 }
 
 /// Writes the autograder for `system` to `out`, and returns instructions for the teacher. `shards` machines share the work, and
-/// `release` is the URL of the directory with this version's files, if it has one.
+/// `binary` is this release for those machines, if their architecture isn't this one's.
 pub fn generate(
     system: System,
     class: &Class,
     basis: &Basis,
     shards: u8,
-    release: &str,
+    release: Release<'_>,
+    binary: Option<&Path>,
     out: &Path,
 ) -> Result<String, CliError> {
-    let inputs = [&class.inputs[..], &[running_program()?]].concat();
+    let mut inputs = class.inputs.clone();
+    inputs.push(running_program()?);
+    inputs.extend(binary.map(Path::to_owned));
     let out = &OutputDir::open(out, Kind::Autograder, &inputs)?;
 
-    let program = fs::read("/proc/self/exe").map_err(CliError::io("cannot read the swarmlab binary"))?;
+    let program = Program::read(binary.unwrap_or(Path::new("/proc/self/exe")))?;
     let assignment = folder::read(&class.folder)?;
     let extra_files = extra_files(class, basis)?;
     let autograder = Autograder { class, program, assignment, extra_files, shards, release };
@@ -65,30 +69,70 @@ pub fn generate(
     autograder.write_folder(path, template, out)?;
 
     let mut text = format!("{}: {instructions}", out.path().display());
-    if system != System::Kubernetes && release.is_empty() {
-        text += ". The job downloads this build of swarmlab, so also set SWARMLAB_URL to the address of ";
+    if system != System::Kubernetes && release.address.is_empty() {
+        text += ". The job downloads this release of swarmlab, so also set SWARMLAB_URL to the address of ";
         text += &archive_name();
     }
     Ok(text)
 }
 
+/// The build that generates an autograder.
+#[derive(Debug, Clone, Copy)]
+pub struct Release<'a> {
+    /// The version and the commit, as in `swarmlab --version`.
+    pub version: &'a str,
+    /// The URL of the directory with the release's files, or an empty string.
+    pub address: &'a str,
+}
+
+/// The swarmlab binary that an autograder pins.
+struct Program {
+    bytes: Vec<u8>,
+    /// As `uname -m` prints it.
+    architecture: &'static str,
+}
+
+impl Program {
+    fn read(path: &Path) -> Result<Self, CliError> {
+        const MAX_BYTES: u64 = 1 << 30;
+
+        let mut bytes = Vec::new();
+        let read = fs::File::open(path).and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes));
+        read.map_err(|error| CliError::caused_by(format!("cannot read {}", path.display()), error))?;
+
+        // The field `e_machine`; see elf(5).
+        let is_program = bytes.starts_with(b"\x7fELF") && (bytes.len() as u64) < MAX_BYTES;
+        let architecture = match bytes.get(18..20).filter(|_| is_program) {
+            Some([62, 0]) => "x86_64",
+            Some([183, 0]) => "aarch64",
+            _ => {
+                return Err(CliError::usage(format!(
+                    "{} isn't a program for x86_64 or aarch64; pass bin/swarmlab from a release's archive",
+                    path.display()
+                )));
+            }
+        };
+        Ok(Self { bytes, architecture })
+    }
+}
+
 /// What the autograders for all systems are made of.
 struct Autograder<'a> {
     class: &'a Class,
-    /// The swarmlab binary.
-    program: Vec<u8>,
+    program: Program,
     assignment: Files,
     /// See [`extra_files`].
     extra_files: Vec<(String, Vec<u8>)>,
     shards: u8,
-    release: &'a str,
+    release: Release<'a>,
 }
 
 impl Autograder<'_> {
     /// Fills in templates, each given with the path of its file.
     fn fill(&self, templates: &[(&str, &str)]) -> Result<Files, CliError> {
         let archive = archive_name();
-        let url = if self.release.is_empty() { String::new() } else { format!("{}/{archive}", self.release) };
+        let url =
+            if self.release.address.is_empty() { String::new() } else { format!("{}/{archive}", self.release.address) };
         let numbers: Vec<String> = (1..=self.shards).map(|number| number.to_string()).collect();
         let images: Vec<String> =
             self.class.assignment.images.iter().map(|image| format!("'{}'", image.replace('\'', r"'\''"))).collect();
@@ -98,6 +142,8 @@ impl Autograder<'_> {
             let text = template
                 .replace("@SHARDS@", &self.shards.to_string())
                 .replace("@NUMBERS@", &numbers.join(", "))
+                .replace("@PINNED@", self.program.architecture)
+                .replace("@VERSION@", self.release.version)
                 .replace("@URL@", &url)
                 .replace("@IMAGES@", &images.join(" "))
                 .replace("@ARCHIVE@", &archive);
@@ -112,6 +158,13 @@ impl Autograder<'_> {
             return Err(CliError::usage("Gradescope grades each submission by itself; leave out --shards"));
         }
 
+        if self.program.architecture != "x86_64" {
+            return Err(CliError::usage(format!(
+                "Gradescope runs on x86_64; unpack {}, and pass its bin/swarmlab with --binary",
+                archive_name()
+            )));
+        }
+
         let filled_templates = self.fill(&[
             ("setup.sh", include_str!("ci/setup.sh")),
             ("trial.md", &trial_sheet(self.class)),
@@ -121,7 +174,7 @@ impl Autograder<'_> {
         let assignment_folder = self.assignment_folder();
         let mut verbatim: Vec<(&str, &[u8])> =
             assignment_folder.iter().map(|(path, content)| (path.as_str(), *content)).collect();
-        verbatim.push(("swarmlab", &self.program));
+        verbatim.push(("swarmlab", &self.program.bytes));
 
         let batch = out.batch()?;
         batch.add("autograder.zip", archive::pack_with("", &filled_templates, &verbatim))?;
@@ -144,7 +197,7 @@ impl Autograder<'_> {
     /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.
     fn write_folder(&self, path: &str, template: &str, out: &OutputDir) -> Result<(), CliError> {
         let running = running_program()?;
-        let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program));
+        let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program.bytes));
         let files =
             self.fill(&[(path, template), ("grade.sh", include_str!("ci/grade.sh")), ("swarmlab.sha256", &checksum)])?;
 
@@ -185,9 +238,9 @@ fn extra_files(class: &Class, basis: &Basis) -> Result<Vec<(String, Vec<u8>)>, C
     Ok(extra_files)
 }
 
-/// Returns the file name of this release's archive.
+/// Returns the file name of this release's archive for hosted runners. `grade.sh` adapts it to any other.
 fn archive_name() -> String {
-    format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH)
+    format!("swarmlab-{}-linux-x86_64.tar.xz", env!("CARGO_PKG_VERSION"))
 }
 
 /// Returns a sheet with an answer that does nothing. Grading it shows whether a machine can grade.
