@@ -125,9 +125,10 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ),
         ("atomic-file", &[]),
         ("versioned-file", &[]),
-        ("test-skip", &[]),
+        ("machine-check", &[]),
+        ("test-skip", &["machine-check"]),
         ("kubernetes-export", &["docker-api", "docker-cli"]),
-        ("lab-sandbox", &["container-runtime", "lab-programs", "overlay-network", "versioned-file"]),
+        ("lab-sandbox", &["container-runtime", "lab-programs", "machine-check", "overlay-network", "versioned-file"]),
         (
             "lab-images",
             &[
@@ -150,6 +151,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "docker-endpoint",
                 "http-connection",
                 "lab-programs",
+                "machine-check",
                 "netlink",
                 "node-daemon",
                 "overlay-network",

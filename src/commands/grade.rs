@@ -235,6 +235,7 @@ fn check_machine(trusted: bool) -> Result<(), CliError> {
              space; run this command with sudo, or add --trusted if you trust the students",
         ));
     }
+    super::repair::warn_early();
     if let Some(finding) = lab_cluster::machine::grading_layers() {
         eprintln!("Warning: {}. To avoid that, {}.", finding.what, finding.remedy);
     }

@@ -1,7 +1,7 @@
 //! The `swarmlab` subcommands. Each has one file, which parses its arguments and delegates to the crates.
 //!
 //! To add a command, add a file with `Args` and `run(Args) -> ExitCode`, a variant in [`Command`], an arm in
-//! [`main`] and a place in [`help`]. The exit code is 0 on success, 1 if a step or check failed, and 2 for an
+//! [`dispatch`] and a place in [`help`]. The exit code is 0 on success, 1 if a step or check failed, and 2 for an
 //! infrastructure or usage error.
 
 use std::ffi::OsString;
@@ -41,6 +41,7 @@ mod reference;
 #[cfg(test)]
 mod released;
 mod remedy;
+mod repair;
 pub mod reset;
 pub mod run;
 pub mod serve;
@@ -155,7 +156,15 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 
     let cli = Cli::from_arg_matches(&parser().get_matches_from(args)).unwrap_or_else(|error| error.exit());
-    match cli.command {
+    let code = dispatch(cli.command);
+    if code != ExitCode::SUCCESS {
+        repair::offer();
+    }
+    code
+}
+
+fn dispatch(command: Command) -> ExitCode {
+    match command {
         Command::Book(_)
         | Command::Class(_)
         | Command::Grade(_)

@@ -77,6 +77,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
 
     let named = args.labs.path().filter(|_| handout.is_none()).map(ToOwned::to_owned);
     let source = Source { content, named, handout };
+    super::repair::warn_early();
     let files = build_pages(&source)?;
     runtime.block_on(serve(args, source, files, &page))?;
 

@@ -15,7 +15,6 @@ pub mod interrupt;
 pub mod local_node;
 pub mod machine;
 pub mod netview;
-mod platform;
 pub mod probe;
 pub mod problems;
 pub mod speed;

@@ -4,15 +4,15 @@
 //! fails to boot.
 
 use std::fs;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
+use machine_check::{FEATURES, Kernel, Machine, Platform};
 use overlay_network::apply::{NETEM_REMEDY, tap_remedy};
 use overlay_network::{ABILITIES, STATISTIC};
 use serde::Serialize;
 
-use crate::platform::{Kernel, Platform};
 use crate::speed;
-use lab_sandbox::{disks, probe, state};
+use lab_sandbox::{SandboxError, disks, probe, state};
 
 /// The free space that a lab's images and containers need.
 const DISK_NEEDED: u64 = 256 << 20;
@@ -30,6 +30,9 @@ pub struct Finding {
     pub what: String,
     /// How to fix the problem. Empty if there is nothing to do.
     pub remedy: String,
+    /// The part of the remedy that is a shell command with `sudo`, if swarmlab can offer to run it.
+    #[serde(skip)]
+    pub command: Option<String>,
 }
 
 /// How much a finding matters.
@@ -46,15 +49,15 @@ pub enum Severity {
 
 impl Finding {
     pub(crate) fn ok(id: &'static str, what: impl Into<String>) -> Self {
-        Self { id, severity: Severity::Ok, what: what.into(), remedy: String::new() }
+        Self { id, severity: Severity::Ok, what: what.into(), remedy: String::new(), command: None }
     }
 
     pub(crate) fn note(id: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { id, severity: Severity::Note, what: what.into(), remedy: remedy.into() }
+        Self { id, severity: Severity::Note, what: what.into(), remedy: remedy.into(), command: None }
     }
 
     pub(crate) fn missing(id: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { id, severity: Severity::Missing, what: what.into(), remedy: remedy.into() }
+        Self { id, severity: Severity::Missing, what: what.into(), remedy: remedy.into(), command: None }
     }
 }
 
@@ -76,15 +79,7 @@ pub(crate) fn in_container() -> bool {
 /// Runs all checks on this machine, except for the [trial](crate::trial).
 pub fn check() -> Vec<Finding> {
     let mut findings = vec![system()];
-    match probe::run() {
-        Ok(abilities) => findings.extend(abilities.iter().map(|(name, result)| feature_finding(name, result))),
-        Err(why) => findings.push(Finding::missing(
-            "state-folder",
-            why.to_string(),
-            "set SWARMLAB_STATE_DIR to a directory you own on a local disk, such as ~/.swarmlab",
-        )),
-    }
-
+    findings.extend(kernel_findings(probe::run()));
     findings.push(disk());
     findings.extend(lab_disks());
     findings.extend(image_layers());
@@ -94,7 +89,38 @@ pub fn check() -> Vec<Finding> {
     if !state::privileged() {
         findings.push(users());
     }
+    remember_command(&findings);
     findings
+}
+
+/// Returns what keeps this machine from creating a sandbox with containers. It takes a few milliseconds.
+pub fn obstacles() -> Vec<Finding> {
+    // The online book's kernel is built for labs.
+    let mut findings = if crate::IN_PAGE { Vec::new() } else { kernel_findings(probe::run_quickly()) };
+    findings.retain(|finding| finding.severity == Severity::Missing);
+    remember_command(&findings);
+    findings
+}
+
+static COMMAND: Mutex<Option<String>> = Mutex::new(None);
+
+fn remember_command(findings: &[Finding]) {
+    *COMMAND.lock().unwrap_or_else(PoisonError::into_inner) =
+        findings.iter().find_map(|finding| finding.command.clone());
+}
+
+/// Returns the first [command](Finding::command) of this process's latest check, once. Checks run deep inside a boot, and only
+/// the command line can ask the user.
+pub fn take_command() -> Option<String> {
+    COMMAND.lock().unwrap_or_else(PoisonError::into_inner).take()
+}
+
+fn kernel_findings(probed: Result<Vec<probe::Ability>, SandboxError>) -> Vec<Finding> {
+    let remedy = "set SWARMLAB_STATE_DIR to a directory you own on a local disk, such as ~/.swarmlab";
+    match probed {
+        Ok(abilities) => abilities.iter().map(|(name, result)| feature_finding(name, result)).collect(),
+        Err(why) => vec![Finding::missing("state-folder", why.to_string(), remedy)],
+    }
 }
 
 fn read(path: &str) -> Option<String> {
@@ -139,21 +165,18 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
 
     let seen = format!("refused: {why}");
     match name {
-        "user-namespaces" | "namespaces" | "mount" => namespaces(static_id(name), &seen),
-        "overlayfs" => Finding::missing(
-            "overlayfs",
-            format!("couldn't mount an overlay file system in the state directory: {why}"),
-            "run `sudo modprobe overlay`. Without root privileges, you need Linux 5.11 or newer. The state directory can't be on \
-             overlayfs or a network file system: set SWARMLAB_STATE_DIR to a directory on a local disk or tmpfs",
-        ),
-        "proc" | "sysfs" | "devpts" => Finding::missing(
-            static_id(name),
-            format!("couldn't mount a new {name} file system: {why}"),
-            "the mount fails inside containers that hide parts of /proc or /sys: run swarmlab outside the container, or start the \
-             container with --privileged (Docker: also --security-opt systempaths=unconfined)",
-        ),
-        "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
-        "veth" => Finding::missing("veth", seen, load("veth", "CONFIG_VETH")),
+        _ if FEATURES.contains(&name) => {
+            let program = std::env::current_exe().unwrap_or_else(|_| "/path/to/swarmlab".into());
+            let remedy = Machine::detect().remedy(name, &program.to_string_lossy());
+            Finding {
+                command: remedy.command,
+                ..Finding::missing(static_id(name), remedy.cause.unwrap_or(seen), remedy.advice)
+            }
+        }
+        "bridge" | "veth" => Finding {
+            command: (!in_container()).then(|| format!("sudo modprobe {name}")),
+            ..Finding::missing(static_id(name), seen, load(name, &format!("CONFIG_{}", name.to_uppercase())))
+        },
 
         // The features below are optional, because lab steps that use a single node work without them. If one is
         // missing, report a note rather than an error.
@@ -220,54 +243,7 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
 
 /// Returns the static identifier for a feature name from the probe.
 fn static_id(name: &str) -> &'static str {
-    const SANDBOX_FEATURES: [&str; 7] =
-        ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts"];
-    SANDBOX_FEATURES.into_iter().chain(ABILITIES).chain([STATISTIC]).find(|known| *known == name).unwrap_or("other")
-}
-
-/// Explains why namespaces are forbidden, naming the responsible sysctl if there is one.
-fn namespaces(id: &'static str, seen: &str) -> Finding {
-    let switch = |name: &str| read(&format!("/proc/sys/{}", name.replace('.', "/")));
-    if switch("user.max_user_namespaces").as_deref() == Some("0") {
-        return Finding::missing(
-            id,
-            "user.max_user_namespaces is 0",
-            "sudo sysctl -w user.max_user_namespaces=28633 (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)",
-        );
-    }
-
-    if switch("kernel.unprivileged_userns_clone").as_deref() == Some("0") {
-        return Finding::missing(
-            id,
-            "kernel.unprivileged_userns_clone is 0",
-            "sudo sysctl -w kernel.unprivileged_userns_clone=1 (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)",
-        );
-    }
-
-    if switch("kernel.apparmor_restrict_unprivileged_userns").as_deref() == Some("1") {
-        let binary = std::env::current_exe().map_or("/path/to/swarmlab".into(), |path| path.display().to_string());
-        return Finding::missing(
-            id,
-            "AppArmor restricts unprivileged user namespaces (Ubuntu 23.10 and newer)",
-            format!(
-                "install swarmlab's .deb package, or allow user namespaces for this program only: echo 'abi <abi/4.0>, \
-                 profile swarmlab-local \"{binary}\" flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab-local \
-                 && sudo apparmor_parser -r /etc/apparmor.d/swarmlab-local; to allow them for all programs instead: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
-            ),
-        );
-    }
-
-    if in_container() {
-        let remedy = "start the container with --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt seccomp=unconfined \
-                      --security-opt apparmor=unconfined --security-opt systempaths=unconfined";
-        return Finding::missing(id, seen, remedy);
-    }
-    Finding::missing(
-        id,
-        seen.to_owned(),
-        "the sysctl settings allow namespaces, so a container or a security policy is probably blocking them: run \
-         swarmlab outside the container, start the container with --privileged, or run swarmlab as root",
-    )
+    FEATURES.into_iter().chain(ABILITIES).chain([STATISTIC]).find(|known| *known == name).unwrap_or("other")
 }
 
 fn disk() -> Finding {
@@ -297,6 +273,14 @@ fn disk() -> Finding {
 fn lab_disks() -> Option<Finding> {
     let store = lab_sandbox::disks::DiskStore::open().ok()?;
     Some(match store.volatile() {
+        None if machine_check::is_on_overlay(store.path()) => Finding::note(
+            "lab-disks",
+            format!(
+                "{} is on overlayfs, so a lab's images and containers are in memory until `swarmlab stop`",
+                store.path().display()
+            ),
+            "to save memory, mount a volume there",
+        ),
         None => Finding::ok("lab-disks", format!("labs keep their disks in {}", store.path().display())),
         Some(why) => Finding::note(
             "lab-disks",

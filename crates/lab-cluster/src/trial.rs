@@ -131,7 +131,8 @@ fn limits(is_limited: bool) -> Finding {
     }
 
     let remedy = if machine::in_container() {
-        "grading needs limits: run `mount -o remount,rw /sys/fs/cgroup`, or start the container with --privileged"
+        "grading needs limits: run `findmnt -nlt cgroup,cgroup2 -o TARGET | xargs -n 1 mount -o remount,bind,rw`, or start the \
+         container with --privileged"
     } else {
         "grading needs limits: mount cgroup2 writable at /sys/fs/cgroup, and boot with cgroup_enable=memory"
     };

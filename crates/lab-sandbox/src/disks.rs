@@ -227,7 +227,7 @@ fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     // The magic number's integer type differs between platforms, so compare only its low 32 bits.
     #[allow(clippy::unnecessary_cast, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let capable = statfs(existing).is_ok_and(|found| OVERLAY_CAPABLE.contains(&(found.filesystem_type().0 as u32)));
-    if !capable || !crate::program::allows_programs(existing) {
+    if !(capable || machine_check::is_on_overlay(existing)) || !crate::program::allows_programs(existing) {
         return Err(PersistentDirError::UnsupportedFileSystem(existing.to_owned()));
     }
     Ok(dir)

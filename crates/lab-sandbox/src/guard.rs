@@ -47,7 +47,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         (Some("scope"), Some(dir)) => exit_code(delegation::exec_guard(&dir)),
         (Some("check-scope"), None) => exit_code(delegation::check_scope().map(drop)),
         (Some("machine"), Some(socket_dir)) => share::machine(&socket_dir),
-        (Some("probe"), Some(dir)) => probe::main(&dir),
+        (Some(mode @ ("probe" | "quick-probe")), Some(dir)) => probe::main(&dir, mode == "probe"),
         (Some("capable"), None) => exit_code(nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWUTS)),
         (Some("forwarding"), Some(dir)) => exit_code(forwarding::watch(&dir)),
         (Some("remove"), Some(dir)) => {

@@ -30,8 +30,8 @@ use crate::forwarded::Forwards;
 use crate::process_tree::signal_tree;
 use crate::protocol::{DownNode, FaultState, Readable, Reply, Request};
 use crate::{
-    NodeSpec, SandboxError, SandboxSpec, backup, internet, io_error, neighbors, node_init, process, protocol, root,
-    share,
+    NodeSpec, SandboxError, SandboxSpec, backup, internet, io_error, memory_layers, neighbors, node_init, process,
+    protocol, root, share,
 };
 
 /// The bridge that connects the nodes.
@@ -425,6 +425,12 @@ impl<'a> Init<'a> {
             Request::StartNode { node } => self.start_node(node),
             Request::BackUp { node } => self.copy_backup(node, files, backup::pack),
             Request::Restore { node } => self.copy_backup(node, files, backup::unpack),
+            Request::SaveLayers { powers_off } => {
+                if *powers_off {
+                    (0..self.nodes.len()).try_for_each(|index| self.kill_node(index))?;
+                }
+                memory_layers::save(Path::new(root::STATE), self.spec).map(|()| Reply::Done)
+            }
             Request::Fault { fault } => self.add_fault(fault),
             Request::Heal { node } => {
                 if let Some(node) = node {

@@ -43,6 +43,7 @@ mod idmapped_mount;
 mod init;
 pub mod internet;
 mod mapped_root;
+mod memory_layers;
 mod mounts;
 mod neighbors;
 mod node_init;
@@ -179,6 +180,9 @@ pub struct SandboxSpec {
     /// The [disk directory](disks), or `None` if the disks are in the state directory.
     #[serde(default)]
     pub disks: Option<PathBuf>,
+    /// Whether the nodes' images and containers are in memory, although their disks aren't. The boot sets this.
+    #[serde(default)]
+    pub layers_in_memory: bool,
     /// Resource limits. The boot fails if they can't be enforced. Without them the sandbox may use most of the
     /// machine's resources.
     pub budget: Option<Budget>,
@@ -268,6 +272,17 @@ impl Sandbox {
             }
         }
 
+        let mut spec = spec.clone();
+        let disks = spec.disks.clone().unwrap_or_else(|| base.join(&spec.name));
+        let has_own_disks =
+            *supervisor == Supervisor::GUARD && !spec.trusted && spec.budget.is_none_or(|budget| budget.disk.is_none());
+        if has_own_disks && memory_layers::are_needed(&disks, snapshot, &spec.nodes) {
+            spec.layers_in_memory = true;
+            // The image cache couldn't see which of its layers the nodes link to, so they get copies.
+            spec.image_layers = None;
+        }
+
+        let spec = &spec;
         let (dir, lock) = state::create(&base, spec)?;
         if let Some(snapshot) = snapshot {
             disks::fill(&dir, spec, snapshot)?;
@@ -332,10 +347,13 @@ impl Sandbox {
 
     /// The [disk directory](disks): the one in the spec, or else the state directory.
     pub fn disk_dir(&self) -> Result<PathBuf, SandboxError> {
+        Ok(self.spec()?.disks.unwrap_or_else(|| self.dir.clone()))
+    }
+
+    fn spec(&self) -> Result<SandboxSpec, SandboxError> {
         let path = self.dir.join(state::SPEC);
         let read = || -> io::Result<SandboxSpec> { Ok(serde_json::from_slice(&std::fs::read(&path)?)?) };
-        let spec = read().map_err(io_error(format!("read {} (has the sandbox exited?)", path.display())))?;
-        Ok(spec.disks.unwrap_or_else(|| self.dir.clone()))
+        read().map_err(io_error(format!("read {} (has the sandbox exited?)", path.display())))
     }
 
     /// Returns a node's state directory, which holds its `docker.sock` and logs.
@@ -380,6 +398,12 @@ impl Sandbox {
             atomic_file::AtomicFile::create(&path, atomic_file::PRIVATE).map_err(io_error("create the backup file"))?;
         self.request_with(&Request::BackUp { node: node.into() }, &[archive.as_file().as_fd()])?;
         archive.commit_synced().map_err(io_error("save the backup"))
+    }
+
+    /// Completes the disks with the layers that are in memory, if any. `powers_off` first ends all nodes' processes, without
+    /// which the copy is consistent only if the lab is idle.
+    pub fn save_layers(&self, powers_off: bool) -> Result<(), SandboxError> {
+        if self.spec()?.layers_in_memory { self.request(&Request::SaveLayers { powers_off }).map(drop) } else { Ok(()) }
     }
 
     /// Restores the backup to a node that is powered off.

@@ -32,14 +32,7 @@ pub fn mount_tmpfs(path: &Path, options: &str) -> Result<(), SandboxError> {
 
 /// Mounts a new `proc` or `sysfs`.
 pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
-    try_mount_kernel(path, kind).map_err(io_error(format!("mount {kind} at {}", path.display())))
-}
-
-/// Like [`mount_kernel`], but returns the kernel's own error.
-pub fn try_mount_kernel(path: &Path, kind: &str) -> nix::Result<()> {
-    let atime = container_runtime::atime_flags(if kind == "proc" { c"/proc" } else { c"/sys" });
-    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC | atime;
-    mount(Some(kind), path, Some(kind), flags, None::<&str>)
+    machine_check::mount_kernel(path, kind).map_err(io_error(format!("mount {kind} at {}", path.display())))
 }
 
 /// Remounts `/sys` as writable if a container runtime made it read-only. While `/sys` is read-only, a nested user

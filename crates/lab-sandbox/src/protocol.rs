@@ -55,6 +55,8 @@ pub enum Request {
     BackUp { node: String },
     /// Restores the attached archive to a powered-off node.
     Restore { node: String },
+    /// Copies the layers that are in memory to the disks, after powering the nodes off if `powers_off` is set.
+    SaveLayers { powers_off: bool },
     /// Injects a network fault.
     Fault { fault: Fault },
     /// Removes the faults that involve a node, or all faults.

@@ -15,7 +15,7 @@ use crate::mounts::{
     below, bind, bind_read_only, change_mount, ensure_dir, link_at, make_dir, make_mount_point, mount_kernel,
     mount_tmpfs, pivot,
 };
-use crate::{SandboxError, SandboxSpec, etc, io_error, program, state, users};
+use crate::{SandboxError, SandboxSpec, etc, io_error, memory_layers, program, state, users};
 
 /// The mount point of the state directory. Only the sandbox's init process keeps this mount; nodes unmount it.
 pub const STATE: &str = "/.state";
@@ -155,6 +155,8 @@ fn mount_state(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sandbo
 
     if let Some(disk) = spec.budget.and_then(|budget| budget.disk) {
         size_disks(&state, spec, &disk)?;
+    } else if spec.layers_in_memory {
+        memory_layers::mount(&state, spec)?;
     }
     Ok(())
 }

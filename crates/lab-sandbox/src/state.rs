@@ -427,6 +427,7 @@ mod tests {
             nodes: vec![node],
             binds: Vec::new(),
             image_layers: None,
+            layers_in_memory: false,
             host_dir: None,
             internet: None,
             tools: Vec::new(),

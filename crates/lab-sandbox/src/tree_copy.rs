@@ -10,7 +10,7 @@ use std::ffi::{CStr, CString};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
@@ -21,6 +21,10 @@ use nix::unistd::{Whence, lseek};
 
 /// The kernel's limit for one attribute's value, and for a file's list of attribute names.
 const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
+
+/// The type and mode of the file that stands for a whiteout where the file system can't store one: a socket with only the
+/// sticky bit, which no program has a use for. Copying it to another file system makes it a whiteout again.
+const STAND_IN: u32 = libc::S_IFSOCK | libc::S_ISVTX;
 
 /// Copies `from` to `to`, which must not exist. Symbolic links are not followed.
 pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
@@ -33,6 +37,10 @@ pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::R
     let mut walk = Walk { pending: vec![(from.to_owned(), to.to_owned())], ..Walk::default() };
     while let Some((source, target)) = walk.pending.pop() {
         walk.copy(&source, &target).map_err(|error| named(&source, error))?;
+    }
+
+    for (target, metadata) in &walk.whiteouts {
+        std::os::unix::fs::lchown(target, Some(owner(metadata.uid())), Some(owner(metadata.gid())))?;
     }
 
     // Copy the metadata last, and in reverse order so that each directory comes after its contents. Adding files
@@ -50,6 +58,8 @@ struct Walk {
     pending: Vec<(PathBuf, PathBuf)>,
     /// The source and target of each copied entry, with the metadata that the target still lacks.
     copied: Vec<(PathBuf, PathBuf, Metadata)>,
+    /// The target of each whiteout, which only needs its owner.
+    whiteouts: Vec<(PathBuf, Metadata)>,
     /// The first copy of each file that has several links, by inode.
     hard_links: HashMap<u64, PathBuf>,
 }
@@ -58,6 +68,12 @@ impl Walk {
     /// Copies one entry. A directory's contents are only queued.
     fn copy(&mut self, source: &Path, target: &Path) -> io::Result<()> {
         let metadata = fs::symlink_metadata(source)?;
+        if metadata.mode() == STAND_IN || (metadata.file_type().is_char_device() && metadata.rdev() == 0) {
+            create_whiteout(target)?;
+            self.whiteouts.push((target.to_owned(), metadata));
+            return Ok(());
+        }
+
         if metadata.is_dir() {
             for entry in fs::read_dir(source)? {
                 let name = entry?.file_name();
@@ -72,6 +88,13 @@ impl Walk {
         create(source, target, &metadata)?;
         self.copied.push((source.to_owned(), target.to_owned(), metadata));
         Ok(())
+    }
+}
+
+fn create_whiteout(target: &Path) -> nix::Result<()> {
+    match mknod(target, SFlag::S_IFCHR, Mode::empty(), 0) {
+        Err(Errno::EPERM) => mknod(target, SFlag::S_IFSOCK, Mode::S_ISVTX, 0),
+        created => created,
     }
 }
 

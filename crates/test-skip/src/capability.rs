@@ -40,7 +40,7 @@ impl<'a> Capability<'a> {
     pub fn probe(self) -> bool {
         match self {
             #[cfg(target_os = "linux")]
-            Self::Namespaces => crate::kernel::allows_namespaces(),
+            Self::Namespaces => crate::kernel::missing_feature().is_none(),
             #[cfg(target_os = "linux")]
             Self::Tun => crate::kernel::provide_tun(),
             #[cfg(not(target_os = "linux"))]
@@ -58,11 +58,8 @@ impl<'a> Capability<'a> {
 /// Says how to get the capability with this name.
 pub(crate) fn remedy(name: &str) -> String {
     let remedy = match name {
-        "namespaces" => {
-            "this machine forbids user namespaces. In Docker, start the container with --privileged. On Ubuntu, run \
-             `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`, or see docs/install.md#from-source. \
-             Elsewhere, `cargo run -- doctor` names the setting"
-        }
+        #[cfg(target_os = "linux")]
+        "namespaces" => return crate::kernel::sandbox_remedy(),
         "root" => "run the tests as root",
         "tun" | "netem-or-tap" => "run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`",
         "ipv6" => "enable IPv6 in the kernel",

@@ -15,16 +15,30 @@ const TUN: &str = "/dev/net/tun";
 const NOBODY: u32 = 65534;
 const NONE: Option<&str> = None;
 
-pub(crate) fn allows_namespaces() -> bool {
-    static ALLOWED: OnceLock<bool> = OnceLock::new();
-    *ALLOWED.get_or_init(|| ordinary_user_can(enter_namespaces))
+/// Returns the first feature of a sandbox that an ordinary user can't have, by `swarmlab doctor`'s own probe.
+pub(crate) fn missing_feature() -> Option<&'static str> {
+    static MISSING: OnceLock<Option<&str>> = OnceLock::new();
+    *MISSING.get_or_init(|| {
+        let output = as_ordinary_user(|| {
+            machine_check::probe(None, false);
+            // SAFETY: The probe has left this child in no state to run a program.
+            unsafe { nix::libc::_exit(0) }
+        });
+        let lines = String::from_utf8(output.map(|output| output.stdout).unwrap_or_default()).unwrap_or_default();
+        machine_check::FEATURES
+            .into_iter()
+            .find(|feature| !machine_check::parse(&lines).any(|line| line == (feature, None)))
+    })
 }
 
-/// Ubuntu lets anyone create a user namespace but grants no capabilities in it, so the first call proves nothing.
-fn enter_namespaces() -> nix::Result<()> {
-    unshare(CloneFlags::CLONE_NEWUSER)?;
-    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID)?;
-    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)
+/// Says how to get the [missing feature](missing_feature) for all test programs.
+pub(crate) fn sandbox_remedy() -> String {
+    let program = std::env::current_exe().unwrap_or_default();
+    let programs = format!("{}/", program.parent().unwrap_or(&program).display());
+    let feature = missing_feature().unwrap_or("namespaces");
+
+    let remedy = machine_check::Machine::detect().remedy(feature, &programs);
+    format!("{}; {}", remedy.cause.unwrap_or_else(|| format!("this machine refuses `{feature}`")), remedy.advice)
 }
 
 /// Returns whether an ordinary user can open the TUN device, after trying to arrange that for the calling thread.
@@ -49,13 +63,18 @@ fn create_private_tun() -> io::Result<()> {
 }
 
 fn ordinary_user_can(attempt: fn() -> nix::Result<()>) -> bool {
+    as_ordinary_user(attempt).is_ok_and(|output| output.status.success())
+}
+
+fn as_ordinary_user(attempt: fn() -> nix::Result<()>) -> io::Result<std::process::Output> {
     let mut child = Command::new("/bin/sh");
     child.args(["-c", ":"]).current_dir("/");
     if nix::unistd::geteuid().is_root() {
         child.uid(NOBODY).gid(NOBODY);
     }
 
-    // SAFETY: The attempts in this file only make system calls, with paths that are short enough for the stack.
+    // SAFETY: The attempts in this file only make system calls and allocate, and the C library's `fork` leaves its allocator
+    // usable.
     unsafe { child.pre_exec(move || Ok(attempt()?)) };
-    child.status().is_ok_and(|status| status.success())
+    child.output()
 }

@@ -33,6 +33,8 @@ pub struct ImageImport {
     dir: PathBuf,
     privilege: Privilege,
     limits: Limits,
+    /// Whether the layers are only stored, and mounted only if they turn out to be complete.
+    pub(super) is_for_cache: bool,
     pub(super) layers: Vec<StagedLayer>,
     pub(super) images: Vec<(Image, Vec<String>)>,
 }
@@ -42,6 +44,8 @@ pub(super) struct StagedLayer {
     pub layer: Layer,
     pub files: PathBuf,
     pub framing: PathBuf,
+    /// Whether `files` lacks deletions that the file system couldn't store.
+    pub lacks_deletions: bool,
 }
 
 /// An image that has been loaded.
@@ -62,7 +66,14 @@ impl Drop for ImageImport {
 impl ImageImport {
     /// Creates an empty import whose staging directory is in `parent`.
     pub(super) fn new(parent: &std::path::Path, privilege: Privilege, limits: Limits) -> Result<Self> {
-        Ok(Self { dir: tempdir(parent)?, privilege, limits, layers: Vec::new(), images: Vec::new() })
+        Ok(Self {
+            dir: tempdir(parent)?,
+            privilege,
+            limits,
+            is_for_cache: false,
+            layers: Vec::new(),
+            images: Vec::new(),
+        })
     }
 
     /// Returns the staging directory, which callers may use for temporary files. It is removed when the import is
@@ -90,13 +101,19 @@ impl ImageImport {
         let is_empty = archive.fill_buf().context(|| "failed to read the archive".into())?.is_empty();
         let plain = if is_empty { Box::new(archive) } else { decompress(archive)? };
         let mut plain = Hashing::new(plain, self.limits.layer_bytes);
-        let size = layer::unpack(&mut plain, &files, &recorder, self.privilege, &self.limits)?;
+        let deletions = layer::Deletions { are_optional: self.is_for_cache, ..Default::default() };
+        let size = layer::unpack(&mut plain, &files, &recorder, &deletions, self.privilege, &self.limits)?;
         recorder.finish().context(|| format!("failed to write {}", framing.display()))?;
 
         let diff_id = plain.digest();
         let layer = Layer { dir: layer_dir(&diff_id)?, diff_id, size };
         if !self.has(&layer.diff_id) {
-            self.layers.push(StagedLayer { layer: layer.clone(), files, framing });
+            self.layers.push(StagedLayer {
+                layer: layer.clone(),
+                files,
+                framing,
+                lacks_deletions: deletions.are_incomplete.get(),
+            });
         }
         Ok(layer)
     }

@@ -1,6 +1,7 @@
 //! Extracts a layer archive into a directory that overlayfs can use, converting Docker's whiteouts to overlayfs
 //! whiteouts. The kernel resolves every path with the layer's directory as `/`.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::File;
@@ -74,10 +75,19 @@ impl Destination<'_> {
     }
 }
 
+/// What becomes of a layer's deletions on a file system that can't store them, such as overlayfs.
+#[derive(Default)]
+pub(super) struct Deletions {
+    /// Whether they are left out instead of failing. The layer's archive can still be reconstructed.
+    pub are_optional: bool,
+    /// Whether one was left out, so that the layer must not be mounted.
+    pub are_incomplete: Cell<bool>,
+}
+
 /// How an archive is interpreted.
 enum Purpose<'a> {
     /// An image layer. The archive's headers and padding are recorded, so that it can be reconstructed later.
-    Layer(&'a Recorder),
+    Layer(&'a Recorder, &'a Deletions),
     /// Plain files. Whiteouts have no special meaning, and device nodes are skipped.
     Files(ExtractOptions),
 }
@@ -88,11 +98,13 @@ pub(super) fn unpack(
     tar: impl Read,
     to: &Path,
     recorder: &Recorder,
+    deletions: &Deletions,
     privilege: Privilege,
     limits: &Limits,
 ) -> Result<u64> {
     let root = File::open(to).context(|| format!("failed to open {}", to.display()))?;
-    Unpacker::new(root.into(), Purpose::Layer(recorder), privilege, limits).extract_all(recorder.reading(tar), limits)
+    Unpacker::new(root.into(), Purpose::Layer(recorder, deletions), privilege, limits)
+        .extract_all(recorder.reading(tar), limits)
 }
 
 /// Extracts files under an open directory, resolving symlinks as if it were `/`. Returns the total size of the files.
@@ -122,7 +134,7 @@ struct Unpacker<'a> {
 
 impl<'a> Unpacker<'a> {
     fn new(root: OwnedFd, purpose: Purpose<'a>, privilege: Privilege, limits: &Limits) -> Self {
-        let needs_owner_access = matches!(purpose, Purpose::Layer(_)) && !nix::unistd::geteuid().is_root();
+        let needs_owner_access = matches!(purpose, Purpose::Layer(..)) && !nix::unistd::geteuid().is_root();
         Unpacker {
             root,
             purpose,
@@ -163,13 +175,13 @@ impl<'a> Unpacker<'a> {
 
     fn options(&self) -> Option<&ExtractOptions> {
         match &self.purpose {
-            Purpose::Layer(_) => None,
+            Purpose::Layer(..) => None,
             Purpose::Files(options) => Some(options),
         }
     }
 
     fn is_layer(&self) -> bool {
-        matches!(self.purpose, Purpose::Layer(_))
+        matches!(self.purpose, Purpose::Layer(..))
     }
 
     /// Returns the error for a malformed archive.
@@ -271,8 +283,19 @@ impl<'a> Unpacker<'a> {
         }
 
         self.remove_existing(&to.parent, hidden)?;
-        mknodat(&to.parent, hidden, SFlag::S_IFCHR, Mode::empty(), 0)
+        self.unless_optional(mknodat(&to.parent, hidden, SFlag::S_IFCHR, Mode::empty(), 0))
             .context(|| format!("failed to create the whiteout {}", to.path))
+    }
+
+    /// Passes on the result of storing a deletion, unless the file system refused one that is optional.
+    fn unless_optional(&self, stored: nix::Result<()>) -> nix::Result<()> {
+        match (&self.purpose, stored) {
+            (Purpose::Layer(_, deletions), Err(Errno::EPERM | Errno::EOPNOTSUPP)) if deletions.are_optional => {
+                deletions.are_incomplete.set(true);
+                Ok(())
+            }
+            _ => stored,
+        }
     }
 
     fn create_directory(&self, to: &Destination<'_>) -> Result<()> {
@@ -343,7 +366,7 @@ impl<'a> Unpacker<'a> {
         // To reconstruct the archive later, those bytes must be recorded in full, not as a reference to the file.
         let copied = match (sparse, &self.purpose) {
             (Some(sparse), _) => sparse.extract(entry, &mut file),
-            (None, Purpose::Layer(recorder)) if entry.header().entry_type() != EntryType::GNUSparse => {
+            (None, Purpose::Layer(recorder, _)) if entry.header().entry_type() != EntryType::GNUSparse => {
                 recorder.file(to.path, size, || std::io::copy(entry, &mut file)).context(|| to.unpack_failed())?
             }
             _ => std::io::copy(entry, &mut file),
@@ -409,7 +432,7 @@ impl<'a> Unpacker<'a> {
         if fstatat(parent, name, AtFlags::AT_SYMLINK_NOFOLLOW).is_err() {
             return Ok(());
         }
-        if let Purpose::Layer(recorder) = &self.purpose {
+        if let Purpose::Layer(recorder, _) = &self.purpose {
             recorder.keep_contents(&self.root).context(|| format!("failed to replace {name}"))?;
         }
 
@@ -491,7 +514,7 @@ impl<'a> Unpacker<'a> {
         let name = if self.privilege.is_confined() { c"user.overlay.opaque" } else { c"trusted.overlay.opaque" };
         // SAFETY: the name is NUL-terminated, the value has the given length, and the descriptor is open.
         let result = unsafe { libc::fsetxattr(dir.as_raw_fd(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) };
-        Errno::result(result).map(drop).context(|| {
+        self.unless_optional(Errno::result(result).map(drop)).context(|| {
             "failed to mark a directory as opaque (the state directory's filesystem must support extended attributes)".into()
         })
     }

@@ -4,6 +4,7 @@
 //! <24 hex>/files/       the layer's files
 //! <24 hex>/framing      see `framing`
 //! <24 hex>/layer.json   the layer's diff ID and size
+//! <24 hex>/copy-only    present if the file system couldn't store the layer's deletions in `files`
 //! ```
 //!
 //! A layer appears with a single rename and never changes, so any number of processes may add and read layers. Layers are
@@ -21,6 +22,7 @@ use crate::privilege::Privilege;
 
 const FILES: &str = "files";
 const FRAMING: &str = "framing";
+const COPY_ONLY: &str = "copy-only";
 const RECORD: &str = "layer.json";
 /// The name of the file in an image archive that holds the caller's own data. Docker ignores it.
 const ATTACHMENT: &str = "swarmlab.json";
@@ -141,12 +143,15 @@ impl SharedLayers {
 
     /// Assembles a layer's directory in `scratch`, and renames it into place.
     fn store(&self, staged: &StagedLayer, scratch: &Path) -> std::io::Result<()> {
-        let StagedLayer { layer, files, framing } = staged;
+        let StagedLayer { layer, files, framing, lacks_deletions } = staged;
         let assembled = scratch.join(&layer.dir);
         fs::create_dir(&assembled)?;
         fs::rename(files, assembled.join(FILES))?;
         fs::rename(framing, assembled.join(FRAMING))?;
         fs::write(assembled.join(RECORD), serde_json::to_vec(layer)?)?;
+        if *lacks_deletions {
+            File::create(assembled.join(COPY_ONLY))?;
+        }
 
         let to = self.dir.join(&layer.dir);
         fs::create_dir_all(&self.dir)?;
@@ -158,25 +163,32 @@ impl SharedLayers {
 }
 
 impl ImageImport {
-    /// Stages links to a shared layer instead of a copy. Returns `false` if `shared` doesn't have the layer.
+    /// Stages links to a shared layer instead of a copy. Returns `false` if `shared` doesn't have the layer, or has it in a form
+    /// that can't be mounted.
     ///
     /// # Errors
     /// Fails if the links can't be created.
     pub fn link(&mut self, shared: &SharedLayers, diff_id: &str) -> Result<bool> {
         let Some(layer) = shared.get(diff_id) else { return Ok(false) };
         let target = shared.path(diff_id)?;
+        if target.join(COPY_ONLY).exists() {
+            return Ok(false);
+        }
+
         let [files, framing] = [FILES, FRAMING].map(|name| self.dir().join(format!("{}.{name}", layer.dir)));
         symlink(target.join(FILES), &files)
             .and_then(|()| symlink(target.join(FRAMING), &framing))
             .context(|| format!("failed to link to layer {diff_id}"))?;
-        self.layers.push(StagedLayer { layer, files, framing });
+        self.layers.push(StagedLayer { layer, files, framing, lacks_deletions: false });
         Ok(true)
     }
 }
 
 fn begin_import(scratch: &Path, limits: &Limits) -> Result<ImageImport> {
     let privilege = if SharedLayers::keeps_owners() { Privilege::Namespace } else { Privilege::Alone };
-    ImageImport::new(scratch, privilege, limits.clone())
+    let mut import = ImageImport::new(scratch, privilege, limits.clone())?;
+    import.is_for_cache = true;
+    Ok(import)
 }
 
 fn read_record(dir: &Path) -> Option<Layer> {

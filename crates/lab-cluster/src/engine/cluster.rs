@@ -149,6 +149,7 @@ pub fn boot(
         nodes: nodes.iter().map(|node| NodeSpec { name: node.name.clone(), address: node.address }).collect(),
         binds: spec.binds.iter().cloned().chain(compose_mount(&layout.supervisor)).collect(),
         image_layers: cache.as_ref().map(lab_images::Cache::layers_dir),
+        layers_in_memory: false,
         host_dir: spec.host_dir.clone(),
         internet,
         tools: layout.tools,
@@ -210,18 +211,18 @@ fn explain(error: SandboxError) -> EngineError {
         return error.into();
     }
 
-    let mut missing: Vec<_> =
+    let missing: Vec<_> =
         machine::check().into_iter().filter(|finding| finding.severity == machine::Severity::Missing).collect();
-    if missing.is_empty() {
-        return error.into();
-    }
+    if missing.is_empty() { error.into() } else { refusal(missing) }
+}
 
-    missing.push(machine::Finding {
-        id: "page",
-        severity: machine::Severity::Missing,
-        what: "you can use the book's web edition instead, which runs the labs in your browser".into(),
-        remedy: "ask your teacher for the web edition's URL, or publish your own copy (see docs/online-book.md)".into(),
-    });
+/// Returns the error for a machine that can't run labs, with the other ways to run them.
+pub fn refusal(mut missing: Vec<machine::Finding>) -> EngineError {
+    missing.push(machine::Finding::missing(
+        "page",
+        "you can use the book's web edition instead, which runs the labs in your browser",
+        "ask your teacher for the web edition's URL, or publish your own copy (see docs/online-book.md)",
+    ));
     missing.extend(local_docker::instead());
     EngineError::Machine(missing)
 }
@@ -511,6 +512,7 @@ impl Cluster for SandboxCluster {
         let mut running_nodes = self.record.nodes.iter().filter(|node| !is_down(&node.name));
         let copied = running_nodes
             .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
+            .and_then(|()| self.sandbox.save_layers(/* powers_off */ false))
             .and_then(|()| disks::snapshot(&dir, to));
 
         // The checkpoints were only needed for the snapshot. Remove them from the running nodes' disks, or a node would
@@ -533,6 +535,9 @@ impl Cluster for SandboxCluster {
         }
 
         SavedState::at_stop(self).write(&disk_dir)?;
+        if let Err(error) = self.sandbox.save_layers(/* powers_off */ true) {
+            eprintln!("Warning: {error}. The lab will resume with the images and containers of its previous stop.");
+        }
         self.sandbox.shutdown()?;
         self.stop_helpers();
         // If swarmlab 0.1.0 booted this lab, its disks are still in the runtime directory, so move them.

@@ -41,6 +41,13 @@ impl Engine for Embedded {
     }
 
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
+        spec.validate()?;
+        // Without overlayfs the cluster would boot, and then every step would wait for its timeout.
+        let obstacles = machine::obstacles();
+        if !obstacles.is_empty() {
+            return Err(cluster::refusal(obstacles));
+        }
+
         let layout = layout(Supervisor::GUARD);
         cluster::boot(Box::new(NodeDaemon::Here), layout, spec, progress)
     }

@@ -25,11 +25,12 @@ pub fn instead() -> Option<Finding> {
         severity: Severity::Missing,
         what: "Docker is running on this machine, so you can run the nodes as Docker containers instead".into(),
         remedy: format!("{remedy}run the same command with --engine docker"),
+        command: None,
     })
 }
 
 fn missing(what: String, remedy: &str) -> Finding {
-    Finding { id: "docker", severity: Severity::Missing, what, remedy: format!("{remedy}; or use --engine embedded") }
+    Finding::missing("docker", what, format!("{remedy}; or use --engine embedded"))
 }
 
 /// Returns a [`Finding`] saying that swarmlab was built without the `docker` feature.

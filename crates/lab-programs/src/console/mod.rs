@@ -72,8 +72,6 @@ pub(crate) enum StartError {
     Signals(#[from] SignalError),
     #[error(transparent)]
     Listen(#[from] ListenError),
-    #[error(transparent)]
-    LocalAddress(io::Error),
 }
 
 impl Console {

@@ -29,7 +29,8 @@ pub enum Kernel {
 /// The system that swarmlab runs on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Platform {
-    pub distribution: Distribution,
+    pub(crate) distribution: Distribution,
+    /// Who provides the kernel and its settings.
     pub kernel: Kernel,
 }
 
@@ -56,10 +57,13 @@ impl Distribution {
 }
 
 impl Platform {
+    /// Examines this machine.
     pub fn detect() -> Self {
         let os_release = fs::read_to_string("/etc/os-release").or_else(|_| fs::read_to_string("/usr/lib/os-release"));
         let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-        let kernel = if ["/.dockerenv", "/run/.containerenv"].iter().any(|file| fs::exists(file).unwrap_or(false)) {
+        let kernel = if ["/.dockerenv", "/run/.containerenv"].iter().any(|file| fs::exists(file).unwrap_or(false))
+            || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+        {
             Kernel::Host
         } else if release.to_lowercase().contains("microsoft") {
             Kernel::Wsl

@@ -1,0 +1,77 @@
+//! Keeps a node's images and containers in memory if its disk is on overlayfs, as in a Docker container.
+//!
+//! overlayfs can't be the writable layer of another overlay, and can't store a whiteout. The rest of the disk works there,
+//! so the swarm's state, volumes and `/root` stay on it. The layers are copied to the disk when the lab stops, and after a
+//! power loss they are as of that copy.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use nix::mount::MsFlags;
+
+use crate::mounts::{bind, make_dir, mount_tmpfs};
+use crate::tree_copy::copy_tree;
+use crate::{NodeSpec, SandboxError, SandboxSpec, budget, io_error, state};
+
+/// The subdirectories of a daemon's data that have layers.
+const LAYERS: [&str; 2] = ["containers", "images"];
+/// The subdirectory of a daemon's data with their copies.
+const SAVED: &str = "saved-layers";
+
+/// Returns whether the nodes whose disks are below `disks` need their layers in memory.
+pub fn are_needed(disks: &Path, snapshot: Option<&Path>, nodes: &[NodeSpec]) -> bool {
+    machine_check::is_on_overlay(disks) || nodes.iter().any(|node| saved(snapshot.unwrap_or(disks), node).is_some())
+}
+
+fn data(disks: &Path, node: &NodeSpec) -> PathBuf {
+    state::node_dir(disks, &node.name).join(state::DISKS[0])
+}
+
+/// Returns the latest complete copy. While a new one takes its place, that has another name.
+fn saved(disks: &Path, node: &NodeSpec) -> Option<PathBuf> {
+    let current = data(disks, node).join(SAVED);
+    let previous = current.with_extension("previous");
+    [current, previous].into_iter().find(|dir| dir.is_dir())
+}
+
+/// Covers each node's directories of layers with copies on a tmpfs. `state` is the sandbox's view of its state directory.
+pub fn mount(state: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
+    let memory = budget::disks(state);
+    mount_tmpfs(&memory, "mode=755")?;
+
+    for node in spec.local_nodes() {
+        let data = data(state, node);
+        let source = saved(state, node).unwrap_or_else(|| data.clone());
+        make_dir(&memory.join(&node.name))?;
+
+        for name in LAYERS {
+            let copy = memory.join(&node.name).join(name);
+            make_dir(&data.join(name))?;
+            copy_tree(&source.join(name), &copy).map_err(io_error("load a node's images and containers"))?;
+            bind(&copy, &data.join(name), MsFlags::empty())?;
+        }
+    }
+    Ok(())
+}
+
+/// Copies the layers to the nodes' disks.
+pub fn save(state: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
+    for node in spec.local_nodes() {
+        replace_copy(&budget::disks(state).join(&node.name), &data(state, node).join(SAVED))
+            .map_err(io_error(format!("save the images and containers of {}", node.name)))?;
+    }
+    Ok(())
+}
+
+fn replace_copy(memory: &Path, current: &Path) -> std::io::Result<()> {
+    let [next, previous] = ["next", "previous"].map(|extension| current.with_extension(extension));
+    state::remove_tree(&next)?;
+    copy_tree(memory, &next)?;
+
+    if current.exists() {
+        state::remove_tree(&previous)?;
+        fs::rename(current, &previous)?;
+    }
+    fs::rename(next, current)?;
+    state::remove_tree(&previous)
+}
