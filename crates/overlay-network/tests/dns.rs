@@ -316,14 +316,20 @@ fn an_unreachable_upstream_causes_no_delay() {
         let upstreams = [closed_port(), "192.0.2.1:53".parse().unwrap()];
         servers.start("c", container.tid, view(&upstreams)).await.unwrap();
 
-        let begin = Instant::now();
+        // A query that does wait for a timeout starts first, so it would also end first.
+        let waiting = Container::start();
+        servers.start("w", waiting.tid, view(&[upstream(|_| vec![]).await])).await.unwrap();
+
         for _ in 0..10 {
+            let slow = waiting.udp();
+            slow.send(&query(1, "example.com.", RecordType::A).to_vec().unwrap()).await.unwrap();
+
             let reply = container.ask("example.com.", RecordType::A).await;
             assert_eq!(reply.metadata.response_code, ResponseCode::ServFail);
             let reply = ask_tcp(&mut container.tcp(), "example.com.", RecordType::A).await;
             assert_eq!(reply.metadata.response_code, ResponseCode::ServFail);
+            assert!(slow.try_recv(&mut [0]).is_err());
         }
-        assert!(begin.elapsed() < Duration::from_secs(1), "{:?}", begin.elapsed());
     });
 }
 
@@ -342,7 +348,7 @@ fn a_silent_upstream_times_out_after_two_seconds() {
 
         // Local names are still answered while the upstream query is pending.
         assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
-        assert!(begin.elapsed() < Duration::from_secs(1));
+        assert!(socket.try_recv(&mut [0]).is_err());
         assert_eq!(addresses(&receive(&socket).await.unwrap()), ["192.0.2.8"]);
         assert!(begin.elapsed() >= Duration::from_secs(2));
     });

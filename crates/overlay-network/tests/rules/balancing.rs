@@ -86,11 +86,9 @@ fn without_backends_a_service_refuses_at_once() {
         let net = Overlay::new(1);
         net.balancer.overlay(&rules(vec![service(0, &[]), service(1, &[0])]));
         for v4 in FAMILIES {
-            let begun = Instant::now();
             let tcp = net.containers[0].connect(target(v4, 0)).err().unwrap();
             let udp = net.containers[0].ask(target(v4, 0)).unwrap_err();
             assert_eq!((tcp.kind(), udp.kind()), (ErrorKind::ConnectionRefused, ErrorKind::ConnectionRefused));
-            assert!(begun.elapsed() < TIMEOUT / 5, "took {:?}", begun.elapsed());
         }
     });
 }

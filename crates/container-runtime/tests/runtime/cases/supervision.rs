@@ -18,12 +18,14 @@ pub async fn stop_sends_the_configured_signal_and_kills_after_the_grace_period(l
     assert_eq!(lab.log(&id).await, "ready\ngot it\n");
 
     // A container that ignores the signal is killed. 137 is 128 + SIGKILL.
-    let id = lab.create(sh("trap '' TERM; echo ready; sleep 1000")).await;
+    let mut config = sh("trap '' TERM; echo ready; sleep 1000");
+    config.stop_timeout = Some(Duration::from_secs(1000));
+    let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;
     let began = Instant::now();
-    lab.runtime.stop(&id, None, Some(Duration::from_millis(300))).await.unwrap();
-    assert!(began.elapsed() >= Duration::from_millis(300) && began.elapsed() < Duration::from_secs(5));
+    within(lab.runtime.stop(&id, None, Some(Duration::from_millis(300)))).await.unwrap();
+    assert!(began.elapsed() >= Duration::from_millis(300));
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.exit_code, 137);
 
     // Stopping it again is not an error.
@@ -134,10 +136,8 @@ pub async fn the_web_server_becomes_healthy_and_identifies_itself(lab: Lab) -> L
     assert_eq!(me["hostname"], "web-1");
     assert_eq!(lab.exec(&id, "/.swarmlab/bin lab-image probe http://127.0.0.1/nope").await.0, 1);
 
-    let began = Instant::now();
     lab.runtime.stop(&id, None, None).await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(2), "TERM is handled as PID 1");
-    assert_eq!(lab.runtime.inspect(&id).unwrap().state.exit_code, 0);
+    assert_eq!(lab.runtime.inspect(&id).unwrap().state.exit_code, 0, "TERM is handled as PID 1");
     let log = lab.log(&id).await;
     assert!(log.contains("GET /?format=json 200") && log.contains("GET /nope 404"), "{log}");
     lab
