@@ -2,7 +2,6 @@
 //! comments and file sizes.
 #![allow(clippy::unwrap_used)]
 
-#[path = "tidy/imports.rs"]
 mod imports;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,6 +123,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
             ],
         ),
         ("atomic-file", &[]),
+        ("workspace-hack", &[]),
         ("versioned-file", &[]),
         ("machine-check", &[]),
         ("test-skip", &["machine-check"]),
@@ -308,4 +308,62 @@ fn an_enums_former_name_is_a_re_export() {
         let target = alias.trim_end_matches(';').rsplit([' ', ':']).next().unwrap();
         assert!(!sources.contains(&format!("pub enum {target} ")), "replace `{alias}` with a `pub use`");
     }
+}
+
+fn manifest(dir: &Path) -> toml::Table {
+    std::fs::read_to_string(dir.join("Cargo.toml")).unwrap().parse().unwrap()
+}
+
+/// Manifests turn off the test programs that would be empty, so a new test could silently never run.
+#[test]
+fn every_test_is_in_a_program_that_runs() {
+    for (name, src) in crates() {
+        let dir = src.parent().unwrap();
+        let manifest = manifest(dir);
+        let is_off =
+            |table: &str, key: &str| manifest.get(table).and_then(|table| table.get(key)?.as_bool()) == Some(false);
+
+        for path in sources_without_tests(&src) {
+            let text = std::fs::read_to_string(&path).unwrap();
+            assert!(!(is_off("lib", "test") && text.contains("cfg(test)")), "{name} needs `test = true`");
+            assert!(!(is_off("lib", "doctest") && has_doctest(&text)), "{} needs `doctest = true`", path.display());
+        }
+
+        if is_off("package", "autotests") {
+            let main = std::fs::read_to_string(dir.join("tests/main.rs")).unwrap();
+            for entry in std::fs::read_dir(dir.join("tests")).unwrap() {
+                let file = entry.unwrap().file_name().into_string().unwrap();
+                let module = file.strip_suffix(".rs").filter(|module| *module != "main");
+                assert!(
+                    module.is_none_or(|module| main.contains(&format!("mod {module};"))),
+                    "{name}: list {file} in main.rs"
+                );
+            }
+        }
+    }
+}
+
+fn has_doctest(source: &str) -> bool {
+    use pulldown_cmark::{CodeBlockKind, Event, Parser, Tag};
+
+    let lines = source.lines().map(str::trim_start);
+    let docs =
+        Vec::from_iter(lines.map(|line| line.strip_prefix("///").or(line.strip_prefix("//!")).unwrap_or_default()));
+    Parser::new(&docs.join("\n")).any(|event| {
+        matches!(event, Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(kind))) if ["", "rust", "no_run"].contains(&&*kind))
+    })
+}
+
+#[test]
+fn the_workspace_hack_has_every_library() {
+    const LINUX: &str = r#"cfg(target_os = "linux")"#;
+    let top = manifest(root());
+    let hack = &manifest(&root().join("crates/workspace-hack"))["target"][LINUX];
+
+    for (name, library) in top["workspace"]["dependencies"].as_table().unwrap() {
+        // Only static builds use `dlmalloc`.
+        let is_needed = library.get("path").is_none() && name != "dlmalloc";
+        assert_eq!(hack["dependencies"].get(name).is_some(), is_needed, "{name}");
+    }
+    assert_eq!(hack["build-dependencies"], top["target"][LINUX]["build-dependencies"]);
 }

@@ -7,7 +7,7 @@
 # The registry client against a real registry and a real proxy, on loopback.
 images_pull_from_a_registry() {
   install_programs docker-registry tinyproxy:tinyproxy-bin
-  cargo test --test distribution -- --ignored
+  cargo test -p registry-client --test main -- --ignored distribution::
 }
 
 # Real software and the book's sections with it, in images pulled by an ordinary user from a registry on loopback.

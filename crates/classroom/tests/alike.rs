@@ -1,7 +1,7 @@
 //! Tests that copied answer sheets are detected and that honest work isn't flagged.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use class::made_up::{sheet, upload};
 use classroom::alike::alike;

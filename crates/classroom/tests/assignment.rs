@@ -1,7 +1,7 @@
 //! Tests parsing assignments, generating per-student versions and handouts, and parsing the generated answer sheets.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Tests grading: matching submissions to students, choosing the attempt that counts, and scoring check results.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use class::made_up::{grade, sheet, submissions, upload};
 use classroom::Files;

@@ -2,7 +2,7 @@
 //! number.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

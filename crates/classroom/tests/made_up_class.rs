@@ -2,8 +2,8 @@
 //! fixture.
 #![allow(clippy::unwrap_used)]
 
-mod class;
-mod forty;
+use crate::class;
+use crate::forty;
 
 use std::collections::BTreeSet;
 

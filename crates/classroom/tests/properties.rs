@@ -1,7 +1,7 @@
 //! Property tests: arbitrary input never causes a panic or exceeds a limit, and generated output round-trips.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Tests that each report format follows its specification and escapes student input.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use class::made_up::{grade, graded_class as made_up, sheet, submissions, upload};
 use classroom::grade::Grade;

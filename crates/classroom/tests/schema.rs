@@ -1,7 +1,7 @@
 //! Tests that the published JSON schemas match the parser's input and the reports' output.
 #![allow(clippy::unwrap_used)]
 
-mod class;
+use crate::class;
 
 use std::collections::BTreeSet;
 

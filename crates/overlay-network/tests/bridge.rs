@@ -2,7 +2,7 @@
 //! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
-mod reexec;
+use crate::reexec;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -15,13 +15,13 @@ use overlay_network::plan::{AddressPool, LinkKind, LinkPlan, Namespace, NetPlan}
 use overlay_network::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointRequest, NetNamespace};
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
-fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
+fn in_namespaces(inside: impl AsyncFnOnce()) {
     if reexec::is_child() {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(inside());
         return;
     }
     test_skip::needs!(Namespaces);
-    reexec::run(test);
+    reexec::run();
 }
 
 /// A process with its own network namespace, standing in for a container.
@@ -96,7 +96,7 @@ fn reaches(pid: u32, address: Ipv4Addr) -> bool {
 
 #[test]
 fn a_container_gets_eth0_with_dockers_addresses() {
-    in_namespaces("a_container_gets_eth0_with_dockers_addresses", async || {
+    in_namespaces(async || {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
         let container = Container::start();
@@ -129,7 +129,7 @@ fn a_container_gets_eth0_with_dockers_addresses() {
 
 #[test]
 fn containers_reach_the_bridge_and_each_other() {
-    in_namespaces("containers_reach_the_bridge_and_each_other", async || {
+    in_namespaces(async || {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
         let one = Container::start();
@@ -145,7 +145,7 @@ fn containers_reach_the_bridge_and_each_other() {
 
 #[test]
 fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
-    in_namespaces("networks_have_bridges_of_their_own_and_a_container_can_be_on_several", async || {
+    in_namespaces(async || {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
         let subnet = driver.choose_subnet().await.unwrap().unwrap();
@@ -188,7 +188,7 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
 
 #[test]
 fn without_icc_containers_reach_the_node_but_not_each_other() {
-    in_namespaces("without_icc_containers_reach_the_node_but_not_each_other", async || {
+    in_namespaces(async || {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = BridgeDriver::open(dir.path()).await.unwrap();
         driver.ensure(&BridgeNetwork::gateway("gw", "172.18.0.0/16".parse().unwrap())).await.unwrap();
@@ -219,7 +219,7 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
 
 #[test]
 fn a_network_with_ipv6_gives_addresses_of_both_families() {
-    in_namespaces("a_network_with_ipv6_gives_addresses_of_both_families", async || {
+    in_namespaces(async || {
         let has_ipv6 =
             std::fs::read_to_string("/proc/sys/net/ipv6/conf/lo/disable_ipv6").is_ok_and(|off| off.trim() == "0");
         if !has_ipv6 {
@@ -256,7 +256,7 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
 
 #[test]
 fn leases_survive_a_restart_and_stale_ones_are_dropped() {
-    in_namespaces("leases_survive_a_restart_and_stale_ones_are_dropped", async || {
+    in_namespaces(async || {
         let dir = tempfile::tempdir().unwrap();
         let container1 = Container::start();
         let container2 = Container::start();
@@ -295,7 +295,7 @@ fn leases_survive_a_restart_and_stale_ones_are_dropped() {
 
 #[test]
 fn applying_a_plan_twice_changes_nothing_the_second_time() {
-    in_namespaces("applying_a_plan_twice_changes_nothing_the_second_time", async || {
+    in_namespaces(async || {
         let peer = Container::start();
         let namespace = NetNamespace::current().unwrap();
 

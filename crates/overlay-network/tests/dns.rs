@@ -2,7 +2,7 @@
 //! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
-mod reexec;
+use crate::reexec;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
-fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
+fn in_namespaces(inside: impl AsyncFnOnce()) {
     if reexec::is_child() {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
             NetNamespace::current().unwrap().set_up("lo", true).await.unwrap();
@@ -26,7 +26,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         return;
     }
     test_skip::needs!(Namespaces);
-    reexec::run(test);
+    reexec::run();
 }
 
 /// A stand-in for a container: a thread with its own network namespace. The DNS server needs nothing else from a
@@ -199,7 +199,7 @@ fn closed_port() -> SocketAddr {
 
 #[test]
 fn names_are_answered_over_udp_and_tcp() {
-    in_namespaces("names_are_answered_over_udp_and_tcp", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
@@ -221,7 +221,7 @@ fn names_are_answered_over_udp_and_tcp() {
 
 #[test]
 fn every_address_is_first_equally_often() {
-    in_namespaces("every_address_is_first_equally_often", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
@@ -236,7 +236,7 @@ fn every_address_is_first_equally_often() {
 
 #[test]
 fn a_reply_truncated_over_udp_is_complete_over_tcp() {
-    in_namespaces("a_reply_truncated_over_udp_is_complete_over_tcp", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
@@ -250,7 +250,7 @@ fn a_reply_truncated_over_udp_is_complete_over_tcp() {
 
 #[test]
 fn unknown_names_are_forwarded_with_a_new_id() {
-    in_namespaces("unknown_names_are_forwarded_with_a_new_id", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         let (seen, ids) = mpsc::channel();
@@ -280,7 +280,7 @@ fn unknown_names_are_forwarded_with_a_new_id() {
 
 #[test]
 fn a_failing_upstream_falls_back_to_the_next() {
-    in_namespaces("a_failing_upstream_falls_back_to_the_next", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         let failing = upstream(|question| vec![failure_of(&question, ResponseCode::ServFail)]).await;
@@ -309,7 +309,7 @@ fn a_failing_upstream_falls_back_to_the_next() {
 
 #[test]
 fn an_unreachable_upstream_causes_no_delay() {
-    in_namespaces("an_unreachable_upstream_causes_no_delay", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         // Neither a closed port nor an unroutable address should cause a delay.
@@ -335,7 +335,7 @@ fn an_unreachable_upstream_causes_no_delay() {
 
 #[test]
 fn a_silent_upstream_times_out_after_two_seconds() {
-    in_namespaces("a_silent_upstream_times_out_after_two_seconds", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         let silent = upstream(|_| vec![]).await;
@@ -356,7 +356,7 @@ fn a_silent_upstream_times_out_after_two_seconds() {
 
 #[test]
 fn mismatched_replies_are_ignored() {
-    in_namespaces("mismatched_replies_are_ignored", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         let server = upstream(|question| {
@@ -381,7 +381,7 @@ fn mismatched_replies_are_ignored() {
 
 #[test]
 fn a_container_may_have_64_questions_waiting() {
-    in_namespaces("a_container_may_have_64_questions_waiting", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         let silent = upstream(|_| vec![]).await;
@@ -405,7 +405,7 @@ fn a_container_may_have_64_questions_waiting() {
 
 #[test]
 fn stopping_a_server_cancels_its_pending_queries() {
-    in_namespaces("stopping_a_server_cancels_its_pending_queries", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         let silent = upstream(|_| vec![]).await;
@@ -436,7 +436,7 @@ fn stopping_a_server_cancels_its_pending_queries() {
 
 #[test]
 fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
-    in_namespaces("a_server_can_be_restarted_immediately_and_by_a_later_daemon", async || {
+    in_namespaces(async || {
         let container = Container::start();
         // Each round stands for a new daemon.
         for _ in 0..3 {
@@ -465,7 +465,7 @@ fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
 
 #[test]
 fn a_container_can_have_its_own_server_on_port_53() {
-    in_namespaces("a_container_can_have_its_own_server_on_port_53", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
@@ -484,7 +484,7 @@ fn a_container_can_have_its_own_server_on_port_53() {
 
 #[test]
 fn an_occupied_port_is_an_error_that_says_so() {
-    in_namespaces("an_occupied_port_is_an_error_that_says_so", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         NetNamespace::of_pid(container.tid).unwrap().set_up("lo", true).await.unwrap();
@@ -501,7 +501,7 @@ fn an_occupied_port_is_an_error_that_says_so() {
 
 #[test]
 fn changes_apply_from_the_next_query() {
-    in_namespaces("changes_apply_from_the_next_query", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
@@ -517,7 +517,7 @@ fn changes_apply_from_the_next_query() {
 
 #[test]
 fn containers_have_servers_of_their_own() {
-    in_namespaces("containers_have_servers_of_their_own", async || {
+    in_namespaces(async || {
         let servers = servers();
         let one = Container::start();
         let two = Container::start();
@@ -532,7 +532,7 @@ fn containers_have_servers_of_their_own() {
 
 #[test]
 fn a_flood_of_connections_leaves_room_for_datagrams() {
-    in_namespaces("a_flood_of_connections_leaves_room_for_datagrams", async || {
+    in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
         servers.start("c", container.tid, view(&[])).await.unwrap();
@@ -556,7 +556,7 @@ fn resident() -> usize {
 
 #[test]
 fn a_server_costs_little_memory() {
-    in_namespaces("a_server_costs_little_memory", async || {
+    in_namespaces(async || {
         const COUNT: usize = 100;
         let servers = servers();
         let containers: Vec<Container> = (0..=COUNT).map(|_| Container::start()).collect();

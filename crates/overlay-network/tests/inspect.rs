@@ -1,8 +1,8 @@
 //! Checks that inspecting a real namespace returns what was configured in it.
 #![allow(clippy::unwrap_used)]
 
-mod kernel;
-mod overlay_lab;
+use crate::kernel;
+use crate::overlay_lab;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -116,7 +116,7 @@ fn faults() -> Vec<FaultRule> {
 
 #[test]
 fn every_generated_rule_is_read_back_unchanged() {
-    in_namespaces("every_generated_rule_is_read_back_unchanged", async || {
+    in_namespaces(async || {
         let here = NetNamespace::current().unwrap();
         here.apply_overlay_rules(&overlay()).await.unwrap();
         here.apply_faults(&faults()).await.unwrap();
@@ -136,7 +136,7 @@ fn every_generated_rule_is_read_back_unchanged() {
 
 #[test]
 fn overlay_links_and_static_tables_are_listed() {
-    in_namespaces("overlay_links_and_static_tables_are_listed", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([node1, _node2], [local_place, remote_place], _containers) = two_nodes(&lab).await;
         let view = NetNamespace::at(&node1.driver.pin(NETWORK)).unwrap().inspect().await.unwrap();

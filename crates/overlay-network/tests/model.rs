@@ -2,7 +2,7 @@
 //! changes, the model and the kernel must need the same steps and reach the same state.
 #![allow(clippy::unwrap_used)]
 
-mod kernel;
+use crate::kernel;
 #[path = "../../network-plan/tests/plans/mod.rs"]
 mod plans;
 
@@ -72,17 +72,17 @@ fn relevant(mut seen: Observed, plan: &NetPlan) -> Observed {
 
 #[test]
 fn the_model_does_what_the_kernel_does() {
-    compare("the_model_does_what_the_kernel_does", "0");
+    compare("0");
 }
 
 #[test]
 fn the_model_also_holds_on_a_machine_that_forwards() {
-    compare("the_model_also_holds_on_a_machine_that_forwards", "1");
+    compare("1");
 }
 
 /// `forwards` is the value of `ip_forward` that each namespace starts with, as if it had inherited it.
-fn compare(test: &str, forwards: &str) {
-    kernel::in_namespaces(test, async || {
+fn compare(forwards: &str) {
+    kernel::in_namespaces(async || {
         let dir = tempfile::tempdir().unwrap();
         let mut runner = TestRunner::deterministic();
         for case in 0..CASES {

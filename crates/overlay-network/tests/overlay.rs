@@ -1,8 +1,8 @@
 //! Tests of overlay networks with real packets. Each node is a network namespace attached to a common bridge.
 #![allow(clippy::unwrap_used)]
 
-mod kernel;
-mod overlay_lab;
+use crate::kernel;
+use crate::overlay_lab;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -23,7 +23,7 @@ fn endpoint_id(place: &Place) -> String {
 
 #[test]
 fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
-    in_namespaces("containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let (_nodes, [container1, container2]) = connected_nodes(&lab).await;
         let ns1 = container1.namespace();
@@ -46,7 +46,7 @@ fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
 
 #[test]
 fn an_unused_address_causes_no_traffic_between_nodes() {
-    in_namespaces("an_unused_address_causes_no_traffic_between_nodes", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
         let ns1 = container1.namespace();
@@ -82,7 +82,7 @@ fn an_unused_address_causes_no_traffic_between_nodes() {
 
 #[test]
 fn containers_see_nothing_that_is_meant_for_others() {
-    in_namespaces("containers_see_nothing_that_is_meant_for_others", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
         let observer_place = Place { number: 8, node: 1 };
@@ -122,7 +122,7 @@ fn containers_see_nothing_that_is_meant_for_others() {
 
 #[test]
 fn the_underlay_may_be_ipv6() {
-    in_namespaces("the_underlay_may_be_ipv6", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let mut nodes = [lab.node(1).await, lab.node(2).await];
         let vteps = [1, 2].map(|n| format!("fd99::{n}").parse::<IpAddr>().unwrap());
@@ -160,7 +160,7 @@ fn the_underlay_may_be_ipv6() {
 
 #[test]
 fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
-    in_namespaces("packets_of_1450_bytes_pass_whole_and_larger_ones_do_not", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let (_nodes, [container1, container2]) = connected_nodes(&lab).await;
         let ns1 = container1.namespace();
@@ -176,7 +176,7 @@ fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
 
 #[test]
 fn networks_do_not_see_each_other() {
-    in_namespaces("networks_do_not_see_each_other", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, mut node2], [_container1, _container2]) = connected_nodes(&lab).await;
 
@@ -208,7 +208,7 @@ fn networks_do_not_see_each_other() {
 
 #[test]
 fn repeating_a_call_needs_no_steps() {
-    in_namespaces("repeating_a_call_needs_no_steps", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, _node2], [container1, _container2]) = connected_nodes(&lab).await;
         assert_eq!(node1.missing(NETWORK).await, 0);
@@ -225,7 +225,7 @@ fn repeating_a_call_needs_no_steps() {
 
 #[test]
 fn a_daemon_restart_does_not_disturb_containers() {
-    in_namespaces("a_daemon_restart_does_not_disturb_containers", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
         let ns1 = container1.namespace();
@@ -253,7 +253,7 @@ async fn links(namespace: &Path) -> Vec<String> {
 
 #[test]
 fn removing_leaves_nothing_behind() {
-    in_namespaces("removing_leaves_nothing_behind", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, _node2], [container1, _container2]) = connected_nodes(&lab).await;
 
@@ -289,7 +289,7 @@ fn removing_leaves_nothing_behind() {
 
 #[test]
 fn retain_removes_networks_of_previous_daemons_too() {
-    in_namespaces("retain_removes_networks_of_previous_daemons_too", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
         for (id, vni) in [(NETWORK, VNI), (OTHER, OTHER_VNI), ("ccccccccccccccccccccccccc", 4099)] {
@@ -319,7 +319,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
 
 #[test]
 fn external_damage_is_repaired() {
-    in_namespaces("external_damage_is_repaired", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
         let ns1 = container1.namespace();
@@ -374,7 +374,7 @@ fn external_damage_is_repaired() {
 
 #[test]
 fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
-    in_namespaces("pin_files_without_a_namespace_are_handled_after_a_reboot", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
         let pin = node1.driver.pin(NETWORK);
@@ -390,7 +390,7 @@ fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
 
 #[test]
 fn setup_recovers_from_a_crash_at_any_step() {
-    in_namespaces("setup_recovers_from_a_crash_at_any_step", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, node2], [container1, container2]) = connected_nodes(&lab).await;
         let full_plan = node1.driver.plan(NETWORK).unwrap();
@@ -444,7 +444,7 @@ fn interrupted_after(links_created: usize, full_plan: &NetPlan) -> NetPlan {
 
 #[test]
 fn a_container_that_moves_is_found_at_once() {
-    in_namespaces("a_container_that_moves_is_found_at_once", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, mut node2], [container1, container2]) = connected_nodes(&lab).await;
         tcp_echo(&container2.namespace(), &container1.namespace(), PLACE2.v4()).unwrap();
@@ -478,7 +478,7 @@ fn a_container_that_moves_is_found_at_once() {
 
 #[test]
 fn an_existing_interface_name_is_rejected() {
-    in_namespaces("an_existing_interface_name_is_rejected", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, _node2], [container1, container2]) = connected_nodes(&lab).await;
         node1.driver.ensure(&network(OTHER, OTHER_VNI, 1)).await.unwrap();
@@ -510,7 +510,7 @@ fn thousand_peers() -> BTreeSet<RemotePort> {
 
 #[test]
 fn reconciling_many_containers_and_peers_is_cheap() {
-    in_namespaces("reconciling_many_containers_and_peers_is_cheap", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
         let mut wide = network(NETWORK, VNI, 1);
@@ -538,7 +538,7 @@ fn reconciling_many_containers_and_peers_is_cheap() {
 
 #[test]
 fn a_thousand_peers_are_added_and_removed() {
-    in_namespaces("updating_a_thousand_peers_is_fast", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let mut node1 = lab.node(1).await;
         let mut wide = network(NETWORK, VNI, 1);

@@ -2,8 +2,8 @@
 //! network.
 #![allow(clippy::unwrap_used)]
 
-mod kernel;
-mod overlay_lab;
+use crate::kernel;
+use crate::overlay_lab;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -59,7 +59,7 @@ fn replies_by_server(client: &std::path::Path, at: SocketAddr, times: usize) -> 
 
 #[test]
 fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
-    in_namespaces("a_virtual_address_leads_to_tasks_of_all_nodes_in_turn", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, mut node2], [task1, task2]) = connected_nodes(&lab).await;
         let client_place = Place { number: 7, node: 1 };
@@ -117,7 +117,7 @@ fn round_trip(asking: &mut TcpStream, answering: &mut TcpStream) -> std::io::Res
 
 #[test]
 fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
-    in_namespaces("connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, mut node2], [task1, task2]) = connected_nodes(&lab).await;
         let client_place = Place { number: 7, node: 1 };
@@ -158,7 +158,7 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
 
 #[test]
 fn updates_by_difference_leave_the_kernel_as_planned() {
-    in_namespaces("updates_by_difference_leave_the_kernel_as_planned", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, mut node2], [client, server]) = connected_nodes(&lab).await;
         let peers_on_node2 = exchange_peers([&mut node1, &mut node2], &peers([&PLACE1]), &peers([&PLACE2])).await;
@@ -191,7 +191,7 @@ async fn assert_update_applies(node: &mut Node, remotes: &BTreeSet<RemotePort>, 
 
 #[test]
 fn a_balancers_address_may_change() {
-    in_namespaces("a_balancers_address_may_change", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let ([mut node1, mut node2], [client, server]) = connected_nodes(&lab).await;
         let mut moved = network(NETWORK, VNI, 1);
@@ -253,7 +253,7 @@ fn rules_for_port_8080(ingress_address: IpAddr) -> NodeRules {
 
 #[test]
 fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
-    in_namespaces("a_published_port_of_any_node_leads_to_a_task_of_any_node", async || {
+    in_namespaces(async || {
         let lab = Lab::new().await;
         let mut nodes = [lab.node(1).await, lab.node(2).await];
         let task_place = PLACE2;

@@ -1,12 +1,12 @@
 //! Benchmarks TCP between containers on two nodes. An overlay network is compared with a plain VXLAN link, and an
 //! encrypted overlay network is compared with kernel IPsec.
 //!
-//! The benchmarks take two minutes, so they only run on request: `cargo test -p overlay-network --test throughput --
+//! The benchmarks take two minutes, so they only run on request: `cargo test -p overlay-network --test main throughput:: --
 //! --ignored`.
 #![allow(clippy::unwrap_used)]
 
-mod kernel;
-mod overlay_lab;
+use crate::kernel;
+use crate::overlay_lab;
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -124,7 +124,7 @@ fn compare(what: &str, ours: impl Fn() -> Flow, plain: impl Fn() -> Flow) -> f64
 #[test]
 #[ignore = "measures for two minutes"]
 fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
-    in_namespaces_in_turn("an_overlay_is_about_as_fast_as_a_bare_vxlan", async || {
+    in_namespaces_in_turn(async || {
         let lab = Lab::new().await;
         let (mut nodes, [client_place, server_place], [client, server]) = two_nodes(&lab).await;
         let bare_address = bare_vxlan(&nodes, [1, 2], 1450);
@@ -134,7 +134,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
         let client = client.namespace();
         let server = server.namespace();
         let over_bare_vxlan = || flow(&namespaces[1], &namespaces[0], bare_address, time);
-        let ratio = compare("overlay", || flow(&server, &client, server_place.v4(), time), over_bare_vxlan);
+        let ratio = compare(|| flow(&server, &client, server_place.v4(), time), over_bare_vxlan);
         assert!(ratio > 0.5, "{ratio}");
 
         // Repeat with load balancing, which activates nftables and conntrack in the overlay's namespace.
@@ -163,7 +163,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
 #[test]
 #[ignore = "measures for half a minute"]
 fn what_encryption_costs() {
-    in_namespaces_in_turn("what_encryption_costs", async || {
+    in_namespaces_in_turn(async || {
         let lab = Lab::new().await;
         let (mut nodes, [client_place, server_place], [client, server]) = two_nodes(&lab).await;
 

@@ -4,8 +4,7 @@
 //! a new user namespace. Everything that the test creates disappears when that process exits.
 #![allow(dead_code, clippy::unwrap_used)]
 
-#[path = "../reexec/mod.rs"]
-mod reexec;
+use crate::reexec;
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -27,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs `inside` in new namespaces as an unprivileged user. If the caller is root, `inside` also runs a second time as
 /// root. The two runs are parallel to save time, since they mostly wait for the kernel to release links and namespaces.
-pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
+pub fn in_namespaces(inside: impl AsyncFnOnce()) {
     if run_if_child(inside) {
         return;
     }
@@ -35,16 +34,20 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
 
     let users = users();
     let failed: Vec<String> = std::thread::scope(|scope| {
-        let runs: Vec<_> = users.iter().map(|user| scope.spawn(|| run_as(test, *user))).collect();
+        let runs: Vec<_> = users
+            .iter()
+            .map(|user| (command_as(*user), *user))
+            .map(|(command, user)| scope.spawn(move || run_as(command, user)))
+            .collect();
         runs.into_iter().filter_map(|run| run.join().unwrap().err()).collect()
     });
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
 /// Like [`in_namespaces`], but runs sequentially, for benchmarks.
-pub fn in_namespaces_in_turn(test: &str, inside: impl AsyncFnOnce()) {
+pub fn in_namespaces_in_turn(inside: impl AsyncFnOnce()) {
     if !run_if_child(inside) {
-        users().into_iter().for_each(|user| run_as(test, user).unwrap());
+        users().into_iter().for_each(|user| run_as(command_as(user), user).unwrap());
     }
 }
 
@@ -71,9 +74,9 @@ fn users() -> Vec<User> {
     if test_skip::Capability::Root.probe() { vec![User::Root, User::Ordinary] } else { vec![User::Ordinary] }
 }
 
-/// Returns the command that runs `test` as `user` in new namespaces.
-fn command_as(test: &str, user: User) -> Command {
-    let mut child = reexec::command(test);
+/// Returns the command that runs the calling test as `user` in new namespaces.
+fn command_as(user: User) -> Command {
+    let mut child = reexec::command();
     child.current_dir("/");
 
     if user == User::Root {
@@ -103,10 +106,10 @@ fn drop_privileges(child: &mut Command) {
     }
 }
 
-/// Runs `test` as `user`. If it fails, returns its output.
-fn run_as(test: &str, user: User) -> Result<(), String> {
+/// Runs the calling test as `user`. If it fails, returns its output.
+fn run_as(mut command: Command, user: User) -> Result<(), String> {
     let who = if user == User::Root { "root" } else { "an ordinary user" };
-    let output = command_as(test, user).output().unwrap();
+    let output = command.output().unwrap();
 
     let out = String::from_utf8_lossy(&output.stdout);
     let err = String::from_utf8_lossy(&output.stderr);

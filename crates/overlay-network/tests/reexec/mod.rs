@@ -13,26 +13,29 @@ pub fn is_child() -> bool {
     std::env::var_os(MARK).is_some()
 }
 
-/// Runs `test` in new namespaces, asserts that it passes, and returns its stdout.
-pub fn run(test: &str) -> String {
-    let mut child = command(test);
+/// Runs the calling test in new namespaces, asserts that it passes, and returns its stdout.
+pub fn run() -> String {
+    let mut child = command();
     unshare_as(&mut child, nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
     let output = child.output().unwrap();
 
     let out = String::from_utf8_lossy(&output.stdout);
     let err = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{out}{err}");
-    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
+    assert!(out.contains("1 passed"), "the test didn't run:\n{out}");
     test_skip::forward(&err);
     out.into_owned()
 }
 
-/// Returns the command that runs only `test`.
-pub fn command(test: &str) -> Command {
+/// Returns the command that runs only the calling test.
+pub fn command() -> Command {
+    // The harness names each thread after its test.
+    let test = std::thread::current().name().unwrap().to_owned();
+
     // Use `/proc/self/exe`, because the test binary may be in a directory that an unprivileged user can't access, such
     // as `/root`.
     let mut command = Command::new("/proc/self/exe");
-    command.args(["--exact", test, "--nocapture", "--include-ignored", "--test-threads=1"]).env(MARK, "1");
+    command.args(["--exact", &test, "--nocapture", "--include-ignored", "--test-threads=1"]).env(MARK, "1");
     command
 }
 

@@ -21,7 +21,7 @@ fn count(names: impl IntoIterator<Item = String>) -> BTreeMap<String, usize> {
 
 #[test]
 fn backends_take_turns_and_see_the_load_balancer() {
-    in_namespaces("balancing::backends_take_turns_and_see_the_load_balancer", || {
+    in_namespaces(|| {
         let net = Overlay::new(4);
         net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
         let client = &net.containers[0];
@@ -43,7 +43,7 @@ fn backends_take_turns_and_see_the_load_balancer() {
 
 #[test]
 fn a_flow_stays_with_its_backend() {
-    in_namespaces("balancing::a_flow_stays_with_its_backend", || {
+    in_namespaces(|| {
         let net = Overlay::new(3);
         net.balancer.overlay(&rules(vec![service(0, &[1, 2])]));
         for v4 in FAMILIES {
@@ -58,7 +58,7 @@ fn a_flow_stays_with_its_backend() {
 
 #[test]
 fn a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones() {
-    in_namespaces("balancing::a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones", || {
+    in_namespaces(|| {
         let net = Overlay::new(4);
         let client = &net.containers[0];
         for v4 in FAMILIES {
@@ -82,7 +82,7 @@ fn a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones() {
 
 #[test]
 fn without_backends_a_service_refuses_at_once() {
-    in_namespaces("balancing::without_backends_a_service_refuses_at_once", || {
+    in_namespaces(|| {
         let net = Overlay::new(1);
         net.balancer.overlay(&rules(vec![service(0, &[]), service(1, &[0])]));
         for v4 in FAMILIES {
@@ -95,7 +95,7 @@ fn without_backends_a_service_refuses_at_once() {
 
 #[test]
 fn a_client_may_be_its_own_backend() {
-    in_namespaces("balancing::a_client_may_be_its_own_backend", || {
+    in_namespaces(|| {
         let net = Overlay::new(1);
         net.balancer.overlay(&rules(vec![service(0, &[0])]));
         for v4 in FAMILIES {
@@ -109,7 +109,7 @@ fn a_client_may_be_its_own_backend() {
 
 #[test]
 fn a_virtual_address_answers_pings_itself_and_other_addresses_are_direct() {
-    in_namespaces("balancing::a_virtual_address_answers_pings_itself_and_other_addresses_are_direct", || {
+    in_namespaces(|| {
         let net = Overlay::new(2);
         net.balancer.overlay(&rules(vec![service(0, &[])]));
         let client = &net.containers[0];
@@ -127,7 +127,7 @@ fn a_virtual_address_answers_pings_itself_and_other_addresses_are_direct() {
 
 #[test]
 fn udp_flows_move_away_from_a_removed_backend() {
-    in_namespaces("balancing::udp_flows_move_away_from_a_removed_backend", || {
+    in_namespaces(|| {
         let net = Overlay::new(3);
         let client = &net.containers[0];
         let backend_of = |socket: &std::net::UdpSocket| ask(socket, TIMEOUT).unwrap().0;
@@ -151,7 +151,7 @@ fn udp_flows_move_away_from_a_removed_backend() {
 
 #[test]
 fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
-    in_namespaces("balancing::tcp_to_a_removed_container_is_reset_after_a_conntrack_flush", || {
+    in_namespaces(|| {
         let net = Overlay::new(3);
         for v4 in FAMILIES {
             net.balancer.overlay(&rules(vec![service(0, &[1])]));
@@ -178,7 +178,7 @@ fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
 
 #[test]
 fn no_connection_fails_while_the_rules_are_replaced() {
-    in_namespaces("balancing::no_connection_fails_while_the_rules_are_replaced", || {
+    in_namespaces(|| {
         let net = Overlay::new(4);
         net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
 
@@ -212,7 +212,7 @@ fn no_connection_fails_while_the_rules_are_replaced() {
 
 #[test]
 fn without_an_address_of_the_load_balancer_a_service_refuses() {
-    in_namespaces("balancing::without_an_address_of_the_load_balancer_a_service_refuses", || {
+    in_namespaces(|| {
         let net = Overlay::new(2);
         let only_v4 = OverlayRules { load_balancer: vec![balancer(true)], ..rules(vec![service(0, &[1])]) };
         net.balancer.overlay(&only_v4);

@@ -42,7 +42,7 @@ fn assert_delivery(from: &Net, to: IpAddr, destination: &Net, port: u16, arrives
 
 #[test]
 fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
-    in_namespaces("faults::the_ports_of_the_swarm_can_be_cut_one_by_one", || {
+    in_namespaces(|| {
         let node = Node::new();
         for v4 in FAMILIES {
             let outside_ip = outside_address(v4);
@@ -76,7 +76,7 @@ fn the_ports_of_the_swarm_can_be_cut_one_by_one() {
 
 #[test]
 fn a_cut_tcp_port_is_silent_and_others_are_not() {
-    in_namespaces("faults::a_cut_tcp_port_is_silent_and_others_are_not", || {
+    in_namespaces(|| {
         let node = Node::new();
         node.net.serve("manager", 2377);
         node.net.serve("gossip", 7946);
@@ -104,7 +104,7 @@ fn a_cut_tcp_port_is_silent_and_others_are_not() {
 
 #[test]
 fn containers_behind_the_node_are_cut_off_too() {
-    in_namespaces("faults::containers_behind_the_node_are_cut_off_too", || {
+    in_namespaces(|| {
         let node = Node::new();
         node.net.node(&rules(vec![]));
         for v4 in FAMILIES {
@@ -120,7 +120,7 @@ fn containers_behind_the_node_are_cut_off_too() {
 
 #[test]
 fn the_loss_rate_matches_the_configured_percentage() {
-    in_namespaces("faults::the_loss_rate_matches_the_configured_percentage", || {
+    in_namespaces(|| {
         const PACKETS: u32 = 4000;
         let node = Node::new();
         for v4 in FAMILIES {
@@ -174,7 +174,7 @@ fn count_arrivals(node: &Node, v4: bool, percent: f64, packets: u32) -> u32 {
 
 #[test]
 fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
-    in_namespaces("faults::a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack", || {
+    in_namespaces(|| {
         let node = Node::new();
         let tunnel = |net: &Net, own: IpAddr, other: IpAddr, inside: &str| {
             net.ip(&format!("link add vxlan0 type vxlan id 4097 local {own} remote {other} dstport 4789 dev eth0"));

@@ -11,7 +11,7 @@ fn seen(from: &Net, to: std::net::IpAddr) -> std::net::IpAddr {
 
 #[test]
 fn outbound_traffic_is_masqueraded() {
-    in_namespaces("isolation::outbound_traffic_is_masqueraded", || {
+    in_namespaces(|| {
         let node = Node::new();
         node.net.node(&rules(vec![]));
         for v4 in FAMILIES {
@@ -31,7 +31,7 @@ fn outbound_traffic_is_masqueraded() {
 
 #[test]
 fn containers_keep_their_address_without_masquerading() {
-    in_namespaces("isolation::containers_keep_their_address_without_masquerading", || {
+    in_namespaces(|| {
         let node = Node::new();
         let mut rules = rules(vec![]);
         rules.bridges.iter_mut().for_each(|bridge| bridge.masquerade = false);
@@ -44,7 +44,7 @@ fn containers_keep_their_address_without_masquerading() {
 
 #[test]
 fn containers_of_one_bridge_reach_each_other_and_no_other_bridge() {
-    in_namespaces("isolation::containers_of_one_bridge_reach_each_other_and_no_other_bridge", || {
+    in_namespaces(|| {
         let node = Node::new();
         node.net.node(&rules(vec![]));
         for v4 in FAMILIES {
@@ -59,7 +59,7 @@ fn containers_of_one_bridge_reach_each_other_and_no_other_bridge() {
 
 #[test]
 fn containers_are_reachable_from_outside_only_through_published_ports() {
-    in_namespaces("isolation::containers_are_reachable_from_outside_only_through_published_ports", || {
+    in_namespaces(|| {
         let node = Node::new();
         for v4 in FAMILIES {
             node.net.node(&rules(published(v4, None, 8080).into()));
@@ -71,7 +71,7 @@ fn containers_are_reachable_from_outside_only_through_published_ports() {
 
 #[test]
 fn an_internal_bridge_is_isolated() {
-    in_namespaces("isolation::an_internal_bridge_is_isolated", || {
+    in_namespaces(|| {
         let node = Node::new();
         node.net.node(&rules(vec![]));
         for v4 in FAMILIES {

@@ -108,7 +108,7 @@ fn ruleset(net: &Net) -> String {
 
 #[test]
 fn loaded_tables_match_their_text_form() {
-    in_namespaces("listing::loaded_tables_match_their_text_form", || {
+    in_namespaces(|| {
         if !test_skip::require_program("nft") {
             return;
         }
@@ -120,7 +120,7 @@ fn loaded_tables_match_their_text_form() {
 
 #[test]
 fn unchanged_rules_are_left_alone_and_empty_rules_remove_the_table() {
-    in_namespaces("listing::unchanged_rules_are_left_alone_and_empty_rules_remove_the_table", || {
+    in_namespaces(|| {
         let net = Net::new();
         assert!(net.overlay(&overlay()));
         assert!(!net.overlay(&overlay()), "a fresh handle should find the table up to date");
@@ -137,7 +137,7 @@ fn unchanged_rules_are_left_alone_and_empty_rules_remove_the_table() {
 
 #[test]
 fn other_programs_tables_are_left_alone() {
-    in_namespaces("listing::other_programs_tables_are_left_alone", || {
+    in_namespaces(|| {
         if !test_skip::require_program("nft") {
             return;
         }

@@ -22,12 +22,12 @@ pub const TIMEOUT: Duration = Duration::from_secs(10);
 pub const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
-pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
+pub fn in_namespaces(inside: impl FnOnce()) {
     if reexec::is_child() {
         return inside();
     }
     test_skip::needs!(Namespaces, Program("ip"));
-    let out = reexec::run(test);
+    let out = reexec::run();
 
     // Print the child process's measurements.
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {

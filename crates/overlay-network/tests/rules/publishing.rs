@@ -22,7 +22,7 @@ fn answers(from: &Net, to: SocketAddr) -> (String, IpAddr) {
 
 #[test]
 fn a_published_port_is_reachable_on_every_address() {
-    in_namespaces("publishing::a_published_port_is_reachable_on_every_address", || {
+    in_namespaces(|| {
         let node = Node::new();
         for v4 in FAMILIES {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
@@ -65,7 +65,7 @@ fn a_published_port_is_reachable_on_every_address() {
 
 #[test]
 fn a_port_may_be_published_at_one_address_only() {
-    in_namespaces("publishing::a_port_may_be_published_at_one_address_only", || {
+    in_namespaces(|| {
         let node = Node::new();
         for v4 in FAMILIES {
             let everywhere: IpAddr = if v4 { "0.0.0.0" } else { "::" }.parse().unwrap();
@@ -85,7 +85,7 @@ fn a_port_may_be_published_at_one_address_only() {
 
 #[test]
 fn loopback_only_listeners_are_unreachable_from_outside() {
-    in_namespaces("publishing::loopback_only_listeners_are_unreachable_from_outside", || {
+    in_namespaces(|| {
         let node = Node::new();
         node.net.node(&node::rules(published(true, Some(LOCALHOST), 81).into()));
         // Configure the neighbouring machine, and then a container, to send packets for 127.0.0.1 to the node.
@@ -102,7 +102,7 @@ fn loopback_only_listeners_are_unreachable_from_outside() {
 
 #[test]
 fn udp_follows_a_port_to_another_container() {
-    in_namespaces("publishing::udp_follows_a_port_to_another_container", || {
+    in_namespaces(|| {
         let node = Node::new();
         for v4 in FAMILIES {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
@@ -168,7 +168,7 @@ fn assert_balanced(from: &Net, to: SocketAddr, balancer: IpAddr) {
 
 #[test]
 fn a_routing_mesh_port_balances_across_tasks() {
-    in_namespaces("publishing::a_routing_mesh_port_balances_across_tasks", || {
+    in_namespaces(|| {
         let node = Node::new();
         let (net, rules) = ingress(&node, 3);
         node.net.node(&rules);
@@ -210,7 +210,7 @@ fn a_routing_mesh_port_balances_across_tasks() {
 
 #[test]
 fn a_routing_mesh_port_without_tasks_refuses_immediately() {
-    in_namespaces("publishing::a_routing_mesh_port_without_tasks_refuses_immediately", || {
+    in_namespaces(|| {
         let node = Node::new();
         let (net, rules) = ingress(&node, 1);
         node.net.node(&rules);

@@ -1,4 +1,4 @@
-//! Benchmarks. Run them with `cargo test -p overlay-network --test rules -- --ignored --nocapture --test-threads=1
+//! Benchmarks. Run them with `cargo test -p overlay-network --test main rules:: -- --ignored --nocapture --test-threads=1
 //! speed`.
 
 use std::io::{Read, Write};
@@ -96,7 +96,7 @@ async fn time_rules(namespace: &NetNamespace, rules: &OverlayRules, changed: boo
 #[test]
 #[ignore = "a measurement"]
 fn replacing_the_rules_of_many_services() {
-    in_namespaces("speed::replacing_the_rules_of_many_services", || {
+    in_namespaces(|| {
         let net = Net::new();
         for (services, backends) in [(1, 2), (10, 10), (100, 10), (200, 20), (1000, 2)] {
             let without_extra = || many(services, backends, 0);
@@ -172,14 +172,14 @@ fn connections(net: &Net, to: SocketAddr) -> Rate {
 #[test]
 #[ignore = "a measurement"]
 fn connections_through_a_virtual_address() {
-    in_namespaces("speed::connections_through_a_virtual_address", || {
+    in_namespaces(|| {
         let net = Overlay::new(2);
         greet(&net.containers[1], 90);
         let direct = SocketAddr::new(overlay::address(true, 1), 90);
         net.balancer.overlay(&overlay::rules(vec![overlay::service(0, &[1])]));
         let through = SocketAddr::new(overlay::virtual_ip(true, 0), 90);
         let client = &net.containers[0];
-        compare("connections", 15, || connections(client, direct), || connections(client, through));
+        compare(15, || connections(client, direct), || connections(client, through));
     });
 }
 
@@ -214,21 +214,21 @@ fn throughput(net: &Net, to: SocketAddr) -> Rate {
 #[test]
 #[ignore = "a measurement"]
 fn throughput_through_a_virtual_address() {
-    in_namespaces("speed::throughput_through_a_virtual_address", || {
+    in_namespaces(|| {
         let net = Overlay::new(2);
         sink(&net.containers[1], 90);
         let direct = SocketAddr::new(overlay::address(true, 1), 90);
         net.balancer.overlay(&overlay::rules(vec![overlay::service(0, &[1])]));
         let through = SocketAddr::new(overlay::virtual_ip(true, 0), 90);
         let client = &net.containers[0];
-        compare("Gbit", 9, || throughput(client, direct), || throughput(client, through));
+        compare(9, || throughput(client, direct), || throughput(client, through));
     });
 }
 
 #[test]
 #[ignore = "a measurement"]
 fn through_the_ingress_network() {
-    in_namespaces("speed::through_the_ingress_network", || {
+    in_namespaces(|| {
         let node = Node::new();
         let (net, rules) = ingress(&node, 1);
         let task = &net.containers[0];

@@ -10,6 +10,5 @@ mod namespaces;
 mod node;
 mod overlay;
 mod publishing;
-#[path = "../reexec/mod.rs"]
-mod reexec;
+use crate::reexec;
 mod speed;

@@ -1,0 +1,6 @@
+//! The tests of the book and of the source tree, which need no cluster.
+
+mod book;
+mod exercises;
+mod requirements;
+mod tidy;
