@@ -1,5 +1,6 @@
 //! Embeds the book, the labs and their fixtures in the binary, so that it works from any directory. Also records the
 //! commit and the address of the release, and sets the link options.
+#![allow(clippy::disallowed_methods, reason = "it writes only to OUT_DIR")]
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,7 @@
 //! and how long it takes to refuse a download that exceeds the limits.
 //!
 //! The class comes as Moodle exports it, and gives 20 different answers. They are replayed before the clock starts.
+#![allow(clippy::disallowed_methods)]
 
 mod common;
 

@@ -13,6 +13,7 @@
 //! left out of Docker Engine's boot time: the images are packed during an unmeasured boot, and loaded after each
 //! measured boot. The memory figures count the private memory (the memory that is freed on exit) of the cluster's
 //! processes.
+#![allow(clippy::disallowed_methods)]
 
 mod common;
 

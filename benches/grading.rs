@@ -10,6 +10,7 @@
 //! The memory figure is the drop in the machine's available memory, divided by the number of running clusters. It is
 //! sampled while at least five clusters are running, and the highest sample is reported. CPU time is the whole
 //! machine's, because kernel threads tear the clusters down. Both figures need an otherwise idle machine.
+#![allow(clippy::disallowed_methods)]
 
 mod common;
 

@@ -1,5 +1,6 @@
 //! `cargo bench --bench image_cache`: what a 200 MB image costs on five nodes. A first pull from a registry on loopback is
 //! compared with `tar -x` on the same layers. Then five replicas start from the cache.
+#![allow(clippy::disallowed_methods)]
 
 mod common;
 

@@ -3,6 +3,7 @@
 //!
 //! The image has three layers of generated files, some of them large. It is 300 MB in total and compresses to a third.
 //! Everything runs on one node, so the network isn't measured.
+#![allow(clippy::disallowed_methods)]
 
 mod common;
 

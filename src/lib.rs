@@ -6,6 +6,7 @@
 //! subcommands that swarmlab runs as child processes. Two of these (`shim` and `sandbox-init`) fork and enter
 //! namespaces, which requires a single-threaded process. Hidden modes are therefore dispatched before any thread,
 //! runtime or argument parser exists.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 #[macro_use]
 extern crate lab_runner;

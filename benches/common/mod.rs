@@ -1,5 +1,6 @@
 //! Shared code for the cluster benchmarks: starting a cluster with either engine, and measuring its processes from the
 //! host. Reporting is in `report`.
+#![allow(clippy::disallowed_methods)]
 #![allow(dead_code)]
 
 pub mod book;

@@ -1,4 +1,5 @@
 //! Lists the files in `src/page`, so that the library can embed them.
+#![allow(clippy::disallowed_methods, reason = "it writes only to OUT_DIR")]
 
 use std::error::Error;
 use std::path::Path;

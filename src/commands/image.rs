@@ -192,6 +192,7 @@ fn print_loaded(names: Vec<ImageReference>) {
     names.iter().for_each(|name| println!("Loaded {}", name.familiar()));
 }
 
+#[allow(clippy::disallowed_methods, reason = "the user named this one file")]
 fn save(cache: &Cache, images: &[ImageReference], output: Option<&Path>) -> Result<(), CliError> {
     let Some(path) = output else {
         if stdout().is_terminal() {

@@ -4,6 +4,7 @@
 //! iterates over users runs twice: as root and as an ordinary user.
 //!
 //! A test that boots a cluster starts with `needs!(Namespaces)`, and names there whatever else it needs.
+#![allow(clippy::disallowed_methods)]
 
 #[macro_use]
 extern crate test_skip;

@@ -99,7 +99,7 @@ impl AtomicFile {
     }
 
     /// Puts the new content in place. It survives a crash of the process, but a power loss may damage it.
-    #[expect(clippy::disallowed_methods, reason = "this is the routine that the others must use")]
+    #[allow(clippy::disallowed_methods, reason = "this is the routine that the others must use")]
     pub fn commit(self) -> io::Result<()> {
         let Self { file, path, mut temporary } = self;
         // A program can't be run while it's open for writing.

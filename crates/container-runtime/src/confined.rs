@@ -65,6 +65,7 @@ mod tests {
 
     /// openat2(2) returns `EAGAIN` if any file on the machine is renamed while it resolves `..`, so `open` must retry.
     #[test]
+    #[allow(clippy::disallowed_methods, reason = "renaming is what this tests")]
     fn concurrent_renames_do_not_fail_lookups() {
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().join(path);

@@ -98,6 +98,7 @@ fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path, in_the
     Ok(())
 }
 
+#[allow(clippy::disallowed_methods, reason = "moves files to free names")]
 fn unpack_with_backup(entry: &mut tar::Entry<'_, impl Read>, target: &Path) -> io::Result<()> {
     let root = target.canonicalize()?;
     let name: PathBuf = entry.path()?.components().filter(|part| *part != Component::RootDir).collect();
@@ -142,6 +143,7 @@ fn merge(input: impl Read, destination: &Path, suffix: &OsStr) -> io::Result<Vec
 
 /// Merges the directory `from` into `to` without overwriting anything. An entry that conflicts with an existing one gets
 /// `suffix` appended until its name is free. Returns the new paths of those entries.
+#[allow(clippy::disallowed_methods, reason = "moves files to free names")]
 fn move_contents(from: &Path, to: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
     let mut renamed = Vec::new();
     for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {

@@ -145,6 +145,7 @@ impl Cache {
     }
 
     /// Deletes the files that nothing refers to.
+    #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
     pub(crate) fn sweep(&self) -> Result<Freed> {
         let locks = Locks::new(&self.dir)?;
         let mut freed = Freed::default();

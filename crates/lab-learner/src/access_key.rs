@@ -2,7 +2,7 @@
 //! one address never grants more than its page allows.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use classroom::room::code::digits;
@@ -40,6 +40,7 @@ impl Access {
 
 /// Returns the key for this kind of access. The key is stored on disk, so that a page that is open in the browser can
 /// reconnect after the server restarts.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 pub fn load_or_create(access: Access) -> Result<String, CliError> {
     let dir = ProgressFile::access_key_dir()?;
 
@@ -60,6 +61,7 @@ pub fn load_or_create(access: Access) -> Result<String, CliError> {
 }
 
 /// Replaces the key's file with one that only its owner can read.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn save(dir: &Path, access: Access, key: &str) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     atomic_file::write_private(&dir.join(access.file_name()), key.as_bytes())

@@ -2,6 +2,7 @@
 //! of a class. The front ends `lab-tui` and `lab-web` are built on it.
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 pub mod access_key;
 pub mod active_lab;

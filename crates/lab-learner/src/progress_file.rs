@@ -7,7 +7,6 @@
 //! Progress is keyed by chapter and step ID. It is never used for grading, which replays commands on a fresh cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
@@ -145,6 +144,7 @@ fn folder() -> Result<PathBuf, ProgressError> {
 }
 
 /// Takes an exclusive file lock, blocking until it is available.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, ProgressError> {
     let path = folder.join(name);
     let io = |why| ProgressError::Io { path: path.clone(), why };
@@ -230,6 +230,7 @@ impl ProgressFile {
     }
 
     /// Replaces the file atomically, so that readers never see a partial write.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
     fn write(&self, path: &Path) -> Result<(), ProgressError> {
         let io = |why| ProgressError::Io { path: path.to_owned(), why };
         let folder = path.parent().unwrap_or(Path::new("."));

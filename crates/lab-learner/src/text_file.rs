@@ -167,6 +167,7 @@ fn visible_name(entry: fs::DirEntry) -> Option<String> {
     Some(if entry.path().is_dir() { name + "/" } else { name })
 }
 
+#[allow(clippy::disallowed_methods, reason = "the learner saves this file")]
 fn save(path: &Path, text: &str, replaces: Option<&str>) -> io::Result<Reply> {
     if text.len() > MAX_BYTES {
         return Err(too_large());

@@ -18,6 +18,7 @@ const COPY: &str = ".converted";
 
 /// Returns `dir` if nodes can use it as it is, so that an author's edits show in a running lab. Otherwise returns a
 /// usable copy below `scratch`, which becomes private, because the copy is readable by everyone who can reach it.
+#[allow(clippy::disallowed_methods, reason = "writes only in a scratch directory")]
 pub fn prepare(dir: &Path, scratch: &Path) -> io::Result<PathBuf> {
     if is_usable(dir)? {
         return Ok(dir.to_owned());
@@ -37,6 +38,7 @@ pub fn prepare(dir: &Path, scratch: &Path) -> io::Result<PathBuf> {
 }
 
 /// Writes files under `dest`. Each is given as its relative path and its content.
+#[allow(clippy::disallowed_methods, reason = "writes only in a scratch directory")]
 pub fn write<'f>(files: impl Iterator<Item = (&'f Path, &'f [u8])>, dest: &Path) -> io::Result<()> {
     for (path, content) in files {
         for dir in path.ancestors().skip(1) {
@@ -98,6 +100,7 @@ fn is_usable(path: &Path) -> io::Result<bool> {
     Ok(others_may(0o005))
 }
 
+#[allow(clippy::disallowed_methods, reason = "writes only in a scratch directory")]
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(from)?;
     if found.is_symlink() {

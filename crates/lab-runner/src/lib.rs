@@ -5,6 +5,7 @@
 //! This crate knows nothing about a learner's progress.
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 pub mod answer;
 pub mod assignment;

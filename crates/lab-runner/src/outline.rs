@@ -68,6 +68,7 @@ impl ChapterOutline {
 }
 
 /// Returns the outline of every chapter.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's cache")]
 pub fn outline(content: &Content) -> Result<Vec<ChapterOutline>, ContentError> {
     let parse = || Ok(content.all()?.into_iter().map(|(_, lab)| ChapterOutline::of(lab)).collect());
     let Some(cache) = matches!(content, Content::Embedded).then(lab_sandbox::cache_dir).flatten() else {

@@ -10,6 +10,7 @@ use crate::samples::Samples;
 
 /// Replaces the recorded command output of a chapter in `folder` with the output in `report`. Returns whether anything
 /// changed.
+#[allow(clippy::disallowed_methods, reason = "the author asked for these edits")]
 pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Result<bool, ContentError> {
     let outputs = demo_outputs(report);
     let chapter =

@@ -6,11 +6,11 @@
 //! fails. Treating that as an infrastructure error would let students avoid a failing grade by breaking the cluster.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use std::{fs, io};
 
 use classroom::Files;
 use classroom::assignment::Exercise;

@@ -170,6 +170,7 @@ pub fn unpack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError
     replaced.and(cleaned).map_err(io_error(format!("restore the backup to {node}")))
 }
 
+#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
 fn replace_swarm(swarm: &Path, unpacking: &Path, archive: File) -> io::Result<()> {
     state::remove_tree(unpacking)?;
     tar::Archive::new(BufReader::new(archive)).unpack(unpacking)?;

@@ -143,6 +143,7 @@ impl DiskStore {
     ///
     /// If the destination already holds a different lab with the same name, that lab is renamed and its new path is
     /// returned.
+    #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
     pub fn move_lab(&self, name: &str) -> Result<Option<PathBuf>, SandboxError> {
         let source = self.runtime.join(name);
         let target = self.persistent.join(name);
@@ -175,6 +176,7 @@ impl DiskStore {
         state::remove(&source).map(|()| displaced)
     }
 
+    #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
     fn copy(&self, source: &Path, target: &Path) -> Result<(), SandboxError> {
         let partial = self.persistent.join(format!("{MOVING}{}", std::process::id()));
         state::remove(&partial)?;
@@ -248,6 +250,7 @@ fn create_private(dir: &Path) -> Result<(), SandboxError> {
 
 /// Moves a disk directory out of the way by renaming it. The new name isn't a valid lab name, so it can't conflict with
 /// any lab.
+#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
 fn set_aside(dir: &Path) -> Result<PathBuf, SandboxError> {
     let _lock = lock(dir)?;
     let aside = dir.with_extension(format!("replaced-{}", jiff::Timestamp::now().as_second()));

@@ -63,6 +63,7 @@ pub fn save(state: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     Ok(())
 }
 
+#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
 fn replace_copy(memory: &Path, current: &Path) -> std::io::Result<()> {
     let [next, previous] = ["next", "previous"].map(|extension| current.with_extension(extension));
     state::remove_tree(&next)?;

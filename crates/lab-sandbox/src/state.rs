@@ -312,6 +312,7 @@ pub fn clean_up(dir: &Path) -> Result<(), SandboxError> {
 }
 
 /// Removes a dead sandbox's cgroups and files.
+#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
 pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     if container_disks::is_marked(dir) {
         container_disks::erase(dir)?;
@@ -374,6 +375,7 @@ pub fn remove_tree(dir: &Path) -> io::Result<()> {
 }
 
 /// Removes `dir` and its files, and moves its subdirectories to `top`. `moved` counts those, to give them unique names.
+#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
 fn remove_one_level(dir: &Path, top: &Path, moved: &mut u64) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

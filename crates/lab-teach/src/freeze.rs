@@ -90,6 +90,7 @@ fn chapters_to_keep(previous: &Assignment, content: &Content) -> Book {
 }
 
 /// Writes the frozen copy.
+#[allow(clippy::disallowed_methods, reason = "keeps the copy that it replaces")]
 pub fn save(class: &Class) -> Result<(), CliError> {
     let dir = &class.folder;
     let frozen = class.assignment.frozen();

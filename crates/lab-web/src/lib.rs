@@ -19,6 +19,7 @@
 //! [serial line](serve_line).
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
 
 mod course;
 mod files;

@@ -15,6 +15,7 @@ use tokio::net::unix::pipe::{Receiver, Sender};
 pub type Line = Join<Receiver, Sender>;
 
 /// Opens a serial device in raw mode.
+#[allow(clippy::disallowed_methods, reason = "runs in the online book's machine")]
 pub fn open(device: &Path) -> io::Result<Line> {
     let line = File::options().read(true).write(true).custom_flags(O_NOCTTY | O_NONBLOCK).open(device)?;
     let mut mode = tcgetattr(&line)?;

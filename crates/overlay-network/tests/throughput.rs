@@ -134,7 +134,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
         let client = client.namespace();
         let server = server.namespace();
         let over_bare_vxlan = || flow(&namespaces[1], &namespaces[0], bare_address, time);
-        let ratio = compare(|| flow(&server, &client, server_place.v4(), time), over_bare_vxlan);
+        let ratio = compare("overlay", || flow(&server, &client, server_place.v4(), time), over_bare_vxlan);
         assert!(ratio > 0.5, "{ratio}");
 
         // Repeat with load balancing, which activates nftables and conntrack in the overlay's namespace.

@@ -1,5 +1,6 @@
 //! A WebSocket client, and a headless browser that is controlled through it: Chromium with the Chrome DevTools
 //! Protocol, or, if `SWARMLAB_BROWSER` is `firefox`, Firefox with WebDriver BiDi.
+#![allow(clippy::disallowed_methods)]
 
 mod keyboard;
 mod workbench;

@@ -113,6 +113,7 @@ pub(super) struct Registry {
 
 impl Registry {
     /// Loads the stored networks and adds the three predefined ones. Corrupt files are renamed to `*.damaged`.
+    #[allow(clippy::disallowed_methods, reason = "moves a damaged file aside")]
     pub(super) fn open(dir: &Path) -> Result<Self> {
         let failed =
             |error: std::io::Error| Error::new(Kind::Internal, format!("failed to read {}: {error}", dir.display()));

@@ -304,6 +304,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Removes a container and its writable layer. If the container is running, this fails, unless `force` is set. In
     /// that case, the container is killed first.
+    #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
     pub async fn remove(&self, id: &ContainerId, force: bool) -> Result<()> {
         let entry = self.entry(id)?;
         if entry.status() == Status::Running && !force {

@@ -83,6 +83,7 @@ impl Recorder {
     /// Makes the recorder store full file contents instead of references to the extracted files. References that were
     /// already recorded are replaced too. Call this before overwriting an extracted file, which only happens in the
     /// rare archives that have duplicate entries.
+    #[allow(clippy::disallowed_methods, reason = "works in a staging directory")]
     pub(super) fn keep_contents(&self, layer: &OwnedFd) -> io::Result<()> {
         if self.whole.replace(true) {
             return Ok(());
@@ -330,7 +331,7 @@ mod tests {
         let framing = dir.path().join("notes");
         std::fs::create_dir(&files).unwrap();
         let recorder = Recorder::create(&framing).unwrap();
-        layer::unpack(tar, &files, &recorder, Privilege::current(), &Limits::default()).ok()?;
+        layer::unpack(tar, &files, &recorder, &Default::default(), Privilege::current(), &Limits::default()).ok()?;
         recorder.finish().unwrap();
 
         let mut back = Vec::new();
@@ -369,7 +370,15 @@ mod tests {
         let name_a = 0; // An index into `NAMES`.
         let original = tar(&[(regular_file, name_a, name_a, 700)], 0);
         let recorder = Recorder::create(&framing).unwrap();
-        layer::unpack(original.as_slice(), &files, &recorder, Privilege::current(), &Limits::default()).unwrap();
+        layer::unpack(
+            original.as_slice(),
+            &files,
+            &recorder,
+            &Default::default(),
+            Privilege::current(),
+            &Limits::default(),
+        )
+        .unwrap();
         recorder.finish().unwrap();
 
         let read = || {

@@ -246,6 +246,7 @@ impl Store {
         Ok(layers)
     }
 
+    #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
     fn store_layer(&self, staged: &StagedLayer) -> std::io::Result<()> {
         std::fs::rename(&staged.framing, self.framing_path(&staged.layer.dir))?;
         let to = self.dir.join("layers").join(&staged.layer.dir);

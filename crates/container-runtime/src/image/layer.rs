@@ -568,8 +568,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits { layer_bytes: 1 << 20, ..Limits::default() };
         let recorder = Recorder::create(&dir.path().join("notes")).unwrap();
-        let refused =
-            unpack(header.as_bytes().as_slice(), dir.path(), &recorder, Privilege::current(), &limits).unwrap_err();
+        let refused = unpack(
+            header.as_bytes().as_slice(),
+            dir.path(),
+            &recorder,
+            &Default::default(),
+            Privilege::current(),
+            &limits,
+        )
+        .unwrap_err();
         assert!(refused.message.contains("more than 1048576 bytes"), "{refused}");
         assert_eq!(std::fs::metadata(dir.path().join("hole")).map_or(0, |file| file.len()), 0);
     }

@@ -142,6 +142,7 @@ impl SharedLayers {
     }
 
     /// Assembles a layer's directory in `scratch`, and renames it into place.
+    #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
     fn store(&self, staged: &StagedLayer, scratch: &Path) -> std::io::Result<()> {
         let StagedLayer { layer, files, framing, lacks_deletions } = staged;
         let assembled = scratch.join(&layer.dir);

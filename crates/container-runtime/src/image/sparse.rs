@@ -166,7 +166,7 @@ mod tests {
         let framing = tempfile::NamedTempFile::new().unwrap();
         let recorder = Recorder::create(framing.path()).unwrap();
         let limits = Limits { layer_bytes: 1 << 20, ..Limits::default() };
-        layer::unpack(tar, files.path(), &recorder, Privilege::current(), &limits)?;
+        layer::unpack(tar, files.path(), &recorder, &Default::default(), Privilege::current(), &limits)?;
         recorder.finish().unwrap();
 
         let mut saved = Vec::new();

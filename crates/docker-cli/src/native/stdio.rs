@@ -4,7 +4,6 @@ use crate::client::ByteStream;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use tokio::io::AsyncReadExt;
 

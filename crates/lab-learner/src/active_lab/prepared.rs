@@ -35,6 +35,7 @@ fn later_step_reads_events(lab: &Lab, steps: &[Step]) -> bool {
 
 impl Entry {
     /// Returns the cache entry for `steps`, or `None` if the cache is unavailable or a snapshot can't replace these steps.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's cache")]
     pub fn of(lab: &Lab, steps: &[Step], fixtures: Option<&Path>) -> Option<Self> {
         if steps.is_empty() || later_step_reads_events(lab, steps) {
             return None;
@@ -60,6 +61,7 @@ impl Entry {
     }
 
     /// Takes a snapshot of a cluster that has just been prepared.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's cache")]
     pub fn save(&self, cluster: &dyn Cluster, steps: &[Step]) -> Result<(), EngineError> {
         if self.0.exists() {
             return Ok(());

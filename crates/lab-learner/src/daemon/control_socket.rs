@@ -66,6 +66,7 @@ pub fn open(dir: &Path, nodes: &[String]) {
 type Handler = dyn Fn(&UnixStream, &str) -> std::io::Result<()> + Send + Sync;
 
 /// Serves a socket with this name in each node's directory.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 pub fn listen(dir: &Path, nodes: &[String], name: &str, handler: Arc<Handler>) {
     for node in nodes {
         let path = state::node_dir(dir, node).join(state::INSIDE).join(name);

@@ -170,6 +170,7 @@ struct Pending {
 struct Journal(Flock<File>);
 
 impl Journal {
+    #[allow(clippy::disallowed_methods, reason = "writes only the node's journal")]
     fn open() -> io::Result<Self> {
         let file = File::options().create(true).append(true).read(true).open(Path::new(DIR).join("journal"))?;
         Flock::lock(file, FlockArg::LockExclusive).map(Self).map_err(|(_, errno)| errno.into())
@@ -190,6 +191,7 @@ impl Journal {
     }
 
     /// Records the end of this shell's pending command, if there is one.
+    #[allow(clippy::disallowed_methods, reason = "writes only the node's journal")]
     fn end(&self, pid: &str, status: i32, input: Option<Vec<u8>>) -> io::Result<()> {
         let name = format!("pending-{}-{pid}", session());
         let Some(Pending { at: began, line, cwd }) = load(&name) else { return Ok(()) };
@@ -307,6 +309,7 @@ fn load<T: DeserializeOwned>(name: &str) -> Option<T> {
 }
 
 /// Replaces a file atomically, because a node can lose power at any moment.
+#[allow(clippy::disallowed_methods, reason = "writes only the node's journal")]
 fn store(name: &str, value: &impl Serialize) -> io::Result<()> {
     atomic_file::write(&Path::new(DIR).join(name), &serde_json::to_vec(value)?)
 }

@@ -47,6 +47,7 @@ pub struct Options {
 }
 
 /// Updates the sheet, prints a summary of each answer, and writes the `.zip` file to hand in.
+#[allow(clippy::disallowed_methods, reason = "the student asked for this file")]
 pub fn submit(options: &Options) -> Result<(), CliError> {
     let homework = open_handout(&options.handout)?;
     let assignment = &homework.class.assignment;
@@ -212,6 +213,7 @@ fn agrees_to_pack(sheet: &Path) -> bool {
 }
 
 /// Writes the `.zip` file to hand in, and returns its name.
+#[allow(clippy::disallowed_methods, reason = "the student asked for this file")]
 fn pack(handout_dir: &Path, homework: &Homework, student: &str) -> Result<String, CliError> {
     let assignment = &homework.class.assignment;
     let name = format!("{}-{}", assignment.id, Student::unknown(student).file_name());
@@ -323,6 +325,7 @@ fn read_sheet(path: &Path) -> Result<String, CliError> {
     }
 }
 
+#[allow(clippy::disallowed_methods, reason = "the student asked for this file")]
 fn write_sheet(handout_dir: &Path, old: &str, new: &str) -> Result<(), CliError> {
     // If the grader couldn't read the new sheet, the student would get no points at all, so verify that it is readable
     // before writing it.

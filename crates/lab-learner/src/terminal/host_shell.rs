@@ -74,6 +74,7 @@ fn path_with(tools: &Path) -> OsString {
 
 /// Creates two symlinks to this executable: `swarmlab`, because it may not be on the `PATH`, and `curl`, if the host
 /// has no curl.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn install_tools(tools: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(tools)?;
     let exe = std::env::current_exe()?;

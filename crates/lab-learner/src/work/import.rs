@@ -128,6 +128,7 @@ fn discard_cluster(chapter: &str) -> Result<(), CliError> {
     Ok(engine::discard(&name)?)
 }
 
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn write(path: &Path, file: &File) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
     fs::write(path, file.content.as_slice())?;
@@ -135,6 +136,7 @@ fn write(path: &Path, file: &File) -> io::Result<()> {
 }
 
 /// Moves `from` to `to`. Neither has to exist.
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn replace_directory(from: &Path, to: &Path) -> Result<(), WorkError> {
     remove_directory(to)?;
     if !from.exists() {
@@ -143,6 +145,7 @@ fn replace_directory(from: &Path, to: &Path) -> Result<(), WorkError> {
     fs::create_dir_all(to).and_then(|()| fs::rename(from, to)).map_err(WorkError::at(to))
 }
 
+#[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn remove_directory(path: &Path) -> Result<(), WorkError> {
     if path.exists() { fs::remove_dir_all(path).map_err(WorkError::at(path)) } else { Ok(()) }
 }

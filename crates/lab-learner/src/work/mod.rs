@@ -102,6 +102,7 @@ impl Work {
     }
 
     /// Writes a work file that only its owner can read, because the nodes' files may hold secrets.
+    #[allow(clippy::disallowed_methods, reason = "the user named this one file")]
     pub fn write(&self, path: &Path) -> Result<(), CliError> {
         let written = std::path::absolute(path).and_then(|path| versioned_file::write(&path, self));
         Ok(written.map_err(WorkError::at(path))?)

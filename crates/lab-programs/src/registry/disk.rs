@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 use super::manifest;
 use super::names::{Digest, Name, Reference, Tag, by_parts};
-use crate::random_name;
 
 /// The registry's files, which are stored under `docker/registry/v2` as in Docker's registry.
 #[derive(Debug)]
@@ -68,6 +67,7 @@ impl Store {
     }
 
     /// Moves a completed upload into the store as a blob.
+    #[allow(clippy::disallowed_methods, reason = "names a finished upload by its digest")]
     pub fn commit_blob(&self, name: &Name, digest: &Digest, file: &Path) -> io::Result<()> {
         let path = self.blob_file(digest);
         fs::create_dir_all(path.parent().unwrap_or(&self.root))?;

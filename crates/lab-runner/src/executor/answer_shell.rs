@@ -60,6 +60,7 @@ eval "$1"
 "#;
 
 /// Runs the `swarmlab answer` mode.
+#[allow(clippy::disallowed_methods, reason = "runs in a replay's throwaway node")]
 pub fn main(args: &[OsString]) -> ExitCode {
     let result = match args {
         [flag] if flag == FILES => tar::Archive::new(std::io::stdin()).unpack(".").map(|()| 0),

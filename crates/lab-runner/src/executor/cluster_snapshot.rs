@@ -65,6 +65,7 @@ impl Snapshot {
 
     /// Saves a snapshot of a cluster on which `steps` have just run. Returns `None` if the engine doesn't support
     /// snapshots.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's cache")]
     pub fn take(cluster: &dyn Cluster, steps: &[&Step], dir: &Path) -> Result<Option<Self>, EngineError> {
         // Wait for the swarm to converge. Otherwise, the snapshot's summary could list a task that is about to be
         // replaced, and a restored cluster would never match the summary.
@@ -99,6 +100,7 @@ impl Snapshot {
     }
 
     /// Deletes the snapshot and leaves its directory empty.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's cache")]
     pub fn discard(&self) {
         // Errors are harmless, because this is a cache and leftover files are never used.
         let _ = fs::remove_file(self.0.join(SUMMARY));

@@ -63,6 +63,7 @@ pub struct ClassStore {
 
 impl ClassStore {
     /// Opens the store. Fails if another class is open.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
     pub fn open() -> Result<Self, CliError> {
         let folder = ProgressFile::class_dir()?;
         let io = CliError::io("cannot open the class state directory");
@@ -89,6 +90,7 @@ impl ClassStore {
     }
 
     /// Saves a class in a file that only its owner can read.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
     pub fn save(&self, saved: &SavedClass) -> Result<(), CliError> {
         versioned_file::write(&self.path, saved).map_err(CliError::io("cannot save the class"))
     }

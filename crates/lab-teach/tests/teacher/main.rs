@@ -1,4 +1,5 @@
 //! Takes downloads to their reports and files to upload, without clusters. All students are made up.
+#![allow(clippy::disallowed_methods)]
 #![allow(clippy::unwrap_used)]
 
 mod course;

@@ -105,6 +105,7 @@ impl Library {
     }
 
     /// Unpacks a handout and returns its key. If the same handout is already here, the work in it is kept.
+    #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
     pub fn import(&self, name: &str, bytes: &[u8]) -> Result<String, HandoutError> {
         let files = unpack(name, bytes)?;
         let root = ProgressFile::handouts_dir()?;

@@ -79,6 +79,7 @@ pub fn pack(files: &Tree) -> io::Result<Vec<u8>> {
 }
 
 /// Replaces `directory` with the content of an archive from [`pack`].
+#[allow(clippy::disallowed_methods, reason = "runs in the online book's machine")]
 pub fn unpack(archive: &[u8], directory: &Path) -> io::Result<()> {
     let staging = tempfile::tempdir_in(directory.parent().unwrap_or(directory))?;
     tar::Archive::new(GzDecoder::new(archive)).unpack(staging.path().join("new"))?;

@@ -54,6 +54,7 @@ fn removed<'a, T>(before: &'a BTreeMap<String, T>, now: &BTreeMap<String, T>) ->
 }
 
 /// Runs `swarmlab work import` on a file with this name and text.
+#[allow(clippy::disallowed_methods, reason = "writes only in a scratch directory")]
 pub fn import(app: &Arc<AppState>, name: &str, text: &str, yes: bool) -> Result {
     let name = Path::new(name).file_name().ok_or(RequestError::Outdated)?;
     let directory = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;

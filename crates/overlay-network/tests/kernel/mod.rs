@@ -116,7 +116,7 @@ fn run_as(mut command: Command, user: User) -> Result<(), String> {
     if !output.status.success() {
         return Err(format!("as {who}:\n{out}{err}"));
     }
-    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
+    assert!(out.contains("1 passed"), "the test didn't run:\n{out}");
 
     // Print the measurements that the child process reported.
     err.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| eprintln!("as {who}: {line}"));

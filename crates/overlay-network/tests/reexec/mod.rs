@@ -1,4 +1,5 @@
 //! Re-executes a test in new user, network and mount namespaces, where it can act as root without privileges.
+#![allow(clippy::unwrap_used)]
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;

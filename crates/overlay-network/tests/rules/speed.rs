@@ -179,7 +179,7 @@ fn connections_through_a_virtual_address() {
         net.balancer.overlay(&overlay::rules(vec![overlay::service(0, &[1])]));
         let through = SocketAddr::new(overlay::virtual_ip(true, 0), 90);
         let client = &net.containers[0];
-        compare(15, || connections(client, direct), || connections(client, through));
+        compare("connections", 15, || connections(client, direct), || connections(client, through));
     });
 }
 
@@ -221,7 +221,7 @@ fn throughput_through_a_virtual_address() {
         net.balancer.overlay(&overlay::rules(vec![overlay::service(0, &[1])]));
         let through = SocketAddr::new(overlay::virtual_ip(true, 0), 90);
         let client = &net.containers[0];
-        compare(9, || throughput(client, direct), || throughput(client, through));
+        compare("Gbit", 9, || throughput(client, direct), || throughput(client, through));
     });
 }
 

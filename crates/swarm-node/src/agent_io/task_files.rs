@@ -24,6 +24,7 @@ pub struct TaskFiles {
 impl TaskFiles {
     /// Opens or creates the directory, and returns the stored tasks. Each corrupt file is moved aside and reported in a
     /// warning.
+    #[allow(clippy::disallowed_methods, reason = "moves a damaged file aside")]
     pub fn open(dir: &Path) -> Result<(Self, Vec<StoredTask>, Vec<String>), StorageError> {
         create_private_dir(dir)?;
 

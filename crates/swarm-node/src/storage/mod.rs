@@ -101,6 +101,7 @@ fn list_numbered(dir: &Path, prefix: &str) -> Result<Vec<u64>, StorageError> {
     Ok(numbers)
 }
 
+#[allow(clippy::disallowed_methods, reason = "moves a damaged file aside")]
 fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".corrupt");

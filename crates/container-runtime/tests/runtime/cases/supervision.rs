@@ -19,7 +19,7 @@ pub async fn stop_sends_the_configured_signal_and_kills_after_the_grace_period(l
 
     // A container that ignores the signal is killed. 137 is 128 + SIGKILL.
     let mut config = sh("trap '' TERM; echo ready; sleep 1000");
-    config.stop_timeout = Some(Duration::from_secs(1000));
+    config.stop_grace = Some(Duration::from_secs(1000));
     let id = lab.create(config).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;

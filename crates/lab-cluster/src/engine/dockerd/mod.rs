@@ -93,7 +93,7 @@ fn has_module(name: &str) -> bool {
 }
 
 fn missing(what: &str, remedy: &str) -> Finding {
-    Finding { id: "dockerd", severity: Severity::Missing, what: what.into(), remedy: remedy.into() }
+    Finding { command: None, id: "dockerd", severity: Severity::Missing, what: what.into(), remedy: remedy.into() }
 }
 
 /// Finds an installed program, ignoring swarmlab itself if it is installed as `docker`.

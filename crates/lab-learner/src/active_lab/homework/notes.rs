@@ -154,6 +154,7 @@ impl Notes {
         Ok(result)
     }
 
+    #[allow(clippy::disallowed_methods, reason = "updates swarmlab's own notes, which it has just read")]
     fn write_file(&self, path: &Path) -> io::Result<()> {
         let bytes = serde_json::to_vec(self)?;
         if bytes.len() > MAX_BYTES {
