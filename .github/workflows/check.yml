@@ -38,4 +38,4 @@ jobs:
         env:
           SWARMLAB_OFFLINE: 1
           # Skipping for any other reason, such as forbidden namespaces, fails the job.
-          SWARMLAB_ALLOWED_SKIPS: root,docker-28,docker-29,docker-buildx,docker-compose,chromium,ipv6,nft,slirp4netns,tun
+          SWARMLAB_ALLOWED_SKIPS: root,docker-28,docker-29,docker-buildx,docker-compose,dockerd,chromium,ipv6,nft,slirp4netns,tun

@@ -42,6 +42,7 @@ mod net;
 mod network;
 mod node;
 mod optional;
+mod overlay_disks;
 #[cfg(feature = "docker")]
 mod own_docker;
 mod partition;
@@ -57,6 +58,7 @@ mod reference_pages;
 mod registry;
 mod release_0_1_0;
 mod release_0_2_0;
+mod remedies;
 mod remote;
 mod remote_clients;
 mod run_output;

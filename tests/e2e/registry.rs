@@ -91,7 +91,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
 
 #[test]
 fn both_clients_push_and_pull_with_the_same_output() {
-    needs!(Namespaces, Program("docker"));
+    needs!(Namespaces, DockerCli);
     let c = with_registry("");
     c.ok("manager1 push 127.0.0.1:5000/team/made:1");
 

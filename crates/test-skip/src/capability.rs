@@ -21,7 +21,7 @@ pub enum Capability<'a> {
     Tun,
     /// Version 28.2 or 28.3 of Docker's CLI on the `PATH`.
     DockerCli,
-    /// A program on the `PATH`.
+    /// A program on the `PATH`, in a version that the tests were written for.
     Program(&'a str),
 }
 
@@ -47,10 +47,7 @@ impl<'a> Capability<'a> {
             Self::Namespaces | Self::Tun => false,
             Self::Root => can_administer(&std::fs::read_to_string("/proc/self/status").unwrap_or_default()),
             Self::DockerCli => has_docker_cli(),
-            Self::Program(name) => {
-                let path = std::env::var_os("PATH").unwrap_or_default();
-                std::env::split_paths(&path).any(|directory| directory.join(name).is_file())
-            }
+            Self::Program(name) => crate::programs::is_usable(name),
         }
     }
 }
@@ -62,10 +59,11 @@ pub(crate) fn remedy(name: &str) -> String {
         "namespaces" => return crate::kernel::sandbox_remedy(),
         "root" => "run the tests as root",
         "tun" | "netem-or-tap" => "run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`",
+        "own-kernel" => "run the tests outside a container",
         "ipv6" => "enable IPv6 in the kernel",
         "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",
         "docker-28" => "put version 28.2 or 28.3 of Docker's CLI on the PATH",
-        program => return format!("install `{program}`, and put it on the PATH"),
+        program => return crate::programs::remedy(program),
     };
     remedy.to_owned()
 }

@@ -7,6 +7,7 @@
 mod capability;
 #[cfg(target_os = "linux")]
 mod kernel;
+mod programs;
 
 use std::collections::BTreeSet;
 use std::io::Write;
