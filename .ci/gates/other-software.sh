@@ -30,6 +30,20 @@ grading_in_shards() {
   wait
 }
 
+# The README's command for nodes in containers, which testcontainers starts.
+chapter_in_containers() (
+  start_docker "$scratch/chapter"
+  trap 'kill "$(cat "$scratch/chapter/pid")"; wait' EXIT
+  DOCKER_HOST=unix://$scratch/chapter/docker.sock cargo run --quiet --features docker -- run chapter-1 --engine docker
+)
+
+# The README's two commands pass in a container, with --privileged and with the options that swarmlab recommends.
+readme_in_docker() (
+  start_docker "$scratch/readme"
+  trap 'kill "$(cat "$scratch/readme/pid")"; wait' EXIT
+  DOCKER_HOST=unix://$scratch/readme/docker.sock tests/in-docker
+)
+
 # A lab whose nodes are containers of the learner's own Docker stops, resumes, uses the image cache and runs chapters.
 labs_in_containers() {
   local home=$scratch/docker chapter

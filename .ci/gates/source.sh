@@ -29,7 +29,7 @@ dependencies() {
     cargo deny check --hide-inclusion-graph advisories
   else
     tail -n 3 "$scratch/fetch"
-    printf '\nSKIPPED advisories: this machine lacks advisory-db\n' >>"$scratch/flaky"
+    printf '\nSKIPPED advisories: this machine lacks advisory-db\n' >>"$scratch/notes"
   fi
 }
 

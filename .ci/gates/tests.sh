@@ -7,35 +7,15 @@
 # The README's test command on an unprepared machine, and then the tests that skipped there on the prepared one.
 tests() {
   local skipped name
-  run_tests "$scratch/unprepared" .ci/unprepared
+  .ci/unprepared cargo test --no-fail-fast 2>&1 | tee "$scratch/unprepared"
   mapfile -t skipped < <(sed -n 's/.*SKIPPED \([^ ]*\): needs .*/\1/p' "$scratch/unprepared" | sort -u)
   [ ${#skipped[@]} -gt 0 ] || { echo "no test reported a skip, although Docker's CLI was hidden" >&2; return 1; }
 
   say "the ${#skipped[@]} tests that skipped, on the prepared machine"
-  run_tests "$scratch/prepared" env --tests -- --exact "${skipped[@]}"
+  cargo test --no-fail-fast --tests -- --exact "${skipped[@]}" 2>&1 | tee "$scratch/prepared"
   for name in "${skipped[@]}"; do
     grep -qF "test $name ..." "$scratch/prepared" || { echo "$name skipped, and didn't run again" >&2; return 1; }
   done
-}
-
-# Runs `cargo test`, and gives each failed test one more try alone: LOG WRAPPER [CARGO_ARGUMENT...]
-run_tests() {
-  local log=$1 wrapper=$2 failed name
-  shift 2
-  if "$wrapper" cargo test --no-fail-fast "$@" 2>&1 | tee "$log"; then return; fi
-
-  # Every program that failed must have named its failed tests. One that crashed or didn't compile gets no second try.
-  mapfile -t failed < <(sed -n 's/^---- \([^ ]*\) stdout ----$/\1/p' "$log" | sort -u)
-  [ ${#failed[@]} -gt 0 ]
-  [ "$(grep -cE '^error: (doc)?test failed' "$log")" = "$(grep -c '^test result: FAILED.*filtered out' "$log")" ]
-  if grep -q '^error: doctest failed' "$log"; then return 1; fi
-
-  say "once more: ${failed[*]}"
-  for name in "${failed[@]}"; do
-    printf '\nFLAKY %s: failed, and passed when it ran alone. First:\n' "$name"
-    grep -F -A 12 -- "---- $name stdout ----" "$log"
-  done >>"$scratch/flaky"
-  "$wrapper" cargo test --tests -- --exact "${failed[@]}" --test-threads=1 2>&1 | tee -a "$log"
 }
 
 # Where namespaces are forbidden, the tests that need them skip, the others pass, and `run` prints the remedy.
@@ -54,12 +34,12 @@ tests_as_user() {
   SWARMLAB_ALLOWED_SKIPS=$SWARMLAB_ALLOWED_SKIPS,root cargo --config "$runner" test --test e2e
 }
 
-# The end-to-end tests while a busy loop competes for every CPU, as when a class is being graded. Races show up here.
+# All tests, three times, while a busy loop competes for every CPU, as when a class is being graded. Races show up here.
 tests_under_load() (
-  cargo test --quiet --test e2e --no-run
+  cargo test --quiet --no-run
   for _ in $(seq "$(nproc)"); do timeout 2h sh -c 'while :; do :; done' & done
   trap 'kill $(jobs -p)' EXIT
-  cargo test --test e2e
+  for _ in 1 2 3; do cargo test --no-fail-fast; done
 )
 
 # A made-up class of forty, hostile ones among them, graded as root and as an ordinary user.

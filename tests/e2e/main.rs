@@ -58,6 +58,7 @@ mod reference_pages;
 mod registry;
 mod release_0_1_0;
 mod release_0_2_0;
+mod release_0_3_0;
 mod remedies;
 mod remote;
 mod remote_clients;

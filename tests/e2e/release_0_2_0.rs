@@ -49,7 +49,7 @@ const FIXTURES: &[(&str, &[u8])] = fixtures![
     "stopped-labs.tar.gz",
 ];
 
-const STATE: &str = ".local/state/swarmlab";
+pub const STATE: &str = ".local/state/swarmlab";
 
 fn text(name: &str) -> &'static str {
     std::str::from_utf8(FIXTURES.iter().find(|(path, _)| *path == name).unwrap().1).unwrap()
@@ -65,7 +65,7 @@ fn account() -> Account {
 }
 
 /// Gives the account an empty image cache of its own, and the released settings.
-fn with_own_cache(mut account: Account) -> Account {
+pub fn with_own_cache(mut account: Account) -> Account {
     account.user.env.push(("XDG_CACHE_HOME", account.home.join(".cache").into()));
     account.user.env.push(("XDG_CONFIG_HOME", account.home.join(".config").into()));
     account.write(".config/swarmlab/images.toml", text("images.toml"));
@@ -81,7 +81,7 @@ fn learner() -> Account {
     account
 }
 
-fn unpack(account: &Account, archive: &str, to: &str) {
+pub fn unpack(account: &Account, archive: &str, to: &str) {
     account.create_dir(&account.home.join(to));
 
     let mut tar = Command::new("tar");
@@ -97,6 +97,10 @@ fn progress_a_stopped_lab_its_cached_image_and_its_backup_are_resumed() {
     needs!(Namespaces);
     let account = with_own_cache(learner());
     unpack(&account, "image-cache.tar.gz", ".cache/swarmlab");
+    assert_lab_resumes(&account);
+}
+
+pub fn assert_lab_resumes(account: &Account) {
     account.expect("image ls", 0, &["waits:1"]);
     account.expect("start", 0, &["Resumed chapter-7 where you left off"]);
 
@@ -162,7 +166,7 @@ fn an_assignment_gets_the_same_grades_in_the_same_format() {
 }
 
 /// Asserts that every value in `old` has one of the same type at the same place in `new`.
-fn assert_keeps_keys(old: &Value, new: &Value, path: &str) {
+pub fn assert_keeps_keys(old: &Value, new: &Value, path: &str) {
     assert_eq!(std::mem::discriminant(old), std::mem::discriminant(new), "{path}");
     for (key, value) in old.as_object().into_iter().flatten() {
         assert_keeps_keys(value, &new[key], &format!("{path}/{key}"));
