@@ -31,7 +31,7 @@ impl Machine {
         user.env = ["HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"].map(|name| (name, home.clone().into())).into();
         user.env.extend([("SWARMLAB_OFFLINE", "".into()), ("DOCKER_CONFIG", home.clone().into())]);
         user.env.push(("PATH", format!("{}:/usr/bin:/bin", home.display()).into()));
-        user.folder("home/swarmlab");
+        user.seed_cache(&home);
         let machine = Self { c: Cluster { user }, home, hub: hub.address.clone() };
         machine.configure("");
         machine

@@ -218,7 +218,9 @@ impl Desk {
             }
             None => {
                 assert!(paths.iter().all(|arg| arg.get_id() == "labs"), "add `{name}` to WORKING");
-                "1 ".repeat(command.get_positionals().filter(|arg| arg.is_required_set()).count()) + "--labs course"
+                let required = command.get_arguments().filter(|arg| arg.is_required_set());
+                let values = required.map(|arg| arg.get_long().map_or("1 ".into(), |long| format!("--{long} 1 ")));
+                values.collect::<String>() + "--labs course"
             }
         };
         let written = Vec::from_iter(

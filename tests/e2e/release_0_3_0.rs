@@ -33,7 +33,9 @@ fn every_command_keeps_its_flags() {
         let mut command = &parser;
         for word in line.split(' ') {
             let name = word.trim_start_matches('-');
-            let is_flag = |arg: &clap::Arg| arg.get_long() == Some(name) || arg.get_short().is_some_and(|short| name.chars().eq([short]));
+            let is_flag = |arg: &clap::Arg| {
+                arg.get_long() == Some(name) || arg.get_short().is_some_and(|short| name.chars().eq([short]))
+            };
             match command.find_subcommand(word) {
                 Some(subcommand) => command = subcommand,
                 None => assert!(word != name && command.get_arguments().any(is_flag), "{word} in {line}"),
@@ -47,6 +49,7 @@ fn a_lab_and_homework_are_resumed() {
     needs!(Namespaces);
     let mut account = account();
     assert_lab_resumes(&account);
+    account.expect("stop", 0, &[]);
 
     account.cwd = account.home.join("handout");
     account.expect("start", 0, &["Resumed note where you left off"]);
@@ -85,7 +88,8 @@ fn exported_work_an_image_archive_and_an_open_class_are_read() {
     class["at"] = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs().into();
     account.write(file, class.to_string());
 
-    let teacher = Server::start(account.command(&["class", "open", "assignment", "--listen", "127.0.0.1:0"]), "http://");
+    let teacher =
+        Server::start(account.command(&["class", "open", "assignment", "--listen", "127.0.0.1:0"]), "http://");
     assert!(teacher.output.contains("/1FVK-MV2Y-0KAA-K1E2-37V8"), "{}", teacher.output);
 
     let other = with_own_cache(Account::new(users().pop().unwrap()));

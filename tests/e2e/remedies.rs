@@ -42,9 +42,6 @@ fn without_namespaces(learner: &Learner, line: &str) -> Command {
 #[test]
 fn a_remedy_that_needs_root_is_applied_only_after_a_yes() {
     needs!(Root, Program("sysctl"), Program("setpriv"));
-    if machine_check::Platform::detect().kernel == machine_check::Kernel::Host {
-        return test_skip::skip("own-kernel");
-    }
     const REMEDY: &str = "sudo sysctl -w user.max_user_namespaces=28633";
     let learner = Learner::all(CHAPTER, LAB).next().unwrap();
     let log = learner.home.join("sudo.log");

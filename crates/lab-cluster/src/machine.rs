@@ -157,7 +157,7 @@ fn system() -> Finding {
 
 /// Converts the probe's result for one kernel feature to a finding.
 fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
-    let load = |module: &str, option: &str| Platform::detect().load_module(module, option);
+    let load = |module: &str, option: &str| Machine::detect().module(module, option).advice;
     let why = match result {
         Ok(()) => return Finding::ok(static_id(name), "works"),
         Err(probe::Refusal(why)) => why,
@@ -173,10 +173,10 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
                 ..Finding::missing(static_id(name), remedy.cause.unwrap_or(seen), remedy.advice)
             }
         }
-        "bridge" | "veth" => Finding {
-            command: (!in_container()).then(|| format!("sudo modprobe {name}")),
-            ..Finding::missing(static_id(name), seen, load(name, &format!("CONFIG_{}", name.to_uppercase())))
-        },
+        "bridge" | "veth" => {
+            let remedy = Machine::detect().module(name, &format!("CONFIG_{}", name.to_uppercase()));
+            Finding { command: remedy.command, ..Finding::missing(static_id(name), seen, remedy.advice) }
+        }
 
         // The features below are optional, because lab steps that use a single node work without them. If one is
         // missing, report a note rather than an error.

@@ -89,6 +89,8 @@ pub use root::{DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_MARKER, NODE_STATE};
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a graceful shutdown may take before the sandbox's supervisor (the guard process) is killed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long deleting a sandbox's files may take after that. It depends on their number, which the lab decides.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An error from creating or using a sandbox.
 #[derive(Debug, thiserror::Error)]
@@ -485,7 +487,13 @@ impl Sandbox {
                     Ok(_) | Err(SandboxError::Io { .. } | SandboxError::Json { .. } | SandboxError::Remote(_)) => {}
                     Err(error) => return Err(error),
                 }
-                state::wait_for_unlock(lock, SHUTDOWN_TIMEOUT)?;
+
+                // The guard renames the directory once the sandbox has exited, and holds the lock while it deletes the files.
+                let same_lock = lock.try_clone().map_err(io_error("open the lock file"))?;
+                match state::wait_for_unlock(lock, SHUTDOWN_TIMEOUT) {
+                    Err(_) if !self.dir.exists() => state::wait_for_unlock(same_lock, DELETION_TIMEOUT)?,
+                    waited => waited?,
+                }
             }
         }
 

@@ -98,6 +98,11 @@ fn enter_user_namespace() -> io::Result<()> {
 
 fn mount_tmpfs(at: &Path) -> io::Result<()> {
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
+    // Docker's seccomp profile forbids this call even with the capability. Elsewhere, it only fails to find the path.
+    if nix::unistd::pivot_root("", "") == Err(nix::Error::EPERM) {
+        return Err(nix::Error::EPERM.into());
+    }
+
     fs::create_dir_all(at)?;
     Ok(mount(Some("tmpfs"), at, Some("tmpfs"), MsFlags::empty(), NONE)?)
 }
@@ -128,6 +133,8 @@ fn mount_kernel_views(dir: &Path, is_privileged: bool, namespaces: CloneFlags) {
         return in_child("proc", || mount_kernel_views(dir, false, namespaces));
     }
 
+    // The caller still needs what these mounts cover.
+    let _ = unshare(CloneFlags::CLONE_NEWNS);
     for kind in ["proc", "sysfs"] {
         report(kind, mount_kernel(dir, kind));
     }

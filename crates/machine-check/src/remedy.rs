@@ -11,6 +11,7 @@ const CONTAINER_OPTIONS: &str = "--cap-add SYS_ADMIN --cap-add NET_ADMIN --secur
 
 /// The sysctls that forbid user namespaces when they are 0, each with a value that allows them.
 const SWITCHES: [(&str, u32); 2] = [("user.max_user_namespaces", 28633), ("kernel.unprivileged_userns_clone", 1)];
+const CAPABILITIES: u64 = 1 << 12 | 1 << 21;
 const APPARMOR: &str = "kernel.apparmor_restrict_unprivileged_userns";
 
 /// What to do about a missing feature.
@@ -36,6 +37,8 @@ pub struct Machine {
     platform: Platform,
     sysctls: BTreeMap<&'static str, String>,
     has_overlayfs: bool,
+    /// Whether not even root could get `CAP_NET_ADMIN` and `CAP_SYS_ADMIN` here.
+    lacks_capabilities: bool,
 }
 
 impl Machine {
@@ -46,7 +49,23 @@ impl Machine {
         };
         let sysctls = SWITCHES.iter().map(|(name, _)| *name).chain([APPARMOR]).filter_map(read).collect();
         let has_overlayfs = fs::read_to_string("/proc/filesystems").is_ok_and(|list| list.contains("\toverlay\n"));
-        Self { platform: Platform::detect(), sysctls, has_overlayfs }
+
+        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let bound = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapBnd:")?.trim(), 16).ok());
+        let lacks_capabilities = bound.is_some_and(|bits| bits & CAPABILITIES != CAPABILITIES);
+        Self { platform: Platform::detect(), sysctls, has_overlayfs, lacks_capabilities }
+    }
+
+    /// Returns the remedy for a feature that the kernel module `name` provides, which the kernel option `option` builds.
+    pub fn module(&self, name: &str, option: &str) -> Remedy {
+        let advice = self.platform.load_module(name, option);
+        match self.platform.kernel {
+            Kernel::Host if self.lacks_capabilities => {
+                Remedy::advice(format!("{}. If that doesn't help: {advice}", self.for_container().advice))
+            }
+            Kernel::Host => Remedy::advice(advice),
+            _ => Remedy { cause: None, advice, command: Some(format!("sudo modprobe {name}")) },
+        }
     }
 
     /// Returns the remedy for one of the [features](crate::FEATURES). `programs` is the path of the program that needs it,
@@ -57,16 +76,10 @@ impl Machine {
             "overlayfs" if self.has_overlayfs => {
                 Remedy::advice("set SWARMLAB_STATE_DIR to a directory on a local disk or tmpfs")
             }
-            "overlayfs" => Remedy {
-                command: (!in_container).then(|| "sudo modprobe overlay".to_owned()),
-                ..Remedy::advice(self.platform.load_module("overlay", "CONFIG_OVERLAY_FS"))
-            },
-            _ if in_container => self.for_container(),
-            "proc" | "sysfs" | "devpts" => Remedy::advice(
-                "a container or a service's sandbox hides parts of /proc or /sys: run swarmlab outside it, or start the container \
-                 with --privileged",
-            ),
-            _ => self.for_namespaces(programs),
+            "overlayfs" => self.module("overlay", "CONFIG_OVERLAY_FS"),
+            _ if in_container && self.lacks_capabilities => self.for_container(),
+            "proc" | "sysfs" | "devpts" => self.for_policy(),
+            _ => self.for_sysctls(programs).unwrap_or_else(|| self.for_policy()),
         }
     }
 
@@ -86,23 +99,31 @@ impl Machine {
         Remedy::advice(advice)
     }
 
-    fn for_namespaces(&self, programs: &str) -> Remedy {
+    fn for_sysctls(&self, programs: &str) -> Option<Remedy> {
         if let Some((name, value)) = SWITCHES.iter().find(|(name, _)| self.has(name, "0")) {
             let command = format!("sudo sysctl -w {name}={value}");
             let advice = format!("{command} (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)");
-            return Remedy { cause: Some(format!("{name} is 0")), advice, command: Some(command) };
+            return Some(Remedy { cause: Some(format!("{name} is 0")), advice, command: Some(command) });
         }
 
-        if self.has(APPARMOR, "1") {
+        self.has(APPARMOR, "1").then(|| {
             let command = install_profile(programs);
-            let advice = format!("allow them for {programs} only: {command}");
+            let advice = format!(
+                "to allow them for all programs, or in a container, run `sudo sysctl -w {APPARMOR}=0` on the machine \
+                 itself; for {programs} only: {command}"
+            );
             let cause = "AppArmor restricts unprivileged user namespaces (Ubuntu 23.10 and newer)";
-            return Remedy { cause: Some(cause.into()), advice, command: Some(command) };
-        }
+            Remedy { cause: Some(cause.into()), advice, command: Some(command) }
+        })
+    }
 
+    fn for_policy(&self) -> Remedy {
+        if self.platform.kernel == Kernel::Host {
+            return self.for_container();
+        }
         Remedy::advice(
-            "the sysctl settings allow namespaces, so a container or a security policy is probably blocking them: run swarmlab \
-             outside the container, start the container with --privileged, or run swarmlab as root",
+            "a container or a security policy is probably blocking this: run swarmlab outside the container, start the \
+             container with --privileged, or run swarmlab as root",
         )
     }
 }
@@ -134,7 +155,12 @@ mod tests {
 
     fn ubuntu(kernel: Kernel) -> Machine {
         let platform = Platform { distribution: Distribution::Ubuntu, kernel };
-        Machine { platform, sysctls: [(APPARMOR, "1\n".to_owned())].into(), has_overlayfs: true }
+        Machine {
+            platform,
+            sysctls: [(APPARMOR, "1\n".to_owned())].into(),
+            has_overlayfs: true,
+            lacks_capabilities: kernel == Kernel::Host,
+        }
     }
 
     #[test]

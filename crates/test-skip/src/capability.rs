@@ -59,7 +59,6 @@ pub(crate) fn remedy(name: &str) -> String {
         "namespaces" => return crate::kernel::sandbox_remedy(),
         "root" => "run the tests as root",
         "tun" | "netem-or-tap" => "run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`",
-        "own-kernel" => "run the tests outside a container",
         "ipv6" => "enable IPv6 in the kernel",
         "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",
         "docker-28" => "put version 28.2 or 28.3 of Docker's CLI on the PATH",

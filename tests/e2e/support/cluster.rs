@@ -3,7 +3,7 @@
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -104,15 +104,11 @@ impl Cluster {
 
     /// Repeats a `docker` command line until it succeeds and its output satisfies `fact`.
     pub fn until(&self, line: &str, fact: impl Fn(&str) -> bool) -> String {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
+        super::wait::within(TIMEOUT, &format!("as {}: {line}", self.user.name()), || {
             let done = self.docker(line);
-            if done.code == Some(0) && fact(done.out.trim()) {
-                return done.out.trim().to_owned();
-            }
-            assert!(Instant::now() < deadline, "as {}: {line}: timed out: {done:?}", self.user.name());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            let out = done.out.trim();
+            if done.code == Some(0) && fact(out) { Ok(out.to_owned()) } else { Err(format!("{done:?}")) }
+        })
     }
 
     /// Cuts a node's power or starts the node, depending on `action`.

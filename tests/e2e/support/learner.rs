@@ -23,6 +23,7 @@ impl Learner {
     pub fn all(chapter: &str, lab: &str) -> impl Iterator<Item = Self> {
         users().into_iter().map(move |user| {
             let home = user.folder("home");
+            user.seed_cache(&home.join(".cache"));
             let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
             let learner = Self { user, home, port };
             for (name, text) in

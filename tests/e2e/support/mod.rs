@@ -63,7 +63,7 @@ pub fn users() -> Vec<User> {
     users
 }
 
-/// Returns a directory in `/tmp` with the binary in it. The running tests share one, because a copy takes 250 MB.
+/// Returns a directory in `/tmp` with the binary in it. The running tests share one, because the binary is large.
 fn install() -> Arc<tempfile::TempDir> {
     static SHARED: Mutex<Weak<tempfile::TempDir>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap();
@@ -129,6 +129,30 @@ impl User {
         folder
     }
 
+    /// Puts the nodes' binary into a new cache directory, if another test has made it. Writing a copy for every test would
+    /// keep the disk busy.
+    pub fn seed_cache(&self, cache: &Path) {
+        let own = cache.join("swarmlab");
+        fs::create_dir_all(&own).unwrap();
+        [cache, &own].iter().for_each(|dir| chown(dir, self.uid, self.uid).unwrap());
+
+        for entry in fs::read_dir(self.shared_cache().join("swarmlab")).into_iter().flatten().flatten() {
+            if entry.file_name().to_string_lossy().starts_with("node-") {
+                let _ = fs::hard_link(entry.path(), own.join(entry.file_name()));
+            }
+        }
+    }
+
+    /// Returns the cache directory that all tests of this user share, so that it's filled once per build.
+    fn shared_cache(&self) -> PathBuf {
+        let cache =
+            Path::new("/tmp").join(format!("e2e-cache-{}", self.uid.unwrap_or(nix::unistd::geteuid().as_raw())));
+        if fs::create_dir(&cache).is_ok() {
+            chown(&cache, self.uid, self.uid).unwrap();
+        }
+        cache
+    }
+
     fn binary(&self) -> PathBuf {
         self.home.path().join("swarmlab")
     }
@@ -139,14 +163,9 @@ impl User {
         command.args(args).env("SWARMLAB_STATE_DIR", self.state()).stdin(Stdio::null()).current_dir("/");
         // No test may contact a public registry.
         command.env("SWARMLAB_OFFLINE", "1").env("XDG_CONFIG_HOME", "/nonexistent");
+        command.env("XDG_CACHE_HOME", self.shared_cache());
         if let Some(uid) = self.uid {
-            // All tests share this user's cache directory, so that swarmlab fills the cache once per build instead of
-            // once per test.
-            let cache = Path::new("/tmp").join(format!("e2e-cache-{uid}"));
-            if fs::create_dir(&cache).is_ok() {
-                chown(&cache, Some(uid), Some(uid)).unwrap();
-            }
-            command.uid(uid).gid(uid).env("XDG_CACHE_HOME", cache);
+            command.uid(uid).gid(uid);
         }
         command.envs(self.env.iter().cloned());
         command

@@ -1,7 +1,7 @@
 //! Helpers that probe DNS names, virtual IPs and published ports from a cluster's containers.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::Cluster;
 
@@ -11,15 +11,10 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 /// Calls `ask` until its result satisfies `wanted`. On timeout, panics with the last result.
 #[track_caller]
 pub fn poll<T: std::fmt::Debug>(what: &str, ask: impl Fn() -> T, wanted: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
+    super::wait::within(TIMEOUT, what, || {
         let answer = ask();
-        if wanted(&answer) {
-            return answer;
-        }
-        assert!(Instant::now() < deadline, "{what}: timed out: {answer:?}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        if wanted(&answer) { Ok(answer) } else { Err(format!("{answer:?}")) }
+    })
 }
 
 /// The number of responses from each hostname.
