@@ -269,7 +269,7 @@ fn components_of_the_control_plane_meet_only_through_the_store() {
 fn crates() -> Vec<(String, PathBuf)> {
     let folders = std::fs::read_dir(root().join("crates")).unwrap().map(|entry| entry.unwrap().path());
     let name = |path: &Path| path.file_name().unwrap().to_string_lossy().into_owned();
-    let mut all: Vec<_> = folders.map(|path| (name(&path), path.join("src"))).collect();
+    let mut all: Vec<_> = folders.filter(|path| path.is_dir()).map(|path| (name(&path), path.join("src"))).collect();
     all.push(("swarmlab".to_owned(), root().join("src")));
     all
 }

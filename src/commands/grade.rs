@@ -229,13 +229,10 @@ fn read_class(args: &Args, assignment_dir: &Path, content: &Content) -> Result<C
 
 /// Checks that this machine can safely run the students' commands.
 fn check_machine(trusted: bool) -> Result<(), CliError> {
-    if !trusted && !lab_sandbox::state::privileged() {
-        return Err(CliError::usage(
-            "grading needs root privileges to stop a student's commands from using up this machine's memory or disk \
-             space; run this command with sudo, or add --trusted if you trust the students",
-        ));
-    }
     super::repair::warn_early();
+    if !trusted && let Some(why) = lab_cluster::machine::lacks_limits() {
+        return Err(CliError::usage(format!("{why}, or add --trusted if you trust the students")));
+    }
     if let Some(finding) = lab_cluster::machine::grading_layers() {
         eprintln!("Warning: {}. To avoid that, {}.", finding.what, finding.remedy);
     }

@@ -278,7 +278,7 @@ fn lab_cannot_exhaust_host_processes() {
 
 #[test]
 fn strict_lab_is_limited_or_refuses_to_start() {
-    needs!(Namespaces);
+    needs!(Namespaces, Cgroups);
     let bystander = Cluster::one(1, 0);
     for user in users() {
         let up = user.command(&["cluster", "up", "strict", "--managers", "1", "--strict"]).output().unwrap();

@@ -201,7 +201,9 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
 
         assert_eq!(container["node"], "node2");
         assert_eq!(container["published"], 80);
-        if user.uid().is_some() {
+        // Docker lets everyone in a container listen on any port.
+        let first_free = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start").unwrap();
+        if user.uid().is_some() && first_free.trim().parse::<u16>().unwrap() > 80 {
             assert_ne!(local_port(container), 80, "an ordinary user may not listen there");
         }
         assert!(get((Ipv4Addr::LOCALHOST, local_port(container))).unwrap().contains("hostname: node2"));
@@ -218,7 +220,7 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
 #[test]
 fn udp_is_forwarded_in_both_directions() {
     // Only root can open a socket in a node's network namespace.
-    needs!(Root);
+    needs!(Root, Ptrace);
     for user in users() {
         up(&user, &[]);
         let api = fake_api(&user, "node1");

@@ -120,7 +120,7 @@ fn hub_with_nginx() -> (Hub, String) {
 
 #[test]
 fn five_nodes_cost_one_download_and_one_copy_and_then_work_offline() {
-    needs!(Namespaces);
+    needs!(Namespaces, LocalDisk);
     for user in users() {
         let (hub, digest) = hub_with_nginx();
         let m = Machine::new(user, &hub);
@@ -227,7 +227,7 @@ fn a_mirror_is_tried_first_and_may_be_down() {
 
 #[test]
 fn a_strict_cluster_uses_the_cache_but_never_downloads() {
-    needs!(Root);
+    needs!(Root, Cgroups);
     let (hub, _) = hub_with_nginx();
     let m = Machine::new(users().remove(0), &hub);
     m.says("cluster up c --strict", 0, "");
@@ -336,7 +336,7 @@ fn an_image_with_repeated_empty_layers_is_saved_loaded_and_run() {
 
 #[test]
 fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
-    needs!(Namespaces);
+    needs!(Namespaces, LocalDisk);
     let hub = Hub::start();
     for (name, size) in [("a", 400_000), ("b", 400_000), ("c", 400_000), ("d", 700_000), ("huge", 1_100_000)] {
         hub.publish(&format!("library/{name}:latest"), "amd64", &[&layer(&program(WAIT)), &data(name, size)]);
@@ -408,7 +408,7 @@ fn a_cached_image_survives_gaining_subordinate_ids_and_losing_them_is_explained(
 
 #[test]
 fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
-    needs!(Namespaces);
+    needs!(Namespaces, LocalDisk);
     let (hub, _) = hub_with_nginx();
     let m = Machine::one(&hub);
     m.says("cluster up c", 0, "");
@@ -607,7 +607,7 @@ fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
 
 #[test]
 fn a_cache_that_cannot_be_id_mapped_is_copied_to_the_nodes() {
-    needs!(Root);
+    needs!(Root, LocalDisk);
     let (hub, _) = hub_with_nginx();
     let m = Machine::new(users().remove(0), &hub);
     // ramfs has no ID-mapped mounts. It exists only in the script's mount namespace.

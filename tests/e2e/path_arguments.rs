@@ -34,7 +34,7 @@ const WORKING: [(&str, &str); 30] = [
     ("export kubernetes", "stack.yml"),
     ("grade", "in --assignment hw --roster grades.csv --merge hw/grades --out out --labs course"),
     ("image load", "image.tar.gz"),
-    ("image save", "--output out"),
+    ("image save", "tea:1 --output out"),
     ("man-pages", "out"),
     ("new", "out"),
     ("node", "--name pine --state-dir out --socket node.sock"),
@@ -161,7 +161,7 @@ impl Desk {
         }
     }
 
-    /// Runs a command, and returns its error if it fails. A server is interrupted once it has said how to do that.
+    /// Runs a command, and returns its error if it fails. A server is stopped once it has said how to do that.
     fn run(&self, line: &str) -> Option<String> {
         let errors = tempfile::NamedTempFile::new().unwrap();
         let mut command = self.user.command(&Vec::from_iter(line.split_whitespace()));
@@ -171,7 +171,7 @@ impl Desk {
         let mut was_serving = false;
         for line in BufReader::new(child.stdout.take().unwrap()).split(b'\n') {
             if String::from_utf8_lossy(&line.unwrap()).contains("Ctrl-C") {
-                kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
+                kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
                 was_serving = true;
             }
         }
@@ -242,8 +242,10 @@ impl Desk {
             let after = tree(&self.dir);
             if after != before {
                 let is_output = OUTPUT_FILES.contains(&format!("{name} {}", arg.get_id()).as_str());
-                let mut lost =
-                    before.iter().filter(|(path, content)| !survives(path, content, &after)).map(|(path, _)| path);
+                let mut lost = before
+                    .iter()
+                    .filter(|(path, content)| !survives(path, content, &before, &after))
+                    .map(|(path, _)| path);
                 assert_eq!(lost.find(|path| !(is_output && *path == Path::new(target))), None, "{line}");
                 self.reset(&written);
             }
@@ -259,17 +261,14 @@ impl Drop for Desk {
 }
 
 /// Returns whether a file is still there, was moved aside, or only gained lines. The grader may update its own reports.
-fn survives(path: &Path, content: &[u8], after: &Tree) -> bool {
-    let is_moved_copy = |other: &Path| {
-        [".swarmlab-output/kept-", ".~1~", ".bak"].iter().any(|mark| other.to_str().unwrap().contains(mark))
-    };
+fn survives(path: &Path, content: &[u8], before: &Tree, after: &Tree) -> bool {
     let has_all_lines = |new: &Vec<u8>| {
         let mut lines = new.split(|byte| *byte == b'\n');
         new == content || content.split(|byte| *byte == b'\n').all(|old| lines.any(|line| line == old))
     };
     path.starts_with("hw/grades")
         || after.get(path).is_some_and(has_all_lines)
-        || after.iter().any(|(other, new)| is_moved_copy(other) && new == content)
+        || after.iter().any(|(other, new)| !before.contains_key(other) && new == content)
 }
 
 /// Returns the commands without subcommands, with their full names.

@@ -53,7 +53,7 @@ fn doctor_runs_a_service_and_leaves_nothing() {
 
 #[test]
 fn labs_run_with_unusual_mounts_and_doctor_says_whether_limits_apply() {
-    needs!(Root);
+    needs!(Root, Cgroups);
     let read_only_cgroups = "grep ' cgroup2\\? ' /proc/mounts | cut -d ' ' -f 2 | xargs -n 1 mount -o remount,bind,ro";
     for (mounts, cgroups_severity) in [
         ("mount -o remount,bind,noatime /proc; mount -o remount,bind,noatime /sys", "ok"),

@@ -222,6 +222,7 @@ fn in_the_room() {
 
 #[test]
 fn several_machines() {
+    needs!(LocalDisk);
     private_machine::run(|| {
         let mut page = Page::new(text("several-machines"));
         let mut reader = Reader::new();
@@ -279,7 +280,7 @@ fn grading() {
 
 #[test]
 fn course_systems() {
-    needs!(Root);
+    needs!(Root, Cgroups);
     let mut reader = Reader::new();
     write_note_assignment(&reader);
     write_moodle_downloads(&reader);

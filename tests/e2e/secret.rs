@@ -75,6 +75,7 @@ fn inspect_hides_the_value(c: &Cluster, app: &str) {
 }
 
 fn no_disk_holds_the_value(c: &Cluster) {
+    needs!(LocalDisk);
     let nodes = c.socket("manager1").parent().unwrap().parent().unwrap().to_owned();
     let found = files_containing(&nodes, "com.docker.swarm.service.name");
     assert!(!found.is_empty(), "the search finds non-secret data on the nodes' disks");

@@ -28,7 +28,10 @@ struct Node {
 impl Laptops {
     /// Creates the machines, or prints the reason and returns `None` if that isn't possible.
     fn new() -> Option<Self> {
-        if !(test_skip::require_root() && test_skip::require_program("ip")) {
+        if !(test_skip::require_root()
+            && test_skip::require(test_skip::Capability::LocalDisk)
+            && test_skip::require_program("ip"))
+        {
             return None;
         }
         let laptops = Self { home: tempfile::Builder::new().prefix("lap-").tempdir_in("/tmp").unwrap() };

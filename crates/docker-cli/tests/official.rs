@@ -17,7 +17,11 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let programs = ["dockerd", "ip", "unshare", "setpriv", "tar", "ldd"];
-    if !(require_root() && programs.into_iter().all(require_program) && require_docker_cli()) {
+    if !(require_root()
+        && test_skip::require(test_skip::Capability::LocalDisk)
+        && programs.into_iter().all(require_program)
+        && require_docker_cli())
+    {
         return ExitCode::SUCCESS;
     }
     match compare() {

@@ -135,6 +135,9 @@ impl LocalNode {
     pub fn run(&self, on_ready: &dyn Fn()) -> Result<(), NodeError> {
         let Self { state_dir, socket, .. } = self;
         node_daemon::claim_paths(state_dir, socket)?;
+        if machine_check::is_on_overlay(state_dir) {
+            eprintln!("swarmlab: containers can't run on overlayfs; set --state-dir to a directory on a volume");
+        }
 
         let log = state_dir.join("daemon.log");
         let groups = Groups::create(state_dir);

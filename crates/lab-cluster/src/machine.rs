@@ -6,8 +6,8 @@
 use std::fs;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use machine_check::{FEATURES, Kernel, Machine, Platform};
-use overlay_network::apply::{NETEM_REMEDY, tap_remedy};
+use machine_check::{FEATURES, Machine, Platform};
+use overlay_network::apply::tap_remedy;
 use overlay_network::{ABILITIES, STATISTIC};
 use serde::Serialize;
 
@@ -71,9 +71,15 @@ pub fn describe(findings: &[Finding]) -> String {
     lines.join("\n")
 }
 
-/// Returns whether swarmlab runs in a container.
-pub(crate) fn in_container() -> bool {
-    Platform::detect().kernel == Kernel::Host
+/// Returns why this process can't limit a lab's resources as grading must, with the remedy, or `None` if it can.
+pub fn lacks_limits() -> Option<String> {
+    const PURPOSE: &str = "to stop a student's commands from using up this machine's memory or disk space";
+
+    if !state::privileged() {
+        return Some(format!("grading needs root privileges {PURPOSE}; run this command with sudo"));
+    }
+    let remedy = Platform::detect().enable_cgroups();
+    (!machine_check::has_writable_cgroups()).then(|| format!("grading needs writable cgroups {PURPOSE}; {remedy}"))
 }
 
 /// Runs all checks on this machine, except for the [trial](crate::trial).
@@ -195,7 +201,7 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         "netem" => Finding::note(
             "netem",
             format!("{seen}; without netem, `swarmlab fault delay` delays packets in user space"),
-            NETEM_REMEDY,
+            load("sch_netem", "CONFIG_NET_SCH_NETEM"),
         ),
         // The only remaining feature is `tap`.
         _ => Finding::note(
@@ -203,7 +209,7 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
             format!(
                 "{seen}; encrypted networks need a TAP device. `swarmlab fault delay` also needs TAP if the kernel lacks netem"
             ),
-            tap_remedy(why),
+            Platform::detect().add_tun_device().unwrap_or(tap_remedy(why)),
         ),
     }
 }

@@ -130,12 +130,7 @@ fn limits(is_limited: bool) -> Finding {
         return Finding::note("cgroups", format!("without root privileges, {effect}"), remedy);
     }
 
-    let remedy = if machine::in_container() {
-        "grading needs limits: run `findmnt -nlt cgroup,cgroup2 -o TARGET | xargs -n 1 mount -o remount,bind,rw`, or start the \
-         container with --privileged"
-    } else {
-        "grading needs limits: mount cgroup2 writable at /sys/fs/cgroup, and boot with cgroup_enable=memory"
-    };
+    let remedy = format!("grading needs limits: {}", machine_check::Platform::detect().enable_cgroups());
     Finding::note(
         "cgroups",
         "cgroups are missing, read-only or without the memory controller, so memory limits aren't enforced",

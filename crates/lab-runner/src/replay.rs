@@ -169,7 +169,7 @@ impl<'a> Replayer<'a> {
             fixtures: Mutex::default(),
             boots: Semaphore::new(worker_pool::cpu_count()),
             clusters: AtomicUsize::new(0),
-            strict: lab_sandbox::state::privileged() && engine.name() == "embedded",
+            strict: lab_cluster::machine::lacks_limits().is_none() && engine.name() == "embedded",
             images: images.to_vec(),
             starts: BTreeMap::new(),
         })

@@ -88,7 +88,9 @@ impl Budget {
 fn set_limit(groups: &[PathBuf], what: &str, limit: u64, files: &[&str]) -> Result<(), SandboxError> {
     let mut candidates = groups.iter().flat_map(|group| files.iter().map(|file| group.join(file)));
     let Some(file) = candidates.find(|file| file.exists()) else {
-        let why = if groups.is_empty() {
+        let why = if groups.is_empty() && crate::process::privileged() {
+            machine_check::Platform::detect().enable_cgroups()
+        } else if groups.is_empty() {
             "setting limits requires root privileges, so run this command as root"
         } else {
             "the cgroup controller for this resource isn't available"

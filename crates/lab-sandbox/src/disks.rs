@@ -341,6 +341,7 @@ mod tests {
     fn stopped_lab(dir: &Path, note: &str, saved_at: u64) {
         fs::create_dir_all(dir.join(NOTE).parent().unwrap()).unwrap();
         fs::write(dir.join(NOTE), note).unwrap();
+        File::create(dir.join("lock")).unwrap();
         File::create(dir.join(KEPT))
             .unwrap()
             .set_modified(std::time::UNIX_EPOCH + Duration::from_secs(saved_at))

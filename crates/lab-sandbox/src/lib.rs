@@ -274,17 +274,10 @@ impl Sandbox {
             }
         }
 
-        let mut spec = spec.clone();
-        let disks = spec.disks.clone().unwrap_or_else(|| base.join(&spec.name));
-        let has_own_disks =
-            *supervisor == Supervisor::GUARD && !spec.trusted && spec.budget.is_none_or(|budget| budget.disk.is_none());
-        if has_own_disks && memory_layers::are_needed(&disks, snapshot, &spec.nodes) {
-            spec.layers_in_memory = true;
-            // The image cache couldn't see which of its layers the nodes link to, so they get copies.
-            spec.image_layers = None;
-        }
-
-        let spec = &spec;
+        let spec = &match *supervisor == Supervisor::GUARD {
+            true => memory_layers::choose(spec, &base, snapshot),
+            false => spec.clone(),
+        };
         let (dir, lock) = state::create(&base, spec)?;
         if let Some(snapshot) = snapshot {
             disks::fill(&dir, spec, snapshot)?;

@@ -18,9 +18,35 @@ const LAYERS: [&str; 2] = ["containers", "images"];
 /// The subdirectory of a daemon's data with their copies.
 const SAVED: &str = "saved-layers";
 
-/// Returns whether the nodes whose disks are below `disks` need their layers in memory.
-pub fn are_needed(disks: &Path, snapshot: Option<&Path>, nodes: &[NodeSpec]) -> bool {
-    machine_check::is_on_overlay(disks) || nodes.iter().any(|node| saved(snapshot.unwrap_or(disks), node).is_some())
+/// Returns `spec`, with its layers in memory if its disks need that. `base` holds the state directories.
+pub fn choose(spec: &SandboxSpec, base: &Path, snapshot: Option<&Path>) -> SandboxSpec {
+    let mut spec = spec.clone();
+    // Docker Engine picks its own storage, and limited disks are in memory as a whole.
+    if spec.trusted || spec.budget.is_some_and(|budget| budget.disk.is_some()) {
+        return spec;
+    }
+
+    let disks = spec.disks.clone().unwrap_or_else(|| base.join(&spec.name));
+    let source = snapshot.unwrap_or(&disks);
+    spec.layers_in_memory =
+        machine_check::is_on_overlay(&disks) || spec.nodes.iter().any(|node| saved(source, node).is_some());
+
+    // The image cache protects only the links that it finds on a disk, so nodes get copies unless they have such links.
+    let has_links = spec.nodes.iter().any(|node| data(source, node).join("images/layers").exists());
+    if spec.layers_in_memory && !has_links {
+        spec.image_layers = None;
+    }
+    spec
+}
+
+/// Puts the saved layers where a daemon expects them, in the copy of a node's `data` that is in memory as a whole.
+#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
+pub fn unpack(data: &Path) -> std::io::Result<()> {
+    for name in LAYERS.iter().filter(|name| data.join(SAVED).join(name).exists()) {
+        state::remove_tree(&data.join(name))?;
+        fs::rename(data.join(SAVED).join(name), data.join(name))?;
+    }
+    Ok(())
 }
 
 fn data(disks: &Path, node: &NodeSpec) -> PathBuf {

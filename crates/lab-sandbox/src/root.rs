@@ -175,6 +175,8 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
             super::tree_copy::copy_tree(&disk, &sized).map_err(io_error("copy the snapshot to a node's disk"))?;
             bind(&sized, &disk, MsFlags::empty())?;
         }
+        memory_layers::unpack(&disks.join(&node.name).join(state::DISKS[0]))
+            .map_err(io_error("restore a node's layers"))?;
     }
     Ok(())
 }

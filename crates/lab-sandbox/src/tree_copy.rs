@@ -180,6 +180,7 @@ mod tests {
     fn a_copy_keeps_links_holes_modes_times_whiteouts_and_attributes() {
         const GIB: u64 = 1 << 30;
 
+        test_skip::needs!(LocalDisk);
         let top = tempfile::tempdir().unwrap();
         let from = top.path().join("from");
         let to = top.path().join("to");

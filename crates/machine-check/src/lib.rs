@@ -9,5 +9,5 @@ mod probe;
 mod remedy;
 
 pub use platform::{Kernel, Platform};
-pub use probe::{FEATURES, is_on_overlay, mount_kernel, parse, probe, report};
+pub use probe::{FEATURES, has_writable_cgroups, is_on_overlay, mount_kernel, parse, probe, report};
 pub use remedy::{Machine, Remedy};

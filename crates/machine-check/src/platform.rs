@@ -88,6 +88,24 @@ impl Platform {
         format!("sudo modprobe {module}; if that fails, {otherwise}use a kernel built with {option}")
     }
 
+    /// Says how root can get writable cgroups.
+    pub fn enable_cgroups(self) -> &'static str {
+        match self.kernel {
+            Kernel::Host => {
+                "run `findmnt -nlt cgroup,cgroup2 -o TARGET | xargs -n 1 mount -o remount,bind,rw`, or start the container \
+                 with --privileged"
+            }
+            _ => "mount cgroup2 writable at /sys/fs/cgroup, and boot with cgroup_enable=memory",
+        }
+    }
+
+    /// Says how to get `/dev/net/tun`, if this is a container without it.
+    pub fn add_tun_device(self) -> Option<&'static str> {
+        let remedy = "start the container with --device /dev/net/tun; if its host lacks that, run `sudo modprobe tun` there \
+                      (the kernel needs CONFIG_TUN)";
+        (self.kernel == Kernel::Host && !fs::exists("/dev/net/tun").unwrap_or(false)).then_some(remedy)
+    }
+
     /// Says how to get `newuidmap` and `newgidmap`.
     pub fn install_uidmap(self) -> &'static str {
         match self.distribution {

@@ -8,7 +8,7 @@ use std::{fs, io};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::statfs::{OVERLAYFS_SUPER_MAGIC, statfs};
-use nix::unistd::{ForkResult, fork, getegid, geteuid};
+use nix::unistd::{AccessFlags, ForkResult, access, fork, getegid, geteuid};
 
 /// The features that [`probe`] tests, in order.
 pub const FEATURES: [&str; 7] = ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts"];
@@ -65,6 +65,12 @@ pub fn is_on_overlay(path: &Path) -> bool {
     path.ancestors()
         .find_map(|dir| statfs(dir).ok())
         .is_some_and(|found| found.filesystem_type() == OVERLAYFS_SUPER_MAGIC)
+}
+
+/// Returns whether this user may create the cgroups that limit a lab. Docker mounts them read-only.
+pub fn has_writable_cgroups() -> bool {
+    let is_writable = |dir: &str| access(&Path::new(dir).join("cgroup.procs"), AccessFlags::W_OK).is_ok();
+    is_writable("/sys/fs/cgroup") || is_writable("/sys/fs/cgroup/pids")
 }
 
 /// Mounts a new `proc` or `sysfs`. In a user namespace, the kernel insists on the access-time flags of the machine's own

@@ -23,6 +23,12 @@ pub enum Capability<'a> {
     DockerCli,
     /// A program on the `PATH`, in a version that the tests were written for.
     Program(&'a str),
+    /// Writable cgroups, if root runs the tests.
+    Cgroups,
+    /// A `/tmp` that isn't on overlayfs, so that containers' layers are stored there.
+    LocalDisk,
+    /// Permission to enter other users' processes (`CAP_SYS_PTRACE`).
+    Ptrace,
 }
 
 impl<'a> Capability<'a> {
@@ -31,6 +37,9 @@ impl<'a> Capability<'a> {
             Self::Namespaces => "namespaces",
             Self::Root => "root",
             Self::Tun => "tun",
+            Self::Cgroups => "cgroups",
+            Self::LocalDisk => "local-disk",
+            Self::Ptrace => "ptrace",
             Self::DockerCli => "docker-28",
             Self::Program(name) => name,
         }
@@ -43,9 +52,14 @@ impl<'a> Capability<'a> {
             Self::Namespaces => crate::kernel::missing_feature().is_none(),
             #[cfg(target_os = "linux")]
             Self::Tun => crate::kernel::provide_tun(),
+            #[cfg(target_os = "linux")]
+            Self::Cgroups => !Self::Root.probe() || machine_check::has_writable_cgroups(),
+            #[cfg(target_os = "linux")]
+            Self::LocalDisk => !machine_check::is_on_overlay("/tmp".as_ref()),
             #[cfg(not(target_os = "linux"))]
-            Self::Namespaces | Self::Tun => false,
-            Self::Root => can_administer(&std::fs::read_to_string("/proc/self/status").unwrap_or_default()),
+            Self::Namespaces | Self::Tun | Self::Cgroups | Self::LocalDisk => false,
+            Self::Ptrace => has_capabilities(&own_status(), 1 << 19),
+            Self::Root => can_administer(&own_status()),
             Self::DockerCli => has_docker_cli(),
             Self::Program(name) => crate::programs::is_usable(name),
         }
@@ -58,7 +72,14 @@ pub(crate) fn remedy(name: &str) -> String {
         #[cfg(target_os = "linux")]
         "namespaces" => return crate::kernel::sandbox_remedy(),
         "root" => "run the tests as root",
-        "tun" | "netem-or-tap" => "run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`",
+        #[cfg(target_os = "linux")]
+        "tun" | "netem-or-tap" => machine_check::Platform::detect()
+            .add_tun_device()
+            .unwrap_or("run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`"),
+        #[cfg(target_os = "linux")]
+        "cgroups" => machine_check::Platform::detect().enable_cgroups(),
+        "local-disk" => "start the container with --volume /tmp",
+        "ptrace" => "start the container with --cap-add SYS_PTRACE",
         "ipv6" => "enable IPv6 in the kernel",
         "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",
         "docker-28" => "put version 28.2 or 28.3 of Docker's CLI on the PATH",
@@ -70,8 +91,16 @@ pub(crate) fn remedy(name: &str) -> String {
 fn can_administer(status: &str) -> bool {
     /// `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`.
     const NEEDED: u64 = 1 << 12 | 1 << 21;
+    has_capabilities(status, NEEDED)
+}
+
+fn own_status() -> String {
+    std::fs::read_to_string("/proc/self/status").unwrap_or_default()
+}
+
+fn has_capabilities(status: &str, needed: u64) -> bool {
     let effective = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
-    effective.is_some_and(|bits| bits & NEEDED == NEEDED)
+    effective.is_some_and(|bits| bits & needed == needed)
 }
 
 fn has_docker_cli() -> bool {

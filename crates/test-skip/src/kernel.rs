@@ -54,12 +54,17 @@ fn open_tun() -> nix::Result<()> {
 fn create_private_tun() -> io::Result<()> {
     let device = fs::metadata(TUN)?.rdev();
 
-    unshare(CloneFlags::CLONE_NEWNS)?;
-    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
-    mount(Some("tmpfs"), "/dev/net", Some("tmpfs"), MsFlags::empty(), Some("mode=755"))?;
+    cover("/dev/net", "mode=755")?;
 
     mknod(TUN, SFlag::S_IFCHR, Mode::empty(), device)?;
     fs::set_permissions(TUN, fs::Permissions::from_mode(0o666))
+}
+
+/// Mounts a tmpfs for the calling thread, and the threads and processes that it starts.
+pub(crate) fn cover(dir: &str, options: &str) -> nix::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
+    mount(Some("tmpfs"), dir, Some("tmpfs"), MsFlags::empty(), Some(options))
 }
 
 fn ordinary_user_can(attempt: fn() -> nix::Result<()>) -> bool {

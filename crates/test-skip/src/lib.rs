@@ -133,6 +133,22 @@ fn selects(args: &[String], name: &str) -> bool {
     filters.is_empty() || filters.into_iter().any(matches)
 }
 
+/// Returns a temporary directory that can hold containers' layers, or `None` after a [`skip`]. If the usual one is on
+/// overlayfs, root gives the calling thread one in memory.
+#[cfg(target_os = "linux")]
+#[track_caller]
+pub fn dir_for_layers() -> Option<std::path::PathBuf> {
+    let usual = std::env::temp_dir();
+    if !machine_check::is_on_overlay(&usual) {
+        return Some(usual);
+    }
+    if kernel::cover("/dev/shm", "mode=1777").is_err() {
+        skip(Capability::LocalDisk.name());
+        return None;
+    }
+    Some("/dev/shm".into())
+}
+
 /// Requires [`Capability::Root`].
 #[track_caller]
 pub fn require_root() -> bool {

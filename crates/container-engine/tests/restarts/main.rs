@@ -45,8 +45,9 @@ fn rerun_in_new_namespaces() -> ExitCode {
     if !(test_skip::is_selected() && test_skip::require_root()) {
         return ExitCode::SUCCESS;
     }
+    let Some(temporary) = test_skip::dir_for_layers() else { return ExitCode::SUCCESS };
     unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS).unwrap();
-    let done = Command::new("/proc/self/exe").arg("inside").status().unwrap();
+    let done = Command::new("/proc/self/exe").arg("inside").env("TMPDIR", temporary).status().unwrap();
     if done.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -117,16 +117,20 @@ pub fn run(args: Vec<String>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
-    let has_root = test_skip::Capability::Root.probe();
+    let base = if is_rootless_copy { Some(PathBuf::from("/state")) } else { test_skip::dir_for_layers() };
+    let Some(base) = base else { return ExitCode::SUCCESS };
+    let has_root =
+        !is_rootless_copy && test_skip::Capability::Root.probe() && test_skip::require(test_skip::Capability::Cgroups);
+
     // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
-    let state = tempfile::tempdir().unwrap();
+    let state = tempfile::tempdir_in(&base).unwrap();
     let rootless_child = if is_rootless_copy {
         None
     } else {
         let copy_args: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
         Some(crate::sandbox::rootless(&copy_args, state.path()))
     };
-    let results = if has_root || is_rootless_copy { run_cases(&args, is_rootless_copy) } else { Vec::new() };
+    let results = if has_root || is_rootless_copy { run_cases(&args, &base, is_rootless_copy) } else { Vec::new() };
     let mut code = summarize(&results);
     if let Some(child) = rootless_child {
         let output = child.wait_with_output().unwrap();
@@ -167,14 +171,13 @@ fn is_selected(name: &str, args: &[String]) -> bool {
 }
 
 /// Runs the selected cases, and returns for each whether it passed.
-fn run_cases(args: &[String], rootless: bool) -> Vec<bool> {
-    let base = if rootless { PathBuf::from("/state") } else { std::env::temp_dir() };
+fn run_cases(args: &[String], base: &Path, rootless: bool) -> Vec<bool> {
     let mode = if rootless { "rootless" } else { "root" };
 
     let mut results = Vec::new();
     for (name, case) in crate::cases::ALL.iter().filter(|(name, _)| is_selected(name, args)) {
         let started = Instant::now();
-        let dir = tempfile::tempdir_in(&base).unwrap();
+        let dir = tempfile::tempdir_in(base).unwrap();
         let passed = std::panic::catch_unwind(|| run_case(dir.path(), rootless, *case)).is_ok();
         println!("test {mode}::{name} ... {} ({:?})", if passed { "ok" } else { "FAILED" }, started.elapsed());
         if !passed {
