@@ -316,6 +316,21 @@ fn no_path_argument_destroys_a_file() {
 }
 
 #[test]
+fn new_follows_an_existing_books_source_directory() {
+    needs!(Namespaces);
+    let desk = Desk::new();
+    desk.write("course/src/SUMMARY.md", "- [Note](note.md)\n\n[Appendix](end.md)\n");
+
+    desk.must("new course");
+    assert!(desk.dir.join("course/src/first-lab.md").exists() && !desk.dir.join("course/book").exists());
+    desk.must("run first-lab --step nodes --labs course");
+    desk.must("book check --labs course");
+
+    desk.write("course/src/end.md", "{{#include absent.yml}}");
+    assert!(desk.run("book check --labs course").is_some());
+}
+
+#[test]
 fn no_path_argument_of_fetch_destroys_a_file() {
     needs!(Namespaces, Program("git"));
     let mut desk = Desk::new();

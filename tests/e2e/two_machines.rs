@@ -11,6 +11,8 @@ use std::process::{Child, Command, Stdio};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use test_skip::Capability::{LocalDisk, Ptrace};
+
 use crate::support::{binary, eventually};
 
 /// Two simulated machines, which are removed on drop.
@@ -29,7 +31,7 @@ impl Laptops {
     /// Creates the machines, or prints the reason and returns `None` if that isn't possible.
     fn new() -> Option<Self> {
         if !(test_skip::require_root()
-            && test_skip::require(test_skip::Capability::LocalDisk)
+            && [LocalDisk, Ptrace].into_iter().all(test_skip::require)
             && test_skip::require_program("ip"))
         {
             return None;

@@ -8,6 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
 use std::time::{Duration, Instant};
+use test_skip::Capability::{LocalDisk, Ptrace};
 use test_skip::{require_docker_cli, require_program, require_root};
 
 type Result<T = ()> = std::result::Result<T, String>;
@@ -18,7 +19,7 @@ fn main() -> ExitCode {
     }
     let programs = ["dockerd", "ip", "unshare", "setpriv", "tar", "ldd"];
     if !(require_root()
-        && test_skip::require(test_skip::Capability::LocalDisk)
+        && [LocalDisk, Ptrace].into_iter().all(test_skip::require)
         && programs.into_iter().all(require_program)
         && require_docker_cli())
     {

@@ -102,3 +102,29 @@ fn replace_copy(memory: &Path, current: &Path) -> std::io::Result<()> {
     fs::rename(next, current)?;
     state::remove_tree(&previous)
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::os::unix::fs::FileTypeExt;
+
+    use nix::sys::stat::{Mode, SFlag, mknod};
+
+    use super::*;
+
+    /// Neither Git nor tar can store a socket, so this builds the fixture of version 1.
+    #[test]
+    fn saved_layers_get_their_whiteouts_back() {
+        let disk = tempfile::tempdir().unwrap();
+        let upper = disk.path().join("saved-layers/containers/1/upper");
+        fs::create_dir_all(&upper).unwrap();
+        mknod(&upper.join("gone"), SFlag::S_IFSOCK, Mode::from_bits_truncate(0o1000), 0).unwrap();
+        let memory = tempfile::tempdir_in("/dev/shm").unwrap();
+        let data = memory.path().join("data");
+
+        copy_tree(disk.path(), &data).unwrap();
+        unpack(&data).unwrap();
+
+        assert!(data.join("containers/1/upper/gone").metadata().unwrap().file_type().is_char_device());
+    }
+}

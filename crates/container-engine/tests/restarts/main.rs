@@ -42,7 +42,7 @@ fn main() -> ExitCode {
 
 /// Runs the tests in separate namespaces, so that they don't affect the machine and leave nothing behind.
 fn rerun_in_new_namespaces() -> ExitCode {
-    if !(test_skip::is_selected() && test_skip::require_root()) {
+    if !(test_skip::is_selected() && test_skip::require_root() && test_skip::require(test_skip::Capability::Ptrace)) {
         return ExitCode::SUCCESS;
     }
     let Some(temporary) = test_skip::dir_for_layers() else { return ExitCode::SUCCESS };

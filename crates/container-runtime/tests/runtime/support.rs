@@ -119,8 +119,9 @@ pub fn run(args: Vec<String>) -> ExitCode {
 
     let base = if is_rootless_copy { Some(PathBuf::from("/state")) } else { test_skip::dir_for_layers() };
     let Some(base) = base else { return ExitCode::SUCCESS };
-    let has_root =
-        !is_rootless_copy && test_skip::Capability::Root.probe() && test_skip::require(test_skip::Capability::Cgroups);
+    let has_root = !is_rootless_copy
+        && test_skip::Capability::Root.probe()
+        && [test_skip::Capability::Cgroups, test_skip::Capability::Ptrace].into_iter().all(test_skip::require);
 
     // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
     let state = tempfile::tempdir_in(&base).unwrap();

@@ -46,7 +46,7 @@ pub fn check(root: &Path) -> io::Result<LinkReport> {
 fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        if path.is_dir() {
+        if path.is_dir() && !path.ends_with(crate::output::OWN_DIR) {
             read_pages(root, &path, pages)?;
         } else if path.extension().is_some_and(|e| e == "html") {
             // This also reads `toc.html`, which contains the same links as the sidebar of every page.
