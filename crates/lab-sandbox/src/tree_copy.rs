@@ -39,10 +39,6 @@ pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::R
         walk.copy(&source, &target).map_err(|error| named(&source, error))?;
     }
 
-    for (target, metadata) in &walk.whiteouts {
-        std::os::unix::fs::lchown(target, Some(owner(metadata.uid())), Some(owner(metadata.gid())))?;
-    }
-
     // Copy the metadata last, and in reverse order so that each directory comes after its contents. Adding files
     // changes a directory's modification time, and the directory's final mode may forbid access to its contents.
     for (source, target, metadata) in walk.copied.iter().rev() {
@@ -58,8 +54,6 @@ struct Walk {
     pending: Vec<(PathBuf, PathBuf)>,
     /// The source and target of each copied entry, with the metadata that the target still lacks.
     copied: Vec<(PathBuf, PathBuf, Metadata)>,
-    /// The target of each whiteout, which only needs its owner.
-    whiteouts: Vec<(PathBuf, Metadata)>,
     /// The first copy of each file that has several links, by inode.
     hard_links: HashMap<u64, PathBuf>,
 }
@@ -68,12 +62,6 @@ impl Walk {
     /// Copies one entry. A directory's contents are only queued.
     fn copy(&mut self, source: &Path, target: &Path) -> io::Result<()> {
         let metadata = fs::symlink_metadata(source)?;
-        if metadata.mode() == STAND_IN || (metadata.file_type().is_char_device() && metadata.rdev() == 0) {
-            create_whiteout(target)?;
-            self.whiteouts.push((target.to_owned(), metadata));
-            return Ok(());
-        }
-
         if metadata.is_dir() {
             for entry in fs::read_dir(source)? {
                 let name = entry?.file_name();
@@ -105,6 +93,8 @@ fn create(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
         std::os::unix::fs::symlink(fs::read_link(source)?, target)
     } else if metadata.is_file() {
         copy_contents(&File::open(source)?, &File::create_new(target)?, metadata.len())
+    } else if metadata.mode() == STAND_IN || (metadata.file_type().is_char_device() && metadata.rdev() == 0) {
+        Ok(create_whiteout(target)?)
     } else {
         let kind = SFlag::from_bits_truncate(metadata.mode() & libc::S_IFMT);
         Ok(mknod(target, kind, Mode::S_IRUSR, metadata.rdev())?)
@@ -131,7 +121,8 @@ fn copy_metadata(source: &Path, target: &Path, metadata: &Metadata, owner: &dyn 
     // Set the owner first, because changing it clears setuid bits and file capabilities.
     std::os::unix::fs::lchown(target, Some(owner(metadata.uid())), Some(owner(metadata.gid())))?;
     copy_attributes(&c_path(source)?, &c_path(target)?)?;
-    if !metadata.is_symlink() {
+    // A whiteout and its stand-in have different modes.
+    if !metadata.is_symlink() && fs::symlink_metadata(target)?.file_type() == metadata.file_type() {
         fs::set_permissions(target, fs::Permissions::from_mode(metadata.mode() & 0o7777))?;
     }
     let since_epoch = metadata.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
