@@ -67,7 +67,11 @@ pub fn with_labs(text: &str, theme: &str) -> Result<String, SettingsError> {
 fn with_items(mut text: String, key: &str, items: &str) -> Result<String, toml::de::Error> {
     let settings: Settings = toml::from_str(&text)?;
     let Some(list) = settings.output.html.get(key) else {
-        return Ok(super::with_keys(&text, "[output.html]", "", &format!("{key} = [{items}]\n")));
+        let line = format!("{key} = [{items}]\n");
+        let under_header = super::with_keys(&text, "[output.html]", "", &line);
+        // A table that is written with dotted keys can't have a header too.
+        let is_valid = under_header.parse::<Table>().is_ok();
+        return Ok(if is_valid { under_header } else { format!("output.html.{line}{text}") });
     };
 
     text.insert_str(list.span().start + 1, &format!("{items}, "));
@@ -83,6 +87,7 @@ mod tests {
     fn an_authors_settings_are_extended_once() {
         for (text, styles) in [
             ("", 1),
+            ("output.html.hash-files = false", 1),
             ("\u{feff}# mine\r\n[output.html] # pages\r\nadditional-css = [\r\n  'own.css', # mine\r\n]\r\n", 2),
             ("[output.html.fold]\nenable = true", 1),
             ("[output.html]\nadditional-css = []\nfold.enable = true\n", 1),
