@@ -60,7 +60,9 @@ fn pack(homework: &Homework, student: &str, attempts: &[String]) -> Result<Value
     command.args(attempts.iter().map(|attempt| format!("--attempt={attempt}")));
     subcommand::run(&mut command, |_| {})?;
 
-    Ok(serde_json::from_reader(std::io::BufReader::new(report)).map_err(CliError::other)?)
+    // `submit` replaces the file, so the open one stays empty.
+    let json = fs::read(report.path()).map_err(CliError::io("cannot read the report"))?;
+    Ok(serde_json::from_slice(&json).map_err(CliError::other)?)
 }
 
 /// Returns the revision of the student's work, including what the lab daemon hasn't collected yet.
