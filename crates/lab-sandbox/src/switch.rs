@@ -203,6 +203,8 @@ impl Switch {
                 Ok((Reply::Forwards(forwards.as_ref().map(|(_, report)| report.clone())), Vec::new()))
             }
             Request::Shutdown => Ok(done),
+            // Nodes in containers keep their layers with the rest of their disks.
+            Request::SaveLayers { .. } => Ok(done),
             Request::Detach => Err(SandboxError::Remote(
                 "only the process that started the sandbox can move it to the background".into(),
             )),
