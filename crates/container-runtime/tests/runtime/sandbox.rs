@@ -102,8 +102,8 @@ fn enter_new_root() {
     let path_of = |f: &fs::File| std::path::PathBuf::from(format!("/proc/self/fd/{}", f.as_raw_fd()));
     bind(&path_of(&exe), &new_root.join("swarmlab-test"));
     bind(&path_of(&state_fd), &new_root.join("state"));
-    mount(Some("proc"), &new_root.join("proc"), Some("proc"), MsFlags::empty(), none).unwrap();
-    mount(Some("sysfs"), &new_root.join("sys"), Some("sysfs"), MsFlags::empty(), none).unwrap();
+    machine_check::mount_kernel(&new_root.join("proc"), "proc").unwrap();
+    machine_check::mount_kernel(&new_root.join("sys"), "sysfs").unwrap();
     tmpfs(&new_root.join("sys/fs/cgroup"));
 
     drop((exe, state_fd, old_root));
