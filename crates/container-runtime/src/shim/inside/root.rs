@@ -137,7 +137,9 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
         Tree::copy_restricted(Path::new("/sys"), DATA | MOUNT_ATTR_RDONLY, Reach::Below)
     } else {
         let attributes = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
-        Tree::new(c"sysfs", &[], attributes | atime_attributes(c"/sys"))
+        let attributes = attributes | atime_attributes(c"/sys");
+        // If the machine's own sysfs is read-only, as in a Docker container, the kernel allows no writable one.
+        Tree::new(c"sysfs", &[], attributes).or_else(|_| Tree::new(c"sysfs", &[], attributes | MOUNT_ATTR_RDONLY))
     };
     mount_at(root, "/sys", sys)?;
 
