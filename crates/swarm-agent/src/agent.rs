@@ -159,6 +159,12 @@ impl Agent {
         link.into_iter().chain([next, last_received, resend]).for_each(|at| *at = at.moved(offset_nanos));
     }
 
+    /// Reports that this process has stood still for `stall`. That time doesn't count as the manager's silence, and an overdue
+    /// heartbeat is still sent immediately. Call it before any other input.
+    pub fn stalled(&mut self, now: Timestamp, stall: Duration) {
+        self.heartbeat.last_received = self.heartbeat.last_received.plus(stall).min(now);
+    }
+
     /// Returns the next output, if any.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()

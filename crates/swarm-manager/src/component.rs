@@ -39,6 +39,11 @@ pub trait Component {
         let _ = offset_nanos;
     }
 
+    /// Called when the process has stood still for `stall`. Deadlines that draw a conclusion from silence are postponed.
+    fn stalled(&mut self, now: Timestamp, stall: std::time::Duration) {
+        let _ = (now, stall);
+    }
+
     /// Sets how many tasks a node can run at a time. Called before [`start`](Self::start), and only if there is a limit.
     fn limit_tasks(&mut self, per_node: u32) {
         let _ = per_node;

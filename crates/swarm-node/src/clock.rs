@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use swarm_types::Timestamp;
+use swarm_types::{StallDetector, Timestamp};
 use tokio::time::Instant;
 
 /// Jumps of the system clock up to this size aren't reported to callers. They can be ignored, because all of the node's
@@ -92,5 +92,30 @@ impl Clock {
     #[cfg(test)]
     pub fn set(&self, offset_nanos: i64) {
         self.set.fetch_add(offset_nanos, Ordering::Relaxed);
+    }
+}
+
+/// A monotonic clock that stands still while this process does. It suits timers that are never compared with another clock.
+#[derive(Debug, Default)]
+pub(crate) struct RunningClock {
+    clock: Clock,
+    stalls: StallDetector,
+    /// The total length of all stalls.
+    skipped: Duration,
+    /// The earliest timer, on `clock`.
+    due: Option<Timestamp>,
+}
+
+impl RunningClock {
+    pub fn now(&mut self) -> Timestamp {
+        let now = self.clock.now();
+        self.skipped += self.stalls.wake(now, self.due).unwrap_or_default();
+        Timestamp::ZERO.plus(now.since(Timestamp::ZERO.plus(self.skipped)))
+    }
+
+    /// Sets the earliest timer, and returns when it fires.
+    pub fn set_timer(&mut self, at: Option<Timestamp>) -> Option<Instant> {
+        self.due = at.map(|at| at.plus(self.skipped));
+        self.due.map(|due| self.clock.instant(due))
     }
 }

@@ -206,6 +206,11 @@ impl Host {
         Timestamp::from_nanos(now.as_nanos() + self.clock)
     }
 
+    /// Moves the host's clock ahead of simulation time.
+    pub fn advance_clock(&mut self, time: std::time::Duration) {
+        self.clock = Timestamp::from_nanos(self.clock).plus(time).as_nanos();
+    }
+
     /// Returns the earliest timeout of the host's processes, in simulation time.
     pub fn timeout(&self) -> Option<(Timestamp, Process)> {
         let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), Process::Manager));

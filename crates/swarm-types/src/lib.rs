@@ -21,6 +21,7 @@ mod object;
 mod resources;
 mod secret;
 mod service;
+mod stall;
 mod task;
 mod time;
 
@@ -37,5 +38,6 @@ pub use object::*;
 pub use resources::*;
 pub use secret::*;
 pub use service::*;
+pub use stall::StallDetector;
 pub use task::*;
 pub use time::*;

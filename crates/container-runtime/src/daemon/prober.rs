@@ -53,7 +53,7 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
         }
 
         let in_start_period = Instant::now() < start_period_end;
-        let outcome = probe(runtime, entry, check, timeout).await;
+        let Some(outcome) = probe(runtime, entry, check, timeout).await else { continue };
         let [all_probes, failed_probes] = &runtime.inner.probes;
         all_probes.fetch_add(1, Ordering::Relaxed);
         failed_probes.fetch_add(u64::from(outcome.exit_code != 0), Ordering::Relaxed);
@@ -84,13 +84,13 @@ fn update_health<K: ContainerMetadata>(
     new_status
 }
 
-/// Runs the health check once.
+/// Runs the health check once. Returns `None` if the result says nothing about the container.
 async fn probe<K: ContainerMetadata>(
     runtime: &Runtime<K>,
     entry: &Entry<K>,
     check: &Healthcheck,
     timeout: Duration,
-) -> Probe {
+) -> Option<Probe> {
     let start = durable::now_nanos();
     let args: Vec<String> = match check.test.first().map(String::as_str) {
         Some("CMD") => check.test[1..].to_vec(),
@@ -105,28 +105,38 @@ async fn probe<K: ContainerMetadata>(
     let command = args.join(" ");
     runtime.emit(entry, start, EventKind::ExecCreated { exec: exec.clone(), command: command.clone() });
     runtime.emit(entry, start, EventKind::ExecStarted { exec: exec.clone(), command });
-    let (exit_code, output) = run_command(&entry.dir, args, timeout).await;
+    let result = run_command(&entry.dir, args, timeout).await;
     let end = durable::now_nanos();
-    runtime.emit(entry, end, EventKind::ExecDied { exec, code: exit_code });
-    Probe { start, end, exit_code, output: String::from_utf8_lossy(&output).into_owned() }
+    runtime.emit(entry, end, EventKind::ExecDied { exec, code: result.as_ref().map_or(-1, |(code, _)| *code) });
+
+    let (exit_code, output) = result?;
+    Some(Probe { start, end, exit_code, output: String::from_utf8_lossy(&output).into_owned() })
 }
 
 /// Runs a command in the container in `dir`, and returns its exit code and output. If it can't run or times out, the
-/// exit code is -1 and the output says why.
-async fn run_command(dir: &Path, args: Vec<String>, timeout: Duration) -> (i32, Vec<u8>) {
+/// exit code is -1 and the output says why. Returns `None` if this process stood still past the timeout, because the command
+/// probably did too.
+async fn run_command(dir: &Path, args: Vec<String>, timeout: Duration) -> Option<(i32, Vec<u8>)> {
+    /// A timer that is later than this wasn't delayed by ordinary load.
+    const MAX_TIMER_DELAY: Duration = Duration::from_secs(1);
+
     let spec = ExecSpec { id: "health".into(), args, ..Default::default() };
     let mut streams = match client::stream(dir, &Request::Exec(spec)).await {
         Ok((stream, _)) => attach(stream),
-        Err(error) => return (-1, error.message.into_bytes()),
+        Err(error) => return Some((-1, error.message.into_bytes())),
     };
-    if let Ok(finished) = tokio::time::timeout(timeout, read_until_exit(&mut streams)).await {
-        return finished;
+
+    let began = Instant::now();
+    let finished = tokio::time::timeout(timeout, read_until_exit(&mut streams)).await;
+    let kept_running = began.elapsed().saturating_sub(timeout) <= MAX_TIMER_DELAY;
+    if let Ok(finished) = finished {
+        return kept_running.then_some(finished);
     }
 
     // The signal that kills the probe is sent over this connection, so keep it open until the probe exits.
     let _ = streams.input.send(Input::Signal(nix::libc::SIGKILL)).await;
     read_until_exit(&mut streams).await;
-    (-1, format!("Health check exceeded timeout ({timeout:?})").into_bytes())
+    kept_running.then(|| (-1, format!("Health check exceeded timeout ({timeout:?})").into_bytes()))
 }
 
 /// Returns a process's exit code, or -1 if the connection is lost, and the first [`MAX_OUTPUT`] bytes of its output.

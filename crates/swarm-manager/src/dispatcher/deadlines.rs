@@ -1,6 +1,7 @@
 //! Tracks the dispatcher's next timeout for each node, ordered by time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use swarm_types::{NodeId, Timestamp};
 
@@ -37,6 +38,10 @@ impl Deadlines {
     /// Moves every earlier deadline to `earliest`.
     pub fn postpone_to(&mut self, earliest: Timestamp) {
         self.move_all(|at| at.max(earliest));
+    }
+
+    pub fn postpone_by(&mut self, time: Duration) {
+        self.move_all(|at| at.plus(time));
     }
 
     pub fn clock_set(&mut self, offset_nanos: i64) {

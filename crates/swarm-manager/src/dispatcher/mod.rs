@@ -489,6 +489,10 @@ impl Component for Dispatcher {
         [self.dirty_since, self.deadlines.first()].into_iter().flatten().min()
     }
 
+    fn stalled(&mut self, _now: Timestamp, stall: Duration) {
+        self.deadlines.postpone_by(stall);
+    }
+
     fn clock_set(&mut self, offset_nanos: i64) {
         self.deadlines.clock_set(offset_nanos);
         self.rate_limit.clock_set(offset_nanos);

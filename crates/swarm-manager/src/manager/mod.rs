@@ -364,6 +364,12 @@ impl Manager {
         self.components.iter_mut().for_each(|component| component.clock_set(offset_nanos));
     }
 
+    /// Reports that this process has stood still for `stall`. That time doesn't count towards the nodes' heartbeat timeouts,
+    /// or towards the monitoring period of an update. Call it before any other input.
+    pub fn stalled(&mut self, now: Timestamp, stall: Duration) {
+        self.components.iter_mut().for_each(|component| component.stalled(now, stall));
+    }
+
     /// Handles a Raft message from another manager. The caller must have authenticated the sender.
     pub fn handle_raft(&mut self, now: Timestamp, bytes: &[u8]) -> Result<(), ConsensusError> {
         self.consensus.step(bytes)?;

@@ -287,8 +287,12 @@ impl Component for ServiceOrchestrator {
         self.wakes.values().min().copied()
     }
 
+    fn stalled(&mut self, now: Timestamp, stall: std::time::Duration) {
+        self.updates.values_mut().for_each(|run| run.move_starts(|at| at.plus(stall).min(now)));
+    }
+
     fn clock_set(&mut self, offset_nanos: i64) {
-        self.updates.values_mut().for_each(|run| run.clock_set(offset_nanos));
+        self.updates.values_mut().for_each(|run| run.move_starts(|at| at.moved(offset_nanos)));
         // Recompute the wake-up times instead of shifting them. They are based on timestamps in the store, and those
         // timestamps don't change when the clock is adjusted.
         let waiting = std::mem::take(&mut self.wakes);

@@ -323,10 +323,10 @@ impl UpdateProgress {
         }
     }
 
-    /// See [`Component::clock_set`](crate::component::Component::clock_set).
-    pub fn clock_set(&mut self, offset_nanos: i64) {
+    /// Moves the times from which the monitoring periods are measured.
+    pub fn move_starts(&mut self, moved: impl Fn(Timestamp) -> Timestamp) {
         let started = self.created.values_mut().flatten();
-        started.chain([&mut self.last_started]).filter(|at| !at.is_zero()).for_each(|at| *at = at.moved(offset_nanos));
+        started.chain([&mut self.last_started]).filter(|at| !at.is_zero()).for_each(|at| *at = moved(*at));
     }
 
     /// Records tasks that failed or exited early. Returns whether there are new failures.

@@ -347,6 +347,14 @@ impl ActiveNode {
         self.renewal.clock_set(&self.credentials.borrow().facts);
     }
 
+    /// Keeps the time for which this process stood still from counting against other nodes.
+    pub fn stalled(&mut self, now: Timestamp, stall: Duration) {
+        if let Some(managing) = &mut self.managing {
+            managing.manager.stalled(now, stall);
+        }
+        self.agent.stalled(now, stall);
+    }
+
     pub fn tick(&mut self, now: Timestamp) {
         let due = |at: Option<Timestamp>| at.is_some_and(|at| at <= now);
 

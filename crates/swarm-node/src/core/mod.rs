@@ -214,6 +214,29 @@ struct Inputs {
     runner_events: mpsc::UnboundedReceiver<(TaskId, RunnerEvent)>,
 }
 
+/// What wakes the event loop.
+enum LoopInput {
+    Command(Command),
+    Event(u64, LoopEvent),
+    Written(u64, Written),
+    Loss(Loss),
+    Runner(TaskId, RunnerEvent),
+    Timeout,
+}
+
+impl Inputs {
+    async fn next(&mut self, deadline: Option<tokio::time::Instant>) -> LoopInput {
+        tokio::select! {
+            Some((epoch, event)) = self.loop_events.recv() => LoopInput::Event(epoch, event),
+            Some((generation, written)) = self.writes.recv() => LoopInput::Written(generation, written),
+            Some(command) = self.commands.recv() => LoopInput::Command(command),
+            Some((task, event)) = self.runner_events.recv() => LoopInput::Runner(task, event),
+            Some(loss) = self.losses.recv() => LoopInput::Loss(loss),
+            () = sleep_until(deadline) => LoopInput::Timeout,
+        }
+    }
+}
+
 /// All swarm state on this node.
 struct Core {
     context: Context,
@@ -262,38 +285,32 @@ impl Core {
 
     async fn run(mut self, mut inputs: Inputs) {
         let mut shutdown = None;
+        let mut stalls = swarm_types::StallDetector::default();
         self.settle();
 
         while shutdown.is_none() {
             self.follow_clock();
-            let deadline = self.deadline().map(|at| self.context.options.clock.instant(at));
-            tokio::select! {
-                Some((epoch, loop_event)) = inputs.loop_events.recv() => {
-                    if epoch == self.context.epoch {
-                        self.handle_event(loop_event);
-                    }
-                }
-                Some((generation, written)) = inputs.writes.recv() => {
-                    if let Some(active) = &mut self.active {
-                        active.written(generation, written);
-                    }
-                }
-                Some(command) = inputs.commands.recv() => match command {
-                    Command::Shutdown(reply) => shutdown = Some(reply),
-                    command => self.command(command),
-                },
-                Some((task, event)) = inputs.runner_events.recv() => {
-                    if let Some(active) = &mut self.active {
-                        active.lanes.happened(task, event);
-                    }
-                }
-                Some(loss) = inputs.losses.recv() => {
-                    if let Some(active) = &mut self.active {
-                        active.raft_loss(self.context.now(), loss);
-                    }
-                }
-                () = sleep_until(deadline) => self.tick(),
-                else => break,
+            let due = self.deadline();
+            let input = inputs.next(due.map(|at| self.context.options.clock.instant(at))).await;
+
+            let now = self.context.now();
+            if let Some(stall) = stalls.wake(now, due)
+                && let Some(active) = &mut self.active
+            {
+                info!("this daemon didn't run for {} ms, so its timeouts are postponed", stall.as_millis());
+                active.stalled(now, stall);
+            }
+
+            match (input, &mut self.active) {
+                (LoopInput::Command(Command::Shutdown(reply)), _) => shutdown = Some(reply),
+                (LoopInput::Command(command), _) => self.command(command),
+                (LoopInput::Timeout, _) => self.tick(),
+                (LoopInput::Event(epoch, event), _) if epoch == self.context.epoch => self.handle_event(event),
+                (LoopInput::Written(generation, written), Some(active)) => active.written(generation, written),
+                (LoopInput::Runner(task, event), Some(active)) => active.lanes.happened(task, event),
+                (LoopInput::Loss(loss), Some(active)) => active.raft_loss(now, loss),
+                // The node has left the swarm that this was about.
+                (LoopInput::Event(..), _) | (_, None) => {}
             }
             self.settle();
         }

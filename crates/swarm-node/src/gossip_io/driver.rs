@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::sealing::{Keyring, OVERHEAD, Transport};
 use super::streams::Streams;
-use crate::clock::{Clock, sleep_until};
+use crate::clock::{RunningClock, sleep_until};
 
 /// The maximum number of commands or packets handled before the resulting output is sent.
 const BATCH: usize = 256;
@@ -57,7 +57,7 @@ pub(super) struct Driver {
     pub gossip: Gossip,
     /// The clock for gossip timers. It never needs to be resynchronized with the system clock, because members don't
     /// compare timestamps with each other.
-    pub clock: Clock,
+    pub clock: RunningClock,
     pub udp: UdpSocket,
     pub streams: Streams,
     pub arrived: mpsc::Receiver<(SocketAddr, Vec<u8>)>,
@@ -91,7 +91,7 @@ impl Driver {
             self.process_outputs(&random).await;
             self.reply_and_warn(&mut state);
 
-            let wake = self.gossip.poll_timeout().map(|at| self.clock.instant(at));
+            let wake = self.clock.set_timer(self.gossip.poll_timeout());
             // Handle waiting packets before overdue timers, so that a node isn't declared dead while its reply is still
             // unread. Limit how long the timers are postponed, so that a flood of packets can't starve them.
             let timer_is_overdue = wake.is_some_and(|at| at <= Instant::now());

@@ -25,7 +25,7 @@ use swarm_types::{EncryptionKey, EndpointRecord, NetworkId, NetworkPeer};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock::{Clock, calm};
+use crate::clock::{RunningClock, calm};
 use driver::{Command, Driver};
 use sealing::Keyring;
 pub(crate) use sealing::in_use;
@@ -78,7 +78,7 @@ impl GossipHandle {
         SystemRandom::new()
             .fill(&mut seed)
             .map_err(|_| io::Error::other("failed to generate a random seed for gossip"))?;
-        let clock = Clock::default();
+        let mut clock = RunningClock::default();
         let timings = Timings::default().calmer(calm());
         let gossip = Gossip::new(clock.now(), Config { me, seed: u64::from_le_bytes(seed), timings });
 

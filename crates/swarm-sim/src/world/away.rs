@@ -1,4 +1,4 @@
-//! The last phase of a run: one host goes down after the swarm has converged. The managers must mark the host's node as
+//! One host goes down after the swarm has converged. The managers must mark the host's node as
 //! down within Docker's timeouts and reschedule the node's tasks. Then the host comes back.
 
 use std::time::Duration;

@@ -29,6 +29,8 @@ pub(crate) enum SimError {
     NotConverged { source: Box<Self> },
     #[error("the swarm did not converge in time after a host {how}: {source}")]
     NotReconverged { how: &'static str, source: Box<InvariantError> },
+    #[error("a node was given up, or the leader changed, after all hosts had paused together")]
+    FailoverAfterPause,
     #[error("host {host} tried to connect to an unknown manager")]
     UnknownManager { host: usize },
     #[error(transparent)]

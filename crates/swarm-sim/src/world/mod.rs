@@ -31,6 +31,7 @@ mod membership;
 mod ops;
 mod outage;
 mod outputs;
+mod pause;
 #[cfg(test)]
 mod tests;
 mod users;
@@ -334,7 +335,8 @@ impl<'a> World<'a> {
         self.stop_faults()?;
         self.run_final_phase()?;
         self.check_at_rest()?;
-        away::take_one_host_down(self)
+        away::take_one_host_down(self)?;
+        pause::pause_all_hosts(self)
     }
 
     fn run_operations(&mut self, scenario: &Scenario) -> Result<(), SimError> {
