@@ -19,6 +19,7 @@ pub mod probe;
 pub mod problems;
 pub mod speed;
 pub mod stand_ins;
+pub mod stopwatch;
 pub mod trial;
 pub mod tunnel;
 

@@ -1,7 +1,7 @@
 //! Replays a student's answer: runs its commands again, on a fresh cluster. The replay is repeated if a failure may be
 //! the grading machine's fault.
 //!
-//! Only a failure to reach the exercise's starting state, or a machine that is too slow even without the student's
+//! Only a failure to reach the exercise's starting state, a stall of the grader, or a machine that is too slow even without the student's
 //! cluster, counts as an infrastructure error. If the student's commands break the cluster on every attempt, the answer
 //! fails. Treating that as an infrastructure error would let students avoid a failing grade by breaking the cluster.
 
@@ -31,6 +31,7 @@ use crate::{digest, fixtures};
 use lab_cluster::engine::{
     self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, ImageAccess, ImageSource, Lifetime,
 };
+use lab_cluster::stopwatch::Stopwatch;
 
 /// The maximum number of times that the grader runs one answer. After that, the last result is final.
 const ATTEMPTS: u32 = 3;
@@ -253,11 +254,18 @@ impl<'a> Replayer<'a> {
 
         let mut last = without_doubt(blank.clone());
         for _ in 0..ATTEMPTS {
+            let clock = Stopwatch::start();
             let outcome = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, setup_time| {
                 *total_setup += setup_time;
                 copy_submitted_files(cluster, answer)?;
                 Ok(attempt(executor, answer, &step, pace))
             });
+
+            // A stall can make requests fail, and it can hide an outage, so neither result counts.
+            if let Some(stall) = clock.stall() {
+                last = without_doubt(Replay { trouble: Some(stall.to_string()), ..blank.clone() });
+                continue;
+            }
 
             match outcome {
                 Ok(Attempt::Reliable(replayed)) => return replayed,

@@ -9,6 +9,7 @@ use nix::libc;
 
 use super::stdio_relay::poll;
 use super::{Command, EngineError, ExecOptions, ExecResult};
+use crate::stopwatch::Stopwatch;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe, poll_timeout};
 
 /// How long to keep reading a command's output after the command exits. A limit is needed because background processes
@@ -40,7 +41,7 @@ pub fn run(sandbox: &Sandbox, node: &str, command: &Command, options: &ExecOptio
     } else {
         spawn_with_pipes(sandbox, node, spec, options)?
     };
-    let exit_code = streams.pump(&running, started + options.timeout)?;
+    let exit_code = streams.pump(&running, options.timeout)?;
     Ok(ExecResult { exit_code, duration: started.elapsed(), ..streams.result })
 }
 
@@ -117,7 +118,9 @@ impl Streams {
     }
 
     /// Transfers data until the command has exited and all its output has been read. Returns the exit code.
-    fn pump(&mut self, running: &Running, mut deadline: Instant) -> Result<i32, EngineError> {
+    fn pump(&mut self, running: &Running, timeout: Duration) -> Result<i32, EngineError> {
+        let clock = Stopwatch::start();
+        let mut deadline = timeout;
         let mut exit_code = None;
         while exit_code.is_none() || self.stdout.is_some() || self.stderr.is_some() {
             if self.written == self.pending.len() {
@@ -126,14 +129,14 @@ impl Streams {
             }
 
             // The first deadline kills the command. Later ones limit the wait for its exit and its remaining output.
-            let time_left = deadline.saturating_duration_since(Instant::now());
+            let time_left = deadline.saturating_sub(clock.elapsed());
             if time_left.is_zero() {
                 if exit_code.is_some() || self.result.timed_out {
                     break;
                 }
                 self.result.timed_out = true;
                 let _ = running.signal(libc::SIGKILL);
-                deadline = Instant::now() + KILL_TIMEOUT;
+                deadline = clock.elapsed() + KILL_TIMEOUT;
                 continue;
             }
 
@@ -141,7 +144,7 @@ impl Streams {
             let has_exited = self.transfer(still_running, time_left)?;
             if has_exited {
                 exit_code = Some(running.finish()?);
-                deadline = Instant::now() + DRAIN;
+                deadline = clock.elapsed() + DRAIN;
             }
         }
         Ok(exit_code.unwrap_or(128 + libc::SIGKILL))

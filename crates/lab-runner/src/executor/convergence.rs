@@ -29,6 +29,12 @@ pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
     }
 }
 
+/// Describes a failing task of `step` that the swarm is going to try again, and hasn't tried after `since`.
+pub fn pending_retry(cluster: &dyn Cluster, step: &Step, since: jiff::Timestamp) -> Option<String> {
+    let (manager, nodes) = nodes(cluster)?;
+    View::of(cluster, &manager, nodes, &step.checks)?.pending_retry(since)
+}
+
 /// Returns whether no change is in progress, including changes to services that `step` doesn't mention.
 pub fn has_converged(cluster: &dyn Cluster, step: &Step) -> bool {
     in_progress(cluster, &Step { checks: Vec::new(), ..step.clone() }).is_none()
@@ -148,15 +154,30 @@ impl View {
 
     /// Returns whether this task's slot is in a crash loop, in which case a replacement task is expected to fail too.
     pub fn is_crash_looping(&self, task: &Value) -> bool {
+        self.failures_like(task).count() >= CRASH_LOOP_FAILURES
+    }
+
+    /// Returns the failed tasks with this task's slot and spec. An update may have fixed the cause of other failures.
+    fn failures_like<'v>(&'v self, task: &'v Value) -> impl Iterator<Item = &'v Value> {
         // A global service has one task per node and no slots.
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
-        // Count only failed tasks that have the same spec as this task, because a service update may have fixed the
-        // cause of earlier failures.
-        let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
+        let same = move |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
         let has_exited = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
         let was_lost = |task: &Value| NODE_LOSS_ERRORS.iter().any(|error| text(task, "/Status/Err").contains(error));
-        list(&self.tasks).filter(|other| has_exited(other) && !was_lost(other) && same(other)).count()
-            >= CRASH_LOOP_FAILURES
+        list(&self.tasks).filter(move |other| has_exited(other) && !was_lost(other) && same(other))
+    }
+
+    fn pending_retry(&self, since: jiff::Timestamp) -> Option<String> {
+        let is_wanted = |task: &&Value| matches!(text(task, "/DesiredState"), "running" | "ready");
+        let is_waiting = |task: &&Value| text(task, "/Status/State") != "running" && !is_stuck(task);
+        let is_recent =
+            |task: &Value| text(task, "/Status/Timestamp").parse().is_ok_and(|at: jiff::Timestamp| at >= since);
+
+        let mut waiting = list(&self.tasks).filter(is_wanted).filter(is_waiting);
+        let task = waiting
+            .find(|task| self.failures_like(task).next().is_some() && !self.failures_like(task).any(is_recent))?;
+        let service = list(&self.services).find(|service| service["ID"] == task["ServiceID"])?;
+        Some(format!("the swarm is about to try a task of `{}` again", text(service, "/Spec/Name")))
     }
 
     /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.

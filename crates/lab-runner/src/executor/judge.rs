@@ -7,6 +7,7 @@ use lab::report::CheckReport;
 use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind, WaitPolicy};
 
 use lab_cluster::speed;
+use lab_cluster::stopwatch::Stopwatch;
 
 use super::observe::Observer;
 use super::{Event, Executor, Listener, Purpose, convergence, names};
@@ -19,6 +20,10 @@ pub const LEARNER_WAIT: WaitPolicy =
 /// If API requests take longer than this, the machine counts as overloaded, and nodes may be missing heartbeats. An
 /// idle machine responds in tens of milliseconds.
 const OVERLOADED: Duration = Duration::from_secs(1);
+
+/// How long a verdict waits for the swarm's next attempt at a task. Docker's default restart delay is 5 s.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The longest that the grader sleeps between two looks at an answer.
 const MAX_GRADING_INTERVAL: Duration = Duration::from_secs(2);
@@ -65,6 +70,34 @@ impl Judged {
 impl Executor<'_> {
     /// Observes a step until it passes or the wait is over.
     pub fn judge(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
+        let asked_at = jiff::Timestamp::now();
+        let mut judged = self.poll(step, policy, listen);
+
+        // The learner may have just removed the cause of a crash loop, which shows only in the swarm's next attempt.
+        let has_failed = judged.status() == Status::Fail && judged.in_progress.is_none();
+        if has_failed && policy != WaitPolicy::Timeouts && self.await_retry(step, asked_at, listen) {
+            judged = self.poll(step, policy, listen);
+        }
+
+        judged.checks.iter().for_each(|check| listen(Event::CheckDone(check)));
+        judged
+    }
+
+    /// Waits until the swarm has tried each failing task again after `since`. Returns whether there was any to wait for.
+    fn await_retry(&self, step: &Step, since: jiff::Timestamp, listen: &mut Listener<'_>) -> bool {
+        let clock = Stopwatch::start();
+        let mut has_waited = false;
+        while clock.elapsed() < RETRY_TIMEOUT
+            && let Some(activity) = convergence::pending_retry(self.cluster, step, since)
+        {
+            has_waited = true;
+            listen(Event::Converging(&activity));
+            std::thread::sleep(RETRY_INTERVAL);
+        }
+        has_waited
+    }
+
+    fn poll(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let mut judge = StepJudge::new(step, policy);
         let mut slow = false;
         let mut stalled_since = Instant::now();
@@ -96,9 +129,7 @@ impl Executor<'_> {
 
         let mut results = judge.results();
         self.excuse_slow_machine(step, &mut results);
-        let checks = self.reports(&step.checks, results);
-        checks.iter().for_each(|check| listen(Event::CheckDone(check)));
-        Judged { checks, in_progress, slow }
+        Judged { checks: self.reports(&step.checks, results), in_progress, slow }
     }
 
     fn poll_interval(&self, judge: &StepJudge, stalled_since: Instant) -> Duration {
@@ -142,8 +173,14 @@ impl Executor<'_> {
         }
     }
 
-    /// Observes all of a judge's checks once.
+    /// Observes all of a judge's checks once. That is repeated after a stall, in which requests time out.
     pub fn round(&self, judge: &mut StepJudge, step: &Step) -> Round {
+        let clock = Stopwatch::start();
+        let round = self.observe_round(judge, step);
+        if clock.stall().is_some() { self.observe_round(judge, step) } else { round }
+    }
+
+    fn observe_round(&self, judge: &mut StepJudge, step: &Step) -> Round {
         let timed_activity = || {
             let started = Instant::now();
             (convergence::in_progress(self.cluster, step), started.elapsed())

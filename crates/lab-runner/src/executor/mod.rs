@@ -34,6 +34,7 @@ pub use prepare::{StartError, StepFailure};
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};
+use lab_cluster::stopwatch::Stopwatch;
 use lab_cluster::{host_command, speed};
 
 /// The text that reports show for a command that was retried after a transient Docker error.
@@ -124,7 +125,7 @@ pub struct Executor<'a> {
     retries: Vec<CheckResult>,
     /// Why an external swarm forbade a request of the last command, if it did.
     refusal: Option<String>,
-    began: Instant,
+    began: Stopwatch,
 }
 
 impl<'a> Executor<'a> {
@@ -140,7 +141,7 @@ impl<'a> Executor<'a> {
             fails_fast: false,
             retries: Vec::new(),
             refusal: None,
-            began: Instant::now(),
+            began: Stopwatch::start(),
         }
     }
 
@@ -181,7 +182,7 @@ impl<'a> Executor<'a> {
 
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
-        let began = Instant::now();
+        let began = Stopwatch::start();
         if let Some(reason) = self.why_skipped(step) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
@@ -199,6 +200,14 @@ impl<'a> Executor<'a> {
             Some(_) => Status::Error,
             None => Status::of_all(report.checks.iter().map(|c| c.status)),
         };
+        // The commands may have changed the cluster, so they can't be repeated here.
+        if report.status == Status::Fail
+            && let Some(stall) = began.stall()
+        {
+            report.status = Status::Error;
+            report.reason = Some(stall.to_string());
+        }
+
         report.duration_ms = millis(began.elapsed());
         report
     }
