@@ -92,7 +92,7 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
         apply_report(views.entry(name).or_default(), report, sequence);
         let (ports, mesh) = merge(&views);
         listeners.mesh.lock().unwrap_or_else(PoisonError::into_inner).set(mesh);
-        let forwards = Forwards { ready: views.len() == nodes.len(), ports: listeners.set(&ports) };
+        let forwards = Forwards { ready: views.len() == nodes.len(), ports: listeners.set(&ports).await };
 
         // The sandbox's init process keeps the list for `swarmlab status`.
         if last_sent.as_ref() != Some(&forwards) {
@@ -160,14 +160,22 @@ struct Listeners {
 
 impl Listeners {
     /// Opens and closes listeners to match `ports`, and returns where each port is reachable. A port keeps the same
-    /// local port number for as long as it is published.
-    fn set(&mut self, ports: &Ports) -> Vec<Forward> {
+    /// local port number for as long as it is published, unless that is a substitute which something else then publishes.
+    async fn set(&mut self, ports: &Ports) -> Vec<Forward> {
         // Close old listeners first, because a new listener may need the same port. Listeners that failed to open are
         // dropped too, so that they are retried.
-        self.open.retain(|key, relay| ports.contains_key(key) && relay.is_ok());
+        for (key, relay) in std::mem::take(&mut self.open) {
+            let Ok(relay) = relay else { continue };
+            if ports.contains_key(&key) && may_use(&key, relay.port, ports) {
+                self.open.insert(key, Ok(relay));
+            } else {
+                relay.close().await;
+            }
+        }
+
         for key in ports.keys() {
             if !self.open.contains_key(key) {
-                let relay = self.listen(key);
+                let relay = self.listen(key, ports);
                 self.open.insert(key.clone(), relay);
             }
         }
@@ -186,7 +194,7 @@ impl Listeners {
         forwards
     }
 
-    fn listen(&self, key: &Key) -> Result<Relay, ListenError> {
+    fn listen(&self, key: &Key, ports: &Ports) -> Result<Relay, ListenError> {
         let targets = match &key.node {
             None => Arc::clone(&self.mesh),
             Some(node) => {
@@ -202,8 +210,14 @@ impl Listeners {
                 .map_err(|error| ListenError { port, error })
         };
         // The first candidate is the published port itself.
-        candidates(key.port).skip(1).fold(open(key.port), |opened, port| opened.or_else(|_| open(port)))
+        let substitutes = candidates(key.port).skip(1).filter(|port| may_use(key, *port, ports));
+        substitutes.fold(open(key.port), |opened, port| opened.or_else(|_| open(port)))
     }
+}
+
+/// Returns whether `key` may be forwarded from the port `local`. A published number is never a substitute for another.
+fn may_use(key: &Key, local: u16, published: &Ports) -> bool {
+    local == key.port || !published.keys().any(|other| other.port == local && other.protocol == key.protocol)
 }
 
 /// Returns the local ports to try for a published port. The first is `port` itself. Next comes `port` + 8000 if `port`

@@ -56,7 +56,7 @@ fn order(targets: &SharedTargets) -> Vec<IpAddr> {
 
 /// A forwarded port. Dropping it closes the listeners and all their connections.
 pub struct Relay {
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
     /// The port on this machine.
     pub port: u16,
 }
@@ -71,6 +71,11 @@ pub struct RelayContext {
 }
 
 impl Relay {
+    /// Closes the listeners, and waits until the port is free.
+    pub async fn close(mut self) {
+        self.tasks.shutdown().await;
+    }
+
     /// Listens on `port` at all `addresses` and forwards to port `published` of the targets. Addresses that this
     /// machine lacks, such as IPv6 addresses, are skipped. Fails if that leaves no address to listen on.
     pub fn open(
@@ -96,7 +101,7 @@ impl Relay {
 
         match unavailable_error {
             Some(error) if tasks.is_empty() => Err(error),
-            _ => Ok(Self { _tasks: tasks, port: bound_port }),
+            _ => Ok(Self { tasks, port: bound_port }),
         }
     }
 }
