@@ -60,6 +60,11 @@ impl OverlayDriver {
         Ok(Self { config, node, joined: BTreeMap::new(), secrets: Vec::new(), tunnel: None })
     }
 
+    /// Returns whether any overlay network exists in the kernel, including those that an earlier process set up.
+    pub fn has_networks(&self) -> bool {
+        pins(&self.config.netns_dir).is_ok_and(|pins| !pins.is_empty())
+    }
+
     /// Sets the secrets for encrypted networks. The first secret is used for encryption, and any secret can be used for
     /// decryption. Encrypted networks can't be set up without a secret.
     pub fn set_secrets(&mut self, secrets: Vec<SecretBytes>) {

@@ -148,8 +148,11 @@ impl NetworkReconciler {
 
     pub async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Command>) {
         if let Some(facts) = self.file.read() {
-            self.hold_until = Some(tokio::time::Instant::now() + RESTART_GRACE);
             self.apply_facts(Box::new(facts)).await;
+            // After a reboot, there are no working connections to protect.
+            if self.driver.as_ref().is_some_and(OverlayDriver::has_networks) {
+                self.hold_until = Some(tokio::time::Instant::now() + RESTART_GRACE);
+            }
             self.reconcile().await;
         }
 
