@@ -77,6 +77,15 @@
   if (!CSS.supports("selector(::details-content)")) window.addEventListener("beforeprint", printCollapsedText);
   if (elasticlunr) searchAnyAlphabet(elasticlunr.Index.prototype);
 
+  // A search from the page's address may have finished before this script ran. mdBook repeats one only for a new term.
+  const searchbar = document.getElementById("mdbook-searchbar");
+  if (searchbar instanceof HTMLInputElement && /\P{ASCII}/u.test(searchbar.value)) {
+    for (const term of [`${searchbar.value}.`, searchbar.value]) {
+      searchbar.value = term;
+      searchbar.dispatchEvent(new KeyboardEvent("keyup"));
+    }
+  }
+
   for (const yaml of document.querySelectorAll(".lab-yaml")) {
     yaml.classList.add("language-yaml");
     hljs?.highlightBlock(yaml);
