@@ -25,7 +25,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use lab_cluster::{IN_PAGE, copy, editor, engine, forward, netview, probe, stand_ins};
+use lab_cluster::{IN_PAGE, copy, editor, engine, forward, home, netview, probe, stand_ins};
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
@@ -71,6 +71,7 @@ pub fn main() -> ExitCode {
         (Some("mdbook-swarmlab"), _) if !IN_PAGE => preprocessor::main(args.get(1..).unwrap_or_default()),
         (_, Some("preprocessor")) if !IN_PAGE => preprocessor::main(rest),
         (_, Some(copy::MODE)) => copy::main(rest),
+        (_, Some(home::MODE)) => home::main(rest),
         (_, Some("probe")) => probe::main(rest),
         (_, Some(executor::answer_shell::MODE)) => executor::answer_shell::main(rest),
         (_, Some(journal::MODE)) => journal::main(rest),

@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use crate::commands::args::Listen;
 use crate::commands::ports::{forward_json, forwards};
-use lab_cluster::engine::{self, ClusterSpec, EngineError, ImageAccess, ImageSource, Lifetime, Progress};
+use lab_cluster::engine::{
+    self, ClusterSpec, EngineError, ImageAccess, ImageSource, Lifetime, NodePlan, Progress, Role,
+};
 use lab_runner::error::CliError;
+use lab_sandbox::disks::DiskStore;
 
 /// The default cluster name.
 const DEFAULT: &str = "default";
@@ -34,14 +37,14 @@ struct UpArgs {
     /// Start this many standalone engines instead of a swarm
     #[arg(long)]
     plain: Option<usize>,
-    /// Engine that runs the nodes: embedded, docker or dockerd
-    #[arg(long, default_value = "embedded")]
-    engine: String,
+    /// Engine that runs the nodes: embedded, docker or dockerd [default: the cluster's own, or embedded]
+    #[arg(long)]
+    engine: Option<String>,
     /// How long managers wait for a heartbeat from the leader before starting an election, such as 1s [default:
     /// 10s]
     #[arg(long, value_name = "TIME", value_parser = election)]
     election_timeout: Option<Duration>,
-    /// Run in the foreground, and stop the cluster when this command exits
+    /// Run in the foreground, and delete the cluster when this command exits
     #[arg(long)]
     foreground: bool,
     /// Limit processes, memory and disk for untrusted commands, and fail if the limits can't be enforced
@@ -59,8 +62,16 @@ struct UpArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Start a cluster that runs until `cluster down`
+    /// Start a cluster, or resume one that was stopped or lost power
+    ///
+    /// A resumed cluster has its own nodes and engine. Repeat --internet, --share and --listen if you still want them.
     Up(UpArgs),
+    /// Stop a cluster and keep its files, volumes and services
+    Stop {
+        /// Cluster name
+        #[arg(default_value = DEFAULT)]
+        name: String,
+    },
     /// List published ports and their addresses on this machine
     Ports {
         /// Cluster name
@@ -94,7 +105,7 @@ enum Action {
         #[arg(default_value = DEFAULT)]
         name: String,
     },
-    /// List running clusters
+    /// List running clusters and stopped playgrounds
     Ls {
         /// Output format
         #[arg(long, value_enum, default_value_t = Format::Table)]
@@ -133,7 +144,8 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(action: Action) -> Result<ExitCode, CliError> {
     match action {
-        Action::Up(args) => up(&args.engine, &cluster_spec(&args)?)?,
+        Action::Up(args) => up(&args)?,
+        Action::Stop { name } => stop(&name)?,
         Action::Env { name, node } => print_env(&name, node)?,
         Action::Exec { name, node, command } => {
             let code = engine::attach(&name)?.run(&node, &command)?;
@@ -157,8 +169,7 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn cluster_spec(args: &UpArgs) -> Result<ClusterSpec, CliError> {
-    let engine = args.engine.as_str();
+fn cluster_spec(args: &UpArgs, engine: &str) -> Result<ClusterSpec, CliError> {
     if (args.internet || args.share.is_some()) && !["embedded", "dockerd"].contains(&engine) {
         return Err(CliError::usage(format!("--internet and --share aren't supported with --engine {engine}")));
     }
@@ -185,7 +196,8 @@ fn cluster_spec(args: &UpArgs) -> Result<ClusterSpec, CliError> {
         settings: BTreeMap::new(),
         election_timeout: args.election_timeout,
         heartbeat: None,
-        persistent: false,
+        persistent: !args.foreground && !args.strict,
+        playground: true,
         resume: false,
         snapshot: None,
         strict: args.strict,
@@ -238,12 +250,83 @@ fn print_progress(cluster: &str, progress: Progress) {
     }
 }
 
-fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {
-    let cluster = engine::by_name(engine)?.boot(spec, &mut |progress| print_progress(&spec.name, progress))?;
-    println!(
-        "Use it:   eval \"$(swarmlab cluster env {name})\"\nStop it:  swarmlab cluster down {name}",
-        name = spec.name
-    );
+/// Returns the spec that resumes a stopped playground. Fails if the arguments describe another cluster.
+fn resuming(spec: ClusterSpec, args: &UpArgs, nodes: &[NodePlan], engine: &str) -> Result<ClusterSpec, CliError> {
+    let count = |role| nodes.iter().filter(|node| node.role == role).count();
+    let counts = [(args.managers, Role::Manager), (args.workers, Role::Worker), (args.plain, Role::Plain)];
+    let has_same_nodes = counts.into_iter().all(|(asked, role)| asked.is_none_or(|asked| asked == count(role)));
+    let has_same_engine = args.engine.as_ref().is_none_or(|asked| asked == engine);
+    if !(has_same_nodes && has_same_engine && spec.persistent) {
+        return Err(CliError::usage(format!(
+            "{name} is a stopped cluster ({}, on {engine}), and these options describe another one. Resume it with \
+             `swarmlab cluster up {name}`, delete it with `swarmlab cluster down {name}`, or use another name",
+            node_names(nodes),
+            name = spec.name,
+        )));
+    }
+
+    Ok(ClusterSpec {
+        managers: count(Role::Manager),
+        workers: count(Role::Worker),
+        plain: count(Role::Plain),
+        election_timeout: spec.election_timeout.or_else(|| nodes.first()?.election_timeout),
+        resume: true,
+        ..spec
+    })
+}
+
+fn node_names(nodes: &[NodePlan]) -> String {
+    Vec::from_iter(nodes.iter().map(|node| node.name.as_str())).join(" ")
+}
+
+fn stop(name: &str) -> Result<(), CliError> {
+    let cluster = match engine::attach(name) {
+        Err(EngineError::NoSuchCluster { is_stopped: true, .. }) => None,
+        attached => Some(attached?),
+    };
+    if engine::engine_of_disks(name).is_none() {
+        return Err(CliError::usage(format!(
+            "{name} is a temporary cluster, so it can't be resumed. Copy what you need with `swarmlab cp --cluster {name}`, \
+             then run `swarmlab cluster down {name}`"
+        )));
+    }
+
+    match cluster {
+        Some(cluster) => cluster.halt()?,
+        None => drop(engine::cut_power(name)?),
+    }
+    let command =
+        if engine::stopped_playground(name).is_some() { format!("cluster up {name}") } else { "start".into() };
+    println!("{name} is stopped. Run `swarmlab {command}` to resume it.");
+    Ok(())
+}
+
+fn print_banner(spec: &ClusterSpec) {
+    let name = &spec.name;
+    if spec.resume {
+        println!("Resumed {name} with its files, volumes and services.");
+    }
+
+    println!("Use it:     eval \"$(swarmlab cluster env {name})\"");
+    println!("Log in:     swarmlab shell --cluster {name}");
+    if spec.persistent {
+        println!("Stop it:    swarmlab cluster stop {name}  (keeps your work for `cluster up {name}`)");
+    } else {
+        println!("This cluster is temporary: its data is deleted when it stops.");
+    }
+    println!("Delete it:  swarmlab cluster down {name}  (deletes its files, volumes and services)");
+}
+
+fn up(args: &UpArgs) -> Result<(), CliError> {
+    let engine =
+        engine::engine_of_disks(&args.name).or_else(|| args.engine.clone()).unwrap_or_else(|| "embedded".into());
+    let mut spec = cluster_spec(args, &engine)?;
+    if let Some(nodes) = engine::stopped_playground(&args.name) {
+        spec = resuming(spec, args, &nodes, &engine)?;
+    }
+
+    let cluster = engine::by_name(&engine)?.boot(&spec, &mut |progress| print_progress(&spec.name, progress))?;
+    print_banner(&spec);
 
     if spec.lifetime == Lifetime::Foreground {
         // Wait for a signal. The cluster stops when this process exits.
@@ -268,9 +351,12 @@ fn ports(name: &str, format: Format) -> Result<(), EngineError> {
 
 fn ls(format: Format) -> Result<(), EngineError> {
     let clusters = engine::list()?;
+    let mut stopped = DiskStore::open()?.names();
+    stopped.retain(|name| engine::stopped_playground(name).is_some());
+
     match format {
         Format::Json => {
-            let text = serde_json::json!({ "format_version": 1, "clusters": clusters });
+            let text = serde_json::json!({ "format_version": 1, "clusters": clusters, "stopped": stopped });
             println!("{text:#}");
         }
         Format::Table if clusters.is_empty() => {
@@ -279,10 +365,13 @@ fn ls(format: Format) -> Result<(), EngineError> {
         Format::Table => {
             println!("{:<24}  {:<9}  NODES", "NAME", "ENGINE");
             for cluster in clusters {
-                let nodes: Vec<&str> = cluster.nodes.iter().map(|n| n.name.as_str()).collect();
-                println!("{:<24}  {:<9}  {}", cluster.name, cluster.engine, nodes.join(" "));
+                println!("{:<24}  {:<9}  {}", cluster.name, cluster.engine, node_names(&cluster.nodes));
             }
         }
+    }
+
+    if format == Format::Table && !stopped.is_empty() {
+        eprintln!("Stopped: {}. `swarmlab cluster up NAME` resumes one.", Vec::from_iter(stopped).join(", "));
     }
     Ok(())
 }

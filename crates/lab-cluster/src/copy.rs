@@ -170,7 +170,7 @@ fn move_contents(from: &Path, to: &Path, suffix: &OsStr) -> io::Result<Vec<PathB
 }
 
 /// Returns whether both paths are regular files with the same content, or links with the same target.
-fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
+pub(crate) fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
     let first = one.symlink_metadata()?;
     let second = other.symlink_metadata()?;
     if first.is_symlink() && second.is_symlink() {

@@ -9,6 +9,7 @@ pub mod copy;
 pub mod editor;
 pub mod engine;
 pub mod forward;
+pub mod home;
 pub mod host_command;
 pub mod host_http;
 pub mod interrupt;

@@ -55,6 +55,7 @@ fn spec() -> ClusterSpec {
         settings: BTreeMap::new(),
         election_timeout: None,
         heartbeat: None,
+        playground: false,
         persistent: false,
         resume: false,
         snapshot: None,

@@ -9,6 +9,7 @@
 //! moved yet. A temporary cluster has its disks in its state directory too, unless that is on a file system that
 //! can't hold image layers.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -30,6 +31,9 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, mapped_root};
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many times a failed snapshot is retried.
 const SNAPSHOT_ATTEMPTS: u32 = 3;
+/// A symbolic link in a disk directory to the state directory of the sandbox that uses it. Login sessions share the disks,
+/// but each may have its own runtime directory. If the link is deleted, the sandbox powers off.
+const USED_BY: &str = "used-by";
 /// The name prefix of a disk directory that is still being copied.
 const MOVING: &str = ".moving-";
 /// The name prefix of a temporary cluster's disk directory.
@@ -116,12 +120,41 @@ impl DiskStore {
 
     /// Whether a lab of this name has disks and isn't running.
     pub fn is_stopped(&self, name: &str) -> bool {
-        self.dir_of(name).join(KEPT).exists() && !state::running(&self.runtime, name)
+        self.dir_of(name).join(KEPT).exists() && self.running_dir(name).is_none()
+    }
+
+    /// Returns the state directory of a running sandbox, whichever login session booted it.
+    pub fn running_dir(&self, name: &str) -> Option<PathBuf> {
+        if state::running(&self.runtime, name) {
+            return Some(self.runtime.join(name));
+        }
+
+        let dir = fs::read_link(self.persistent.join(name).join(USED_BY)).ok()?;
+        (state::running(&self.persistent, name) && state::running(dir.parent()?, name)).then_some(dir)
+    }
+
+    /// Returns the sorted names of the sandboxes that are running or have disks.
+    pub fn names(&self) -> BTreeSet<String> {
+        let all = state::folders(&self.runtime).into_iter().chain(state::folders(&self.persistent));
+        let has_disks = |name: &str| self.dir_of(name).join(KEPT).is_file() && self.dir_of(name).join("nodes").is_dir();
+        all.filter(|name| !name.starts_with('.') && (has_disks(name) || self.running_dir(name).is_some())).collect()
+    }
+
+    /// Cuts the power of a sandbox whose sockets this session can't reach. Returns whether one was using the disks.
+    pub fn cut_power(&self, name: &str) -> Result<bool, SandboxError> {
+        if !state::running(&self.persistent, name) {
+            return Ok(false);
+        }
+
+        // A sandbox of an earlier release has no link, and `lock` then says where to stop it.
+        let dir = self.persistent.join(name);
+        let _ = fs::remove_file(dir.join(USED_BY));
+        lock(&dir).map(|_| true)
     }
 
     /// Deletes the disks of a lab that isn't running. Succeeds if the lab has no disks.
     pub fn discard(&self, name: &str) -> Result<(), SandboxError> {
-        if state::running(&self.runtime, name) {
+        if self.running_dir(name).is_some() {
             return Ok(());
         }
         state::discard(&self.runtime, name)?;
@@ -267,6 +300,18 @@ pub fn claim(dir: &Path, nodes: &[NodeSpec]) -> Result<File, SandboxError> {
         state::create_node_dir(&disk)?;
     }
     Ok(lock)
+}
+
+/// Records which sandbox uses a disk directory that the caller has [claimed](claim).
+pub(crate) fn link_to_sandbox(dir: &Path, state_dir: &Path) -> Result<(), SandboxError> {
+    let link = dir.join(USED_BY);
+    let _ = fs::remove_file(&link);
+    std::os::unix::fs::symlink(state_dir, &link).map_err(io_error(format!("create {}", link.display())))
+}
+
+/// Returns whether [`DiskStore::cut_power`] was called, or the whole disk directory was deleted.
+pub(crate) fn is_power_cut(dir: &Path) -> bool {
+    dir.join(USED_BY).symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
 /// Locks a disk directory. The state directory's lock isn't enough, because login sessions with different runtime

@@ -53,6 +53,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         (Some("remove"), Some(dir)) => {
             exit_code(state::remove_tree(&dir).map_err(io_error(format!("remove {}", dir.display()))))
         }
+        (Some("measure"), Some(dir)) => exit_code(writeln!(std::io::stdout(), "{}", crate::usage::measure(&dir))),
         (Some("copy"), Some(from)) if args.len() == 3 => exit_code(tree_copy::copy_tree(&from, Path::new(&args[2]))),
         _ => {
             eprintln!("swarmlab sandbox-init is an internal command; don't run it directly");
@@ -99,7 +100,7 @@ fn guard(dir: &Path) -> ExitCode {
     // Wait for the sandbox to exit.
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
-        if disk_dir.is_some() && outlives_state_dir(child, dir, &lock) {
+        if disk_dir.as_deref().is_some_and(|disk_dir| becomes_unreachable(child, dir, disk_dir, &lock)) {
             return kill_orphan(child, &groups);
         }
         reap(child);
@@ -127,11 +128,11 @@ fn reap(child: Pid) {
     while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
 }
 
-/// Waits until the sandbox's init process exits or its state directory is deleted, as happens at logout. Returns `true`
-/// if the directory was deleted.
-fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
+/// Waits until the sandbox's init process exits. Returns `true` earlier if its state directory is deleted, as happens at
+/// logout, or if a session that can't see that directory cuts the power.
+fn becomes_unreachable(child: Pid, dir: &Path, disk_dir: &Path, lock: &fs::File) -> bool {
     while !state::wait_for_exit(child, Instant::now() + ORPHAN_CHECK) {
-        if is_orphaned(dir, lock) {
+        if is_orphaned(dir, lock) || disks::is_power_cut(disk_dir) {
             return true;
         }
     }

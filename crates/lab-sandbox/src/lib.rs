@@ -61,6 +61,7 @@ pub mod state;
 #[cfg(feature = "docker")]
 pub mod switch;
 mod tree_copy;
+pub mod usage;
 mod users;
 
 use std::io;
@@ -279,6 +280,9 @@ impl Sandbox {
             false => spec.clone(),
         };
         let (dir, lock) = state::create(&base, spec)?;
+        if let Some(disk_dir) = &spec.disks {
+            disks::link_to_sandbox(disk_dir, &dir)?;
+        }
         if let Some(snapshot) = snapshot {
             disks::fill(&dir, spec, snapshot)?;
         }
@@ -329,10 +333,12 @@ impl Sandbox {
     /// Finds one of this user's running sandboxes by name.
     pub fn find(name: &str) -> Result<Option<Self>, SandboxError> {
         let base = state::base_dir()?;
-        if !state::running(&base, name) {
-            return Ok(None);
-        }
-        Ok(Some(Self { dir: base.join(name), guard_link: Mutex::new(None) }))
+        // Watchers call this often, so the usual case avoids examining the home directory.
+        let dir = match state::running(&base, name) {
+            true => Some(base.join(name)),
+            false => disks::DiskStore::open()?.running_dir(name),
+        };
+        Ok(dir.map(|dir| Self { dir, guard_link: Mutex::new(None) }))
     }
 
     /// Returns the state directory.

@@ -24,13 +24,18 @@ pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
 
 /// Runs `swarmlab sandbox-init MODE PATHS...` as root of a user namespace with the same ID mapping as a sandbox.
 pub fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
+    output_as_mapped_root(mode, paths).map(drop)
+}
+
+/// Like [`run_as_mapped_root`], and returns what the command printed.
+pub fn output_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<String, SandboxError> {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear();
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let output =
         spawn_as_mapped_root(command)?.wait_with_output().map_err(io_error(format!("{mode} the lab's files")))?;
     match output.status.success() {
-        true => Ok(()),
+        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
         false => Err(SandboxError::Remote(format!("{mode}: {}", String::from_utf8_lossy(&output.stderr).trim()))),
     }
 }

@@ -89,7 +89,7 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         bind_read_only(&home, root)?;
     } else {
         bind(&home, root, MsFlags::empty())?;
-        fs::write("/root/.bashrc", bashrc(&node.name)).map_err(io_error("write /root/.bashrc"))?;
+        write_bashrc(&node.name).map_err(io_error("write /root/.bashrc"))?;
     }
 
     // Hide the other nodes' files.
@@ -248,6 +248,31 @@ PROMPT_COMMAND="_journal end; $PROMPT_COMMAND"
 }
 "#;
 
+/// The part of a node's `.bashrc` that notes how each command ended, which the history doesn't say. Bash expands `\#` to
+/// the number of commands that it has run, so an empty line adds nothing.
+const EXIT_HOOK: &str = r#"_note_exit() {
+  local code=$? number='\#'
+  [ "${number@P}" = "${_noted:-1}" ] && return
+  _noted=${number@P}
+  { printf '\0%s' $code; HISTTIMEFORMAT='' history 1; } 2>/dev/null >>/root/.swarmlab-exits
+}
+"#;
+
+const BASHRC_END: &str = "# swarmlab rewrites the lines above at every boot. Add your own below.\n";
+
+/// Brings our part of `.bashrc` up to date, and keeps the learner's.
+fn write_bashrc(node: &str) -> std::io::Result<()> {
+    let path = Path::new("/root/.bashrc");
+    // The node's users may have put anything there, such as a pipe.
+    let is_readable = path.metadata().is_ok_and(|file| file.is_file() && file.len() < 1 << 20);
+    let before = if is_readable { fs::read(path)? } else { Vec::new() };
+    let marker = before.windows(BASHRC_END.len()).position(|line| line == BASHRC_END.as_bytes());
+    let own = marker.map_or(&[][..], |at| &before[at + BASHRC_END.len()..]);
+
+    let wanted = [bashrc(node).as_bytes(), own].concat();
+    if wanted == before { Ok(()) } else { fs::write(path, wanted) }
+}
+
 /// Returns a node's `.bashrc`, which sets up the prompt, persistent history, the hooks that record commands, and
 /// `docker` completion.
 fn bashrc(node: &str) -> String {
@@ -255,8 +280,7 @@ fn bashrc(node: &str) -> String {
         "PS1='{node}$ '\n\
          HISTFILE=/root/.bash_history HISTCONTROL=ignoredups\n\
          shopt -s histappend\n\
-         PROMPT_COMMAND='history -a'\n{}{}",
-        JOURNAL_HOOKS,
+         PROMPT_COMMAND='_note_exit; history -a'\n{EXIT_HOOK}{JOURNAL_HOOKS}{}{BASHRC_END}",
         include_str!("completion.bash")
     )
 }

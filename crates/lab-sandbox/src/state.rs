@@ -174,14 +174,19 @@ fn reuse_dir(dir: &Path, name: &str) -> Result<(), SandboxError> {
         return keep_only_disks(dir);
     }
     if is_ours(dir) {
-        return Err(SandboxError::Refused(format!(
-            "a cluster named {name:?} is already running: stop it with `swarmlab cluster down {name}` or use another name"
-        )));
+        return Err(already_running(name));
     }
     Err(SandboxError::Refused(format!(
         "{} exists and isn't a cluster: use another name, or set SWARMLAB_STATE_DIR to an empty directory",
         dir.display()
     )))
+}
+
+/// Returns the error for a name that a running sandbox has.
+pub fn already_running(name: &str) -> SandboxError {
+    SandboxError::Refused(format!(
+        "a cluster named {name:?} is already running: use another name, or delete it with `swarmlab cluster down {name}`"
+    ))
 }
 
 /// Returns `true` if `dir` holds the disks of a stopped sandbox.

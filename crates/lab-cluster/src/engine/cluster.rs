@@ -34,6 +34,8 @@ struct Record {
     nodes: Vec<NodePlan>,
     #[serde(default)]
     strict: bool,
+    #[serde(default)]
+    playground: bool,
 }
 
 const RECORD: &str = "cluster.json";
@@ -47,15 +49,17 @@ pub struct Listed {
     pub engine: String,
     /// The nodes, managers first.
     pub nodes: Vec<NodePlan>,
+    /// Whether `swarmlab cluster up` started it.
+    pub playground: bool,
 }
 
 /// Lists this user's running clusters, sorted by name.
 pub fn list() -> Result<Vec<Listed>, EngineError> {
-    let base = state::base_dir()?;
-    let records = state::list(&base).into_iter().filter_map(|name| {
+    let store = DiskStore::open()?;
+    let records = store.names().into_iter().filter_map(|name| {
         // A cluster that is still booting has no record yet and isn't listed.
-        let record = read_record(&base.join(&name))?;
-        Some(Listed { name: record.name, engine: record.engine, nodes: record.nodes })
+        let record = read_record(&store.running_dir(&name)?)?;
+        Some(Listed { name: record.name, engine: record.engine, nodes: record.nodes, playground: record.playground })
     });
     Ok(records.collect())
 }
@@ -66,6 +70,7 @@ pub fn attach(name: &str) -> Result<Box<dyn Cluster>, EngineError> {
         let names: Vec<String> = list()?.into_iter().map(|cluster| cluster.name).collect();
         return Err(EngineError::NoSuchCluster {
             name: name.to_owned(),
+            is_stopped: stopped::stopped_playground(name).is_some(),
             known: (!names.is_empty()).then(|| names.join(", ")),
         });
     };
@@ -76,7 +81,7 @@ pub fn attach(name: &str) -> Result<Box<dyn Cluster>, EngineError> {
     Ok(Box::new(SandboxCluster { sandbox, record, daemon, helpers: Mutex::default() }))
 }
 
-/// Shuts down a cluster by name, even if it is still booting.
+/// Deletes a cluster by name, even if it is still booting, or is a stopped playground.
 pub fn end(name: &str) -> Result<(), EngineError> {
     match attach(name) {
         Ok(cluster) => cluster.shutdown(),
@@ -85,6 +90,7 @@ pub fn end(name: &str) -> Result<(), EngineError> {
             // The cluster's boot was aborted in the meantime, so there is nothing to shut down.
             None => Ok(()),
         },
+        Err(EngineError::NoSuchCluster { is_stopped: true, .. }) => stopped::discard(name),
         Err(error) => Err(error),
     }
 }
@@ -175,7 +181,14 @@ pub fn boot(
     progress(Progress::Sandbox { nodes: nodes.len() });
 
     let engine = daemon.engine().to_owned();
-    let record = Record { format_version: 1, name: spec.name.clone(), engine, nodes, strict: spec.strict };
+    let record = Record {
+        format_version: 1,
+        name: spec.name.clone(),
+        engine,
+        nodes,
+        strict: spec.strict,
+        playground: spec.playground,
+    };
     let cluster = SandboxCluster { record, sandbox, daemon, helpers: Mutex::default() };
     if cache.is_some() {
         cluster.serve_images(spec)?;
@@ -193,6 +206,7 @@ fn slirp4netns() -> Result<PathBuf, EngineError> {
 }
 
 fn boot_disks(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, EngineError> {
+    stopped::check_name(spec)?;
     if spec.persistent {
         return stopped::prepare(spec, daemon);
     }
@@ -250,13 +264,13 @@ impl SandboxCluster {
     fn bring_up(
         &self,
         spec: &ClusterSpec,
-        mut saved: Option<SavedState>,
+        saved: Option<SavedState>,
         booted: jiff::Timestamp,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), EngineError> {
-        let powered_off = match &mut saved {
-            Some(saved) if spec.snapshot.is_some() => saved.break_early(&self.sandbox)?,
-            _ => Vec::new(),
+        let powered_off = match &saved {
+            Some(saved) => saved.break_early(&self.sandbox)?,
+            None => Vec::new(),
         };
         self.start_daemons(&powered_off, progress)?;
         if spec.form_swarm && saved.is_none() {
@@ -274,7 +288,7 @@ impl SandboxCluster {
         // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an
         // interrupted first boot leaves no disks behind.
         if spec.persistent {
-            SavedState::while_running(self).write(&self.sandbox.disk_dir()?)?;
+            self.state().write(&self.sandbox.disk_dir()?)?;
         }
         if spec.lifetime == Lifetime::Detached {
             self.sandbox.detach()?;
@@ -366,7 +380,25 @@ impl SandboxCluster {
     /// machine loses power. Does nothing for a temporary cluster, which has no saved state.
     fn save_faults(&self) -> Result<(), EngineError> {
         let dir = self.sandbox.disk_dir()?;
-        if dir.join(state::KEPT).exists() { SavedState::while_running(self).write(&dir) } else { Ok(()) }
+        if dir.join(state::KEPT).exists() { self.state().write(&dir) } else { Ok(()) }
+    }
+
+    fn state(&self) -> SavedState {
+        SavedState::while_running(self, self.record.playground)
+    }
+
+    /// Lets each node that is up keep its tasks at its next boot, if the engine supports that.
+    fn write_checkpoints(&self) -> Result<(), SandboxError> {
+        let Some(command) = self.daemon.checkpoint() else { return Ok(()) };
+        let down = self.sandbox.broken()?.nodes;
+        let mut up = self.record.nodes.iter().filter(|node| down.iter().all(|down| down.name != node.name));
+        up.try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, command.clone()))
+    }
+
+    fn remove_checkpoints(&self, disk_dir: &Path) -> Result<(), SandboxError> {
+        let [data_disk, _] = state::DISKS;
+        let mut disks = self.record.nodes.iter().map(|node| state::node_dir(disk_dir, &node.name).join(data_disk));
+        disks.try_for_each(|disk| state::remove(&disk.join(node_daemon::CHECKPOINT)))
     }
 
     fn stop_helpers(&self) {
@@ -502,29 +534,19 @@ impl Cluster for SandboxCluster {
 
     fn snapshot(&self, to: &Path) -> Result<bool, EngineError> {
         let dir = self.sandbox.disk_dir()?;
-        let down_nodes = self.broken()?.nodes;
-        let Some(checkpoint) = self.daemon.checkpoint() else { return Ok(false) };
-        if down_nodes.iter().any(|node| node.paused) {
+        if self.daemon.checkpoint().is_none() || self.broken()?.nodes.iter().any(|node| node.paused) {
             return Ok(false);
         }
 
-        let is_down = |name: &str| down_nodes.iter().any(|down| down.name == name);
-        let mut running_nodes = self.record.nodes.iter().filter(|node| !is_down(&node.name));
-        let copied = running_nodes
-            .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
+        let copied = self
+            .write_checkpoints()
             .and_then(|()| self.sandbox.save_layers(/* powers_off */ false))
             .and_then(|()| disks::snapshot(&dir, to));
-
-        // The checkpoints were only needed for the snapshot. Remove them from the running nodes' disks, or a node would
-        // boot from an outdated checkpoint after a later power loss.
-        let [data_disk_name, _] = state::DISKS;
-        for node in &self.record.nodes {
-            let data_disk = state::node_dir(&dir, &node.name).join(data_disk_name);
-            state::remove(&data_disk.join(node_daemon::CHECKPOINT))?;
-        }
+        // Otherwise, a node would boot from an outdated checkpoint after a later power loss.
+        self.remove_checkpoints(&dir)?;
 
         copied?;
-        SavedState::while_running(self).write(to)?;
+        self.state().write(to)?;
         Ok(true)
     }
 
@@ -534,7 +556,15 @@ impl Cluster for SandboxCluster {
             return Err(EngineError::NotResumable);
         }
 
-        SavedState::at_stop(self).write(&disk_dir)?;
+        // A full disk mustn't keep the lab running. The state from its boot is enough to resume it as after a power loss.
+        match self.state().at_stop(self).write(&disk_dir) {
+            Err(error) if disk_dir.join(state::KEPT).exists() => eprintln!("Warning: {error}."),
+            written => written?,
+        }
+        if !self.record.playground && self.write_checkpoints().is_err() {
+            let _ = self.remove_checkpoints(&disk_dir);
+        }
+
         if let Err(error) = self.sandbox.save_layers(/* powers_off */ true) {
             eprintln!("Warning: {error}. The lab will resume with the images and containers of its previous stop.");
         }

@@ -33,12 +33,12 @@ mod stdio_relay;
 mod stopped;
 
 pub use bare::Bare;
-pub use cluster::{attach, end, list};
+pub use cluster::{Listed, attach, end, list};
 pub use daemon::log_tail;
 pub use dockerd::Dockerd;
 pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize};
-pub use stopped::{discard, engine_of_disks, halted, was_interrupted};
+pub use stopped::{cut_power, discard, engine_of_disks, halted, stopped_playground, was_interrupted};
 
 pub use lab_images::{Access as ImageAccess, Source as ImageSource};
 pub use lab_sandbox::{Direction, DownNode, Fault, FaultState, Forward, Forwards, Port, Protocol, Running, riddle};
@@ -95,9 +95,11 @@ pub struct ClusterSpec {
     pub election_timeout: Option<Duration>,
     /// The heartbeat period of the formed swarm, or `None` for Docker's five seconds.
     pub heartbeat: Option<Duration>,
-    /// Whether the cluster is a learner's lab. Such a cluster's disks survive logout, reboot and power loss, and are
+    /// Whether the cluster's disks survive logout, reboot and power loss. They are then
     /// kept until [`Cluster::shutdown`] deletes them.
     pub persistent: bool,
+    /// Whether the cluster is a playground. No lab describes such a cluster, so its disks record its nodes.
+    pub playground: bool,
     /// Whether a persistent cluster resumes from the disks that were saved by [`Cluster::halt`]. If `false`, those
     /// disks are deleted.
     pub resume: bool,
@@ -321,10 +323,12 @@ pub enum EngineError {
         name: String,
     },
     /// No detached cluster with this name is running.
-    #[error("no cluster named {name:?} is running{}", .known.as_deref().map(|k| format!(" (running: {k})")).unwrap_or_default())]
+    #[error("no cluster named {name:?} is running{}", alternatives(name, *is_stopped, known.as_deref()))]
     NoSuchCluster {
         /// The requested cluster name.
         name: String,
+        /// Whether a stopped playground has that name.
+        is_stopped: bool,
         /// The names of the running clusters, if there are any.
         known: Option<String>,
     },
@@ -334,6 +338,14 @@ pub enum EngineError {
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|source| EngineError::Host { what: "couldn't start the async runtime", source })
+}
+
+fn alternatives(name: &str, is_stopped: bool, running: Option<&str>) -> String {
+    match running {
+        _ if is_stopped => format!("; it's stopped, and `swarmlab cluster up {name}` resumes it"),
+        Some(running) => format!(" (running: {running})"),
+        None => String::new(),
+    }
 }
 
 fn suggestion(node: &str, known: &[String]) -> String {
@@ -578,6 +590,8 @@ pub trait Cluster: Send + Sync {
 
     /// Powers off all nodes and keeps their disks for a later boot. If the disks can't be kept, fails and
     /// leaves the cluster running.
+    ///
+    /// A lab resumes with the same tasks. That puts their secrets on the disks, so a playground gets new tasks instead.
     fn halt(&self) -> Result<(), EngineError> {
         Err(EngineError::NotResumable)
     }

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Cluster, EngineError, FaultState, api};
+use super::{Cluster, EngineError, FaultState, NodePlan, api};
 use lab_sandbox::{Sandbox, SandboxError, state};
 use versioned_file::{self, FileFormat, FormatError};
 
@@ -32,6 +32,9 @@ pub struct SavedState {
     /// the lab ended without `swarmlab stop`.
     #[serde(default)]
     pub running: bool,
+    /// The nodes of a playground, or `None` for a lab.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub playground: Option<Vec<NodePlan>>,
     /// The standalone containers that were running at `swarmlab stop`, by node. Task containers aren't listed, because
     /// the managers replace them.
     containers: BTreeMap<String, Vec<String>>,
@@ -41,20 +44,20 @@ pub struct SavedState {
 
 impl SavedState {
     /// Returns the state to save for a cluster that keeps running.
-    pub fn while_running(cluster: &dyn Cluster) -> Self {
+    pub fn while_running(cluster: &dyn Cluster, is_playground: bool) -> Self {
         Self {
             format_version: FORMAT.version,
             engine: Some(cluster.engine().to_owned()),
             running: true,
+            playground: is_playground.then(|| cluster.nodes().to_vec()),
             containers: BTreeMap::new(),
             broken: cluster.broken().unwrap_or_default(),
         }
     }
 
-    /// Returns the state to save for a cluster that is about to be stopped.
-    pub fn at_stop(cluster: &dyn Cluster) -> Self {
-        let saved = Self::while_running(cluster);
-        Self { running: false, containers: saved.standalone(cluster, "/containers/json"), ..saved }
+    /// Completes the state of a cluster that is about to be stopped.
+    pub fn at_stop(self, cluster: &dyn Cluster) -> Self {
+        Self { running: false, containers: self.standalone(cluster, "/containers/json"), ..self }
     }
 
     /// Reads the state in a lab's disk directory; `None` if there is none.
@@ -71,14 +74,17 @@ impl SavedState {
 
     /// Reapplies the network faults and powers off the nodes that were off. This happens before any daemon has started,
     /// so that the swarm never sees the cluster without its faults. Returns the nodes that were powered off.
-    pub fn break_early(&mut self, sandbox: &Sandbox) -> Result<Vec<String>, SandboxError> {
-        self.broken.faults.drain(..).try_for_each(|fault| sandbox.fault(&fault))?;
+    pub fn break_early(&self, sandbox: &Sandbox) -> Result<Vec<String>, SandboxError> {
+        for error in self.broken.faults.iter().filter_map(|fault| sandbox.fault(fault).err()) {
+            eprintln!("couldn't restore a simulated fault that was active when the lab stopped: {error}");
+        }
+
         let off: Vec<String> =
             self.broken.nodes.iter().filter(|down| !down.paused).map(|down| down.name.clone()).collect();
         off.iter().try_for_each(|node| sandbox.kill_node(node)).map(|()| off)
     }
 
-    /// Restarts the saved containers and reapplies the saved faults. `booted` is the time at which the cluster began to
+    /// Restarts the saved containers and pauses the nodes that were paused. `booted` is the time at which the cluster began to
     /// boot. If one of these steps fails, the error is printed and the remaining steps still run.
     pub fn restore(&self, cluster: &dyn Cluster, booted: Timestamp) {
         let containers = if self.running { self.interrupted(cluster, booted) } else { self.containers.clone() };
@@ -90,12 +96,8 @@ impl SavedState {
             }
         }
 
-        let faults = self.broken.faults.iter().map(|fault| cluster.fault(fault));
-        let nodes = self.broken.nodes.iter().map(|down| match down.paused {
-            true => cluster.pause_node(&down.name),
-            false => cluster.kill_node(&down.name),
-        });
-        for error in faults.chain(nodes).filter_map(Result::err) {
+        let paused = self.broken.nodes.iter().filter(|down| down.paused);
+        for error in paused.filter_map(|down| cluster.pause_node(&down.name).err()) {
             eprintln!("couldn't restore a simulated fault that was active when the lab stopped: {error}");
         }
     }

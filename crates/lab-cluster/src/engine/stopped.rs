@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::daemon::Daemon;
 use super::saved_state::SavedState;
-use super::{ClusterSpec, EngineError};
+use super::{ClusterSpec, EngineError, NodePlan};
 use lab_sandbox::disks::DiskStore;
 use lab_sandbox::{SandboxError, state};
 
@@ -27,6 +27,39 @@ pub fn was_interrupted(name: &str) -> bool {
 pub fn engine_of_disks(name: &str) -> Option<String> {
     let dir = DiskStore::open().ok()?.dir_of(name);
     SavedState::read(&dir).ok()??.engine
+}
+
+/// Returns the nodes of the stopped playground with this name, if there is one.
+pub fn stopped_playground(name: &str) -> Option<Vec<NodePlan>> {
+    let store = DiskStore::open().ok().filter(|store| !name.contains(['/', '.']) && store.is_stopped(name))?;
+    SavedState::read(&store.dir_of(name)).ok()??.playground
+}
+
+/// See [`DiskStore::cut_power`].
+pub fn cut_power(name: &str) -> Result<bool, EngineError> {
+    Ok(DiskStore::open()?.cut_power(name)?)
+}
+
+/// Fails if the cluster would take the name of disks that aren't its own. Only a lab may replace a lab's.
+pub fn check_name(spec: &ClusterSpec) -> Result<(), EngineError> {
+    let name = &spec.name;
+    if DiskStore::open()?.running_dir(name).is_some() {
+        return Err(state::already_running(name).into());
+    }
+
+    let is_own = match stopped_playground(name) {
+        Some(_) => spec.playground && spec.resume,
+        None => !spec.playground || !halted(name)?,
+    };
+    if is_own {
+        return Ok(());
+    }
+
+    let dir = DiskStore::open()?.dir_of(name);
+    SavedState::read(&dir).map_err(|error| SandboxError::Refused(error.with_remedy("use another name")))?;
+    Err(EngineError::Spec(format!(
+        "a stopped cluster is named {name:?}: use another name, or delete it with `swarmlab disk rm {name}`"
+    )))
 }
 
 /// Deletes the disks of a cluster that isn't running, if it has any.
@@ -63,10 +96,11 @@ pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, Eng
 
 /// Reads a lab's saved state and checks that this cluster can boot from its disks. Nothing is changed.
 fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Option<SavedState>, SandboxError> {
-    let rebuild = format!(
-        "move {} somewhere else and run `swarmlab start`, which rebuilds the lab from your saved progress",
-        dir.display()
-    );
+    let command = match spec.playground {
+        true => "`swarmlab cluster up` for a new playground",
+        false => "`swarmlab start`, which rebuilds the lab from your saved progress",
+    };
+    let rebuild = format!("move {} somewhere else and run {command}", dir.display());
     let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
     let Some(saved) = saved else { return Ok(None) };
 
@@ -81,7 +115,7 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
         }
     }
 
-    warn_if_long_idle(dir);
+    warn_if_long_idle(dir, spec);
     Ok(Some(saved))
 }
 
@@ -99,13 +133,17 @@ fn check_engine(saved: &SavedState, dir: &Path, daemon: &dyn Daemon) -> Result<(
     Ok(())
 }
 
-fn warn_if_long_idle(dir: &Path) {
+fn warn_if_long_idle(dir: &Path, spec: &ClusterSpec) {
     let last_saved = dir.join(state::KEPT).metadata().and_then(|file| file.modified());
     let idle_time = last_saved.ok().and_then(|time| time.elapsed().ok());
     if idle_time.is_some_and(|idle| idle > CERTIFICATE_LIFETIME) {
+        let remedy = match spec.playground {
+            true => "make them leave the swarm and join it again",
+            false => "run `swarmlab goto`, which rebuilds the lab and keeps your points and files",
+        };
         eprintln!(
             "This lab hasn't run for more than 90 days, so its nodes' certificates may have expired. If nodes stay Down, \
-             run `swarmlab stop --discard` and `swarmlab start` to rebuild it from your progress."
+             {remedy}."
         );
     }
 }

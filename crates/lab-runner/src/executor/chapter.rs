@@ -54,6 +54,7 @@ pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Optio
         election_timeout: lab.cluster.election_timeout,
         heartbeat: lab.cluster.heartbeat,
         persistent: lifetime == Lifetime::Detached,
+        playground: false,
         resume: false,
         snapshot: None,
         strict: false,

@@ -1,0 +1,24 @@
+//! Measures how much disk space a directory takes, including files that belong to a sandbox's users.
+
+use std::collections::HashSet;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use crate::mapped_root;
+
+/// The unit of `st_blocks`, in bytes.
+const BLOCK_SIZE: u64 = 512;
+
+/// Returns the space that a file or directory takes, in bytes. What can't be read isn't counted.
+pub fn of(path: &Path) -> u64 {
+    let printed = mapped_root::output_as_mapped_root("measure", &[path]).unwrap_or_default();
+    printed.trim().parse().unwrap_or_else(|_| measure(path))
+}
+
+/// Like [`of`], with the permissions of this process.
+pub fn measure(path: &Path) -> u64 {
+    let mut seen = HashSet::new();
+    let entries = walkdir::WalkDir::new(path).same_file_system(true).into_iter();
+    let files = entries.filter_map(|entry| entry.ok()?.metadata().ok());
+    files.filter(|file| seen.insert(file.ino())).map(|file| file.blocks() * BLOCK_SIZE).sum()
+}
