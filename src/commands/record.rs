@@ -1,15 +1,18 @@
-//! `swarmlab record`: runs a chapter and writes the output of its commands into its Markdown.
+//! `swarmlab record`: runs a chapter, writes the output of its commands into its Markdown, and records the state in
+//! which each step starts.
 
 use std::process::ExitCode;
 
 use lab::Status;
+use lab::report::Report;
 
 use lab_cluster::engine;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::executor::{Options, run_chapter};
+use lab_runner::executor::Options;
 use lab_runner::recordings;
 use lab_runner::report::{self, Format, Live};
+use lab_runner::states::{States, trace_chapter};
 
 pub use crate::commands::args::ChapterArgs as Args;
 
@@ -32,7 +35,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
     let mut live = Live::new(Format::Pretty);
-    let report = run_chapter(&lab, &*engine, &options, &mut |event| live.event(&event));
+    let (report, first) = trace_chapter(&lab, &*engine, &options, &mut |event| live.event(&event));
     live.summary(&report);
     if report.trouble.is_some() {
         return Ok(report::exit_code(report.status));
@@ -45,12 +48,27 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         say!("{}: all recordings are up to date", path.display());
     }
 
-    // Output that differed from its recording is no failure, because it has just been recorded.
+    if status(&report) != Status::Pass || matches!(content, Content::Assignment(_)) {
+        return Ok(report::exit_code(status(&report)));
+    }
+
+    eprintln!("Running the chapter again, to find out what varies in its states ...");
+    let (_, lab) = content.lab(&lab.id)?;
+    let (report, second) = trace_chapter(&lab, &*engine, &options, &mut |_| {});
+    if status(&report) != Status::Pass {
+        live.summary(&report);
+    } else if recordings::update_states(folder, &lab.id, &[first, second])? {
+        say!("{}: recorded the steps' starting states", folder.join(States::path(&lab.id)).display());
+    }
+    Ok(report::exit_code(status(&report)))
+}
+
+/// Output that differed from its recording is no failure, because it has just been recorded.
+fn status(report: &Report) -> Status {
     let mut checks = report.steps.iter().flat_map(|step| &step.checks);
     let other_check_failed = checks.any(|check| check.kind != "recording" && check.status == Status::Fail);
-    let status = match report.status {
+    match report.status {
         Status::Fail if !other_check_failed => Status::Pass,
         status => status,
-    };
-    Ok(report::exit_code(status))
+    }
 }

@@ -29,6 +29,7 @@ pub mod replay;
 pub mod report;
 pub mod samples;
 mod say;
+pub mod states;
 pub mod steps;
 pub mod tasks;
 pub mod text;

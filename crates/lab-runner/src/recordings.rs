@@ -1,4 +1,4 @@
-//! Writes the output of a chapter's commands into its Markdown and its samples.
+//! Writes the output of a chapter's commands into its Markdown and its samples, and their effects into its states.
 
 use std::path::Path;
 
@@ -7,6 +7,7 @@ use lab::{Lab, NewOutput, Source};
 
 use crate::content::{self, Content, ContentError};
 use crate::samples::Samples;
+use crate::states::{States, Trace};
 
 /// Replaces the recorded command output of a chapter in `folder` with the output in `report`. Returns whether anything
 /// changed.
@@ -30,6 +31,19 @@ pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Res
         atomic_file::edit(&path, samples.to_toml().as_bytes()).map_err(|why| ContentError::Io { path, why })?;
     }
     Ok(rewritten != *source || samples != before)
+}
+
+/// Replaces the states of the lab `id` in `folder` with those of two complete runs. Returns whether they changed.
+#[allow(clippy::disallowed_methods, reason = "the author asked for these edits")]
+pub fn update_states(folder: &Path, id: &str, traces: &[Trace; 2]) -> Result<bool, ContentError> {
+    let content = Content::Folder(folder.to_owned());
+    let before = States::read(&content, id)?.unwrap_or_default();
+    let states = before.recorded_again(&content.lab(id)?.1, traces);
+    if states != before {
+        let path = folder.join(States::path(id));
+        atomic_file::edit(&path, states.to_toml().as_bytes()).map_err(|why| ContentError::Io { path, why })?;
+    }
+    Ok(states != before)
 }
 
 fn demo_outputs(report: &Report) -> Vec<NewOutput> {

@@ -91,6 +91,17 @@ pub fn boot(
 
 /// Runs a chapter. Infrastructure errors are returned in the report's `trouble` field.
 pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &mut Listener<'_>) -> Report {
+    run_chapter_with(lab, engine, options, listen, &mut |_, _| {})
+}
+
+/// Like [`run_chapter`], and lets `inspect` look at the cluster at each event of a step.
+pub(crate) fn run_chapter_with(
+    lab: &Lab,
+    engine: &dyn Engine,
+    options: &Options,
+    listen: &mut Listener<'_>,
+    inspect: &mut dyn FnMut(&dyn Cluster, &Event<'_>),
+) -> Report {
     let started = now();
     let began = Instant::now();
     listen(Event::Chapter(lab));
@@ -121,6 +132,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
 
     let steps = run_steps(&mut executor, &selected, &mut |event| {
         let has_run = matches!(event, Event::StepDone(step) if step.status != Status::Skip);
+        inspect(&*cluster, &event);
         listen(event);
         if has_run
             && options.show_placement

@@ -21,10 +21,7 @@ use lab_sandbox::{SandboxError, state};
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the swarm to converge before it's saved.
 const SETTLE: Duration = Duration::from_secs(3);
-/// How long to wait for restored nodes to learn each other's network endpoints. This is a fixed wait, because the
-/// snapshot's summary doesn't list endpoints and so can't show when the nodes have learned them.
-const GOSSIP: Duration = Duration::from_secs(2);
-const POLL: Duration = Duration::from_millis(200);
+const POLL: Duration = Duration::from_millis(100);
 const API_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// File names in a snapshot's directory. The summary is written last.
@@ -33,6 +30,8 @@ const DISKS: &str = "disks";
 /// The prefix of the lines in a snapshot's summary that describe nodes. These lines can only be verified while the
 /// swarm has a leader.
 const NODE: &str = "node ";
+/// The prefix of the lines that describe open ports.
+const PORT: &str = "port ";
 /// The suffix of the line in a snapshot's summary that names the leader. If a restored cluster elects a different
 /// leader, the restore fails immediately, because waiting wouldn't change the result.
 const LEADS: &str = " is the leader";
@@ -75,14 +74,14 @@ impl Snapshot {
         }
 
         let with_swarm = true;
-        let Summary(before) = Summary::of(cluster, with_swarm);
+        let Summary(before) = Summary::of(cluster, with_swarm, |_| true);
         if !cluster.snapshot(&dir.join(DISKS))? {
             return Ok(None);
         }
 
         // Summarize the cluster again, and keep only the facts that were true both before and after the disks were
         // copied. A change during the copy may or may not be in the snapshot.
-        let Summary(after) = Summary::of(cluster, with_swarm);
+        let Summary(after) = Summary::of(cluster, with_swarm, |_| true);
 
         // The book assumes that the first manager is the leader until a fault is injected. After that, any manager may
         // be the leader.
@@ -123,18 +122,25 @@ impl Executor<'_> {
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
 
         let began = Instant::now();
-        // Wait first: a summary starts processes on every node, and can't match before the nodes route traffic.
-        std::thread::sleep(GOSSIP);
         loop {
-            let Summary(current) = Summary::of(self.cluster, has_leader);
-            let Some(missing) = saved.lines().find(|fact| !current.contains(*fact)) else { break };
-            if missing.ends_with(LEADS) && current.iter().any(|fact| fact.ends_with(LEADS)) {
+            let poll_began = Instant::now();
+            // Trying the ports starts processes on every node, and can't succeed before all else matches.
+            let others_match =
+                |current: &Summary| saved.lines().all(|fact| fact.starts_with(PORT) || current.0.contains(fact));
+            let Summary(current) = Summary::of(self.cluster, has_leader, others_match);
+            let Some(missing) =
+                saved.lines().filter(|fact| !current.contains(*fact)).min_by_key(|fact| fact.starts_with(PORT))
+            else {
+                break;
+            };
+            let is_new_leader = |fact: &String| fact.ends_with(LEADS) && !saved.contains(fact.as_str());
+            if saved.contains(LEADS) && current.iter().any(is_new_leader) {
                 return Err(RestoreError::OtherLeader);
             }
             if began.elapsed() > RESTORE_TIMEOUT {
                 return Err(RestoreError::Changed(missing.to_owned()));
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(lab_cluster::speed::pause(POLL, poll_began.elapsed()));
         }
 
         // Tell the managers which nodes are powered off. The snapshot may still list those nodes as ready, and a newly
@@ -148,7 +154,7 @@ impl Executor<'_> {
 struct Summary(BTreeSet<String>);
 
 impl Summary {
-    fn of(cluster: &dyn Cluster, with_swarm: bool) -> Self {
+    fn of(cluster: &dyn Cluster, with_swarm: bool, wants_ports: impl Fn(&Self) -> bool) -> Self {
         let view = if with_swarm { View::of_any(cluster).unwrap_or_default() } else { View::default() };
         let off = cluster.broken().unwrap_or_default().nodes;
         let is_on = |name: &str| off.iter().all(|off| off.name != name);
@@ -169,13 +175,46 @@ impl Summary {
             }
         }
 
-        for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
-            for port in open_ports(cluster, &node.name, &view.services).lines() {
-                summary.0.insert(format!("port {port} of {} is open", node.name));
-            }
-            summary.add_containers(cluster, &node.name, &short_lived);
+        let nodes = || cluster.nodes().iter().map(|node| node.name.as_str()).filter(|node| is_on(node));
+        let running: BTreeSet<String> =
+            nodes().flat_map(|node| summary.add_containers(cluster, node, &short_lived)).collect();
+
+        // Across a fault, a node only remembers endpoints, and a restored one can't learn them again.
+        if cluster.broken().is_ok_and(|broken| broken.faults.is_empty()) {
+            nodes().for_each(|node| summary.add_endpoints(cluster, node, &running));
+        }
+
+        if wants_ports(&summary) {
+            // A blocked port uses up its timeout, so the nodes are tried side by side.
+            std::thread::scope(|scope| {
+                let services = &view.services;
+                let tries = Vec::from_iter(
+                    nodes().map(|node| (node, scope.spawn(move || open_ports(cluster, node, services)))),
+                );
+                for (node, ports) in tries {
+                    let ports = ports.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+                    summary.0.extend(ports.lines().map(|port| format!("{PORT}{port} of {node} is open")));
+                }
+            });
         }
         summary
+    }
+
+    /// Adds those of the `running` containers that a node has learned of by gossip, and so can route traffic to.
+    fn add_endpoints(&mut self, cluster: &dyn Cluster, node: &str, running: &BTreeSet<String>) {
+        let Ok(socket) = cluster.socket(node) else { return };
+        let get = |path: &str| api::call(&socket, "GET", path, None, API_TIMEOUT).unwrap_or_default();
+
+        let containers = get("/containers/json");
+        let lasting = list(&containers).filter(|container| running.contains(text(container, "/Names/0")));
+        let attached = lasting.filter_map(|container| container["NetworkSettings"]["Networks"].as_object()).flatten();
+        for name in BTreeSet::from_iter(attached.map(|(name, _)| name.as_str()).chain(["ingress"])) {
+            let network = get(&format!("/networks/{name}?verbose=true"));
+            let tasks =
+                network["Services"].as_object().into_iter().flatten().flat_map(|(_, service)| list(&service["Tasks"]));
+            let names = tasks.map(|task| format!("/{}", text(task, "/Name"))).filter(|task| running.contains(task));
+            self.0.extend(names.map(|task| format!("{node} reaches {task} in {name}")));
+        }
     }
 
     fn add_node(&mut self, node: &Value, is_on: bool) {
@@ -194,9 +233,10 @@ impl Summary {
         }
     }
 
-    /// Adds a node's containers, except those of the `short_lived` tasks.
-    fn add_containers(&mut self, cluster: &dyn Cluster, node: &str, short_lived: &[&str]) {
-        let Ok(socket) = cluster.socket(node) else { return };
+    /// Adds a node's containers, except those of the `short_lived` tasks, and returns their names.
+    fn add_containers(&mut self, cluster: &dyn Cluster, node: &str, short_lived: &[&str]) -> Vec<String> {
+        let mut names = Vec::new();
+        let Ok(socket) = cluster.socket(node) else { return names };
         let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
 
         for container in list(&containers) {
@@ -209,7 +249,9 @@ impl Summary {
             if text(container, "/Status").contains("(healthy)") {
                 self.0.insert(format!("{name} is healthy"));
             }
+            names.push(name.to_owned());
         }
+        names
     }
 }
 

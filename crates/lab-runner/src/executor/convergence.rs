@@ -71,6 +71,21 @@ pub fn await_leader(cluster: &dyn Cluster) {
     }
 }
 
+/// Waits briefly until the containers of a resumed cluster have passed a health check. They get no traffic before that.
+pub fn await_first_health_checks(cluster: &dyn Cluster) {
+    let deadline = Instant::now() + lab::PROPAGATION;
+    let is_starting = |node: &str| {
+        let containers = api::call(&cluster.socket(node).ok()?, "GET", "/containers/json", None, TIMEOUT).ok()?;
+        Some(list(&containers).any(|container| text(container, "/Status").contains("health: starting")))
+    };
+
+    for node in cluster.nodes() {
+        while Instant::now() < deadline && is_starting(&node.name) == Some(true) {
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+}
+
 /// Returns whether a leader can be elected: a majority of the managers is up, and there are no network faults.
 pub fn can_elect(cluster: &dyn Cluster) -> bool {
     if cluster.broken().is_ok_and(|broken| !broken.faults.is_empty()) {
@@ -320,6 +335,23 @@ mod tests {
 
         assert!(is_active(""));
         assert!(!is_active("no suitable node (host-mode port already in use on 1 node)"));
+    }
+
+    #[test]
+    fn a_retry_is_pending_until_the_task_has_failed_again() {
+        let is_pending = |desired: &str, failed_at: &str| {
+            let status = json!({ "State": "rejected", "Timestamp": format!("2026-01-01T00:00:{failed_at}Z") });
+            let view = View {
+                services: json!([{ "ID": "s", "Spec": { "Name": "bell" } }]),
+                tasks: json!([{ "ServiceID": "s", "Slot": 1, "DesiredState": desired, "Status": status }]),
+                ..View::default()
+            };
+            "2026-01-01T00:00:10Z".parse().is_ok_and(|since| view.pending_retry(since).is_some())
+        };
+
+        assert!(is_pending("ready", "09"));
+        assert!(!is_pending("ready", "11"));
+        assert!(!is_pending("shutdown", "09"), "the swarm has given up");
     }
 
     #[test]

@@ -25,6 +25,7 @@ use lab::report::{CheckReport, CommandReport, StepReport};
 use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, WaitPolicy, Watch, recording};
 
 pub(crate) use answer::Pace;
+pub(crate) use chapter::run_chapter_with;
 pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
 pub use cluster_snapshot::{RestoreError, Snapshot};
 pub use judge::{Judged, LEARNER_WAIT, too_slow};

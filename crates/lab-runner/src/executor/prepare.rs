@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use lab::report::{CheckReport, CommandReport, StepReport};
-use lab::{LAB_NODE, Status, Step, StepKind, WaitPolicy};
+use lab::{Eventually, LAB_NODE, Status, Step, StepKind, WaitPolicy};
 
 use super::{Executor, answer, convergence, stretched};
 use crate::compat;
@@ -19,6 +19,10 @@ const START_WAIT: WaitPolicy =
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 /// The interval for polling the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long the swarm may take to finish a prerequisite's change. Some changes are meant to go on for longer.
+const GAP_WAIT: Eventually =
+    Eventually { timeout: Duration::from_secs(5), interval: POLL_INTERVAL, stable_for: Duration::ZERO };
 
 /// The reason why a step can't start.
 #[derive(Debug, thiserror::Error)]
@@ -99,7 +103,7 @@ impl Executor<'_> {
             && before.iter().flat_map(|earlier| earlier.commands_to_run()).any(|command| command.node == LAB_NODE);
 
         let unavailable = self.capabilities().unavailable(before.iter().copied());
-        for earlier in before {
+        for (index, earlier) in before.iter().enumerate() {
             started(earlier);
             // This can only succeed once a step has created the swarm.
             if must_shorten_heartbeat && self.shorten_heartbeat() {
@@ -108,16 +112,27 @@ impl Executor<'_> {
             if !unavailable.contains_key(&earlier.id) {
                 self.redo(earlier)?.map_err(|cause| StartError::EarlierStep { step: earlier.id.clone(), cause })?;
             }
+
+            // The steps that are left out may be the ones that wait for the swarm.
+            let is_before_gap = before.get(index + 1).is_none_or(|next| next.number > earlier.number + 1);
+            if is_before_gap && !self.is_grading() {
+                self.await_convergence(earlier, GAP_WAIT, &mut |_| {});
+            }
         }
 
         step.map_or(Ok(()), |step| self.await_start(step))
     }
 
-    /// Waits until a cluster that was restored from a snapshot is ready. The checks of `last` (the step before the
-    /// snapshot) must pass, and the step `next` must be able to start.
+    /// Waits until a cluster that was restored from a snapshot is ready, by the checks of `last` (the step before the
+    /// snapshot) and the starting state of `next`.
     pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), StepFailure> {
         if let Some(last) = last.filter(|last| self.skip_reason(&last.skip, &last.requires).is_none()) {
-            self.await_checks(&brief(last))?;
+            // A replayed answer starts immediately, but a person has to read and type first.
+            match next {
+                _ if self.is_grading() => self.await_checks(&brief(last, MAX_STABLE_FOR))?,
+                Some(next) if !next.given.is_empty() => {}
+                _ => self.await_checks(&brief(last, Duration::ZERO))?,
+            }
         }
 
         match next.and_then(|step| self.await_given(step, START_WAIT)) {
@@ -129,7 +144,7 @@ impl Executor<'_> {
     /// Runs a prerequisite step and waits for its checks to pass. The inner `Result` says whether the step failed, and
     /// why.
     fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
-        let brief = brief(step);
+        let brief = brief(step, MAX_STABLE_FOR);
 
         // The step's checks normally show that it has taken effect. If they aren't enough, run the step in full,
         // including the comparison with the output that the chapter shows.
@@ -171,10 +186,10 @@ impl Executor<'_> {
 
 /// Returns a faster copy of a prerequisite step. The copy is always a demo, with an exercise's solution as its
 /// commands, and its checks only have to keep passing briefly.
-fn brief(step: &Step) -> Step {
+fn brief(step: &Step, max_stable_for: Duration) -> Step {
     let mut brief = Step { kind: StepKind::Demo, commands: step.commands_to_run().to_vec(), ..step.clone() };
     for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {
-        rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
+        rule.stable_for = rule.stable_for.min(max_stable_for);
     }
 
     compat::skip_wait_for_pull_error(&mut brief);
