@@ -99,3 +99,12 @@ fn downtime_counts_even_if_a_later_request_fails_too() {
         assert_eq!(lab::judge(&step.checks[0], &lab::Observation::Output(vec![ran])).status, status, "{log}");
     }
 }
+
+#[test]
+fn every_chapter_has_current_starting_states() {
+    let content = Content::Folder(env!("CARGO_MANIFEST_DIR").into());
+    for (_, lab) in content.all().unwrap() {
+        let states = lab_runner::states::States::of(&content, &lab);
+        assert!(states.has(&lab.steps[0]), "run `swarmlab record {}`", lab.id);
+    }
+}
