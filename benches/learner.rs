@@ -1,7 +1,7 @@
 //! `cargo bench --bench learner`: measures how long a learner waits at each exercise of the book. To measure only some
 //! chapters, pass their numbers (`-- 6 11`).
 //!
-//! For each exercise, the lab is started twice, and the second start is timed. Then `swarmlab solve` completes the
+//! For each exercise, the lab is started there, and then `swarmlab goto` is timed. Then `swarmlab solve` completes the
 //! exercise, and a successful `swarmlab check` is timed. `swarmlab check` is skipped if the exercise has a check that
 //! must keep passing for some time (`stable_for`).
 
@@ -28,13 +28,13 @@ fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Starts the lab twice at the exercise `step`. Returns two durations in seconds: that of the second start, and that of
+/// Puts the lab at the exercise `step` twice. Returns two durations in seconds: that of the second time, and that of
 /// a successful `swarmlab check`. `swarmlab check` isn't timed if the exercise has a check that must keep passing for
 /// some time (`stable_for`).
 fn measure(home: &Path, chapter: &str, step: &lab::Step) -> BenchResult<(f64, Option<f64>)> {
     let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
     swarmlab(home, &start)?;
-    let started = swarmlab(home, &start)?;
+    let started = swarmlab(home, &["goto", &step.id, "--yes"])?;
     if step.checks.iter().any(|check| check.eventually.is_some_and(|rule| !rule.stable_for.is_zero())) {
         return Ok((started, None));
     }
@@ -57,7 +57,7 @@ fn main() -> BenchResult<()> {
             swarmlab(home.path(), &["stop", "--discard"])?;
 
             let (start, check) = measured?;
-            eprintln!("{chapter} {}: start {start:.2} s, check {check:.3?} s", step.id);
+            eprintln!("{chapter} {}: goto {start:.2} s, check {check:.3?} s", step.id);
             starts.push(start);
             checks.extend(check);
         }
@@ -65,8 +65,8 @@ fn main() -> BenchResult<()> {
 
     let slowest = |times: &[f64]| vec![times.iter().copied().fold(0.0, f64::max)];
     let figures = [
-        Figure::new("start --at, slowest", "s", slowest(&starts)).goal(Goal::AtMost(5.0)),
-        Figure::new("start --at, median", "s", starts),
+        Figure::new("goto, slowest", "s", slowest(&starts)).goal(Goal::AtMost(3.0)),
+        Figure::new("goto, median", "s", starts),
         Figure::new("passing check, slowest", "s", slowest(&checks)).goal(Goal::AtMost(0.3)),
         Figure::new("passing check, median", "s", checks),
     ];

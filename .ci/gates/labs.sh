@@ -23,6 +23,11 @@ labs_without_fib_and_numgen() { SWARMLAB_NFT_WITHOUT=fib,numgen each_chapter "$r
 # Every check fails before its step and passes after it.
 checks_fail_then_pass() { each_chapter "$release" verify --checks; }
 
+# Every step works after a pause, after a restart and out of order, if necessary with the repair that the lab offers.
+labs_at_a_persons_pace() {
+  "$release" verify all --wait && "$release" verify all --resume && "$release" verify all --walk
+}
+
 # Every exercise's wrong answers and alternatives, side by side, which keeps all CPUs busy.
 answers_get_their_verdicts() { each_changed_chapter 1 "$release" verify --answers; }
 

@@ -64,17 +64,19 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let policy = if args.wait { WaitPolicy::Timeouts } else { active.wait_policy(&step)? };
     let judged = active.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
     live.end();
-    if step.checks.is_empty() {
-        say!("    This step is only a demonstration, so there is nothing to check.");
-    }
 
     let status = judged.status();
     let down_nodes = if status == Status::Pass { Vec::new() } else { active.unexpected_down_nodes(&*cluster, &step) };
     let outcome = active.conclude(&*cluster, &step, &judged)?;
+    if step.checks.is_empty() && !matches!(outcome, Outcome::WrongState(_)) {
+        say!("    This step is only a demonstration, so there is nothing to check.");
+    }
     print_outcome(&active, &step, &outcome, &down_nodes);
 
     match (outcome, &homework) {
-        (Outcome::PassesWithoutSetUp(_), _) => return Ok(ExitCode::from(1)),
+        (Outcome::PassesWithoutSetUp(_) | Outcome::WrongState(_), _) if judged.failure().is_none() => {
+            return Ok(ExitCode::from(1));
+        }
         (Outcome::Solved | Outcome::NotRun, Some(homework)) => print_next_exercise(&active, homework, &step),
         (Outcome::Solved | Outcome::NotRun, None) => step::print_next(&active),
         _ => down_nodes.iter().for_each(|down| say!("{}.", describe_down_node(down))),
@@ -83,37 +85,35 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 }
 
 fn print_outcome(active: &ActiveLab, step: &Step, outcome: &Outcome, down_nodes: &[DownNode]) {
-    let shown_step = active.shown(step);
-    let number = shown_step.number;
-    let set_up =
-        format!("This exercise depends on earlier steps. Run `swarmlab reset {number}` to have them done for you.");
-
+    let number = active.shown(step).number;
     match outcome {
         Outcome::Solved => {}
         Outcome::NotRun => {
             say!("\nThe checks pass, but you haven't run this step's commands, so it isn't marked as done:");
             active.lines(step).iter().for_each(|line| say!("  {line}"));
         }
-        Outcome::PassesWithoutSetUp(missing) => say!(
-            "\nThis doesn't count as solved: the checks pass only because the exercise isn't set up yet.\n\
-             The lab must first be in this starting state:\n  {missing}\n{set_up}"
-        ),
-        Outcome::NotSetUp(missing) => {
-            say!("\nThis exercise isn't set up yet. It needs this starting state:\n  {missing}\n{set_up}")
+        Outcome::PassesWithoutSetUp(missing) => {
+            say!("\nThis doesn't count as solved: the checks pass only because the exercise isn't set up yet.");
+            say!("The lab must first be in this starting state:\n  {missing}");
+            step::print_offer(active, step);
         }
+        Outcome::WrongState(explanation) => step::print_mismatch(active, step, explanation),
         Outcome::Converging(activity) => say!(
             "\nThe checks don't pass yet, but the swarm is still converging: {activity}. Run `swarmlab check` again in a \
              moment."
         ),
-        Outcome::NoSwarm => say!("\n{}", step::no_swarm_message(&shown_step)),
-        Outcome::Failed => {
+        Outcome::Failed(explanation) => {
             say!("\nNot yet. Run `swarmlab hint {number}` for help.");
             suggest_step_after_demo(active, step);
+            explanation.iter().for_each(|explanation| step::print_mismatch(active, step, explanation));
         }
         Outcome::CannotRun if down_nodes.is_empty() => {
             say!("\nThe checks couldn't run, which isn't your fault. Run `swarmlab doctor` to diagnose this machine.")
         }
-        Outcome::CannotRun => say!("\nThe checks can't run right now."),
+        Outcome::CannotRun => {
+            say!("\nThe checks can't run right now.");
+            step::print_offer(active, step);
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use crate::commands::args::LabsDir;
 use lab_cluster::copy;
 use lab_cluster::engine::{self, EngineError};
-use lab_learner::active_lab::ActiveLab;
+use lab_learner::active_lab::{ActiveLab, playground};
 use lab_learner::progress_file::cluster_name;
 use lab_runner::error::CliError;
 
@@ -104,11 +104,10 @@ fn finish(in_node: Child, here: io::Result<()>) -> Result<(), CopyError> {
 
 /// Starts the other end of the copy in a node.
 fn start(args: &Args, node: &str, job: &[&OsStr]) -> Result<Child, CliError> {
-    let name = match &args.cluster {
-        Some(name) => name.clone(),
+    let name = match playground(args.cluster.as_deref())? {
+        Some(name) => name,
         None => {
-            let lab = ActiveLab::open(args.labs.path())
-                .inspect_err(|_| eprintln!("To copy to or from a playground, pass --cluster NAME."))?;
+            let lab = ActiveLab::open(args.labs.path())?;
             lab.cluster()?;
             cluster_name(&lab.lab.id)
         }

@@ -7,8 +7,8 @@ use crate::commands::args::LabsDir;
 use lab_cluster::engine::{Cluster, EngineError};
 use lab_cluster::host_command::{self, FaultAction};
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::active_lab::{ActiveLab, open_cluster};
-use lab_learner::journal;
+use lab_learner::active_lab::{ActiveLab, open_cluster, playground};
+use lab_learner::{journal, own_files};
 use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab fault`.
@@ -60,7 +60,7 @@ impl Target {
         action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>,
     ) -> Result<(), CliError> {
         let cluster = self.open()?;
-        let is_playground = self.cluster.is_some();
+        let is_playground = playground(self.cluster.as_deref())?.is_some();
         if is_playground {
             say!("{}", action(&*cluster)?.trim_end());
             return Ok(());
@@ -75,7 +75,10 @@ impl Target {
         if words.split(' ').next() != Some("ls") {
             record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
         }
-        ActiveLab::open(self.labs.path())?.report(lab::ProgressEvent::Fault(&words))
+
+        let mut active = ActiveLab::open(self.labs.path())?;
+        own_files::announce(&own_files::return_late(&*cluster, &active.lab.id)?);
+        active.report(lab::ProgressEvent::Fault(&words))
     }
 }
 

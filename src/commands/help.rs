@@ -6,11 +6,14 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("For learners", &["list", "learn", "serve", "run", "start", "status", "stop", "submit", "work"]),
-    ("In an open lab", &["shell", "check", "hint", "solve", "reset", "hand", "cp", "fault", "backup", "net", "logs"]),
+    (
+        "In an open lab",
+        &["shell", "check", "hint", "solve", "reset", "goto", "hand", "cp", "fault", "backup", "net", "logs"],
+    ),
     ("For your own experiments", &["cluster", "console", "image", "node", "export"]),
     ("For teachers", &["class", "grade"]),
     ("For authors", &["new", "record", "verify", "book"]),
-    ("Setting up", &["doctor", "completion"]),
+    ("Setting up", &["doctor", "disk", "completion"]),
 ];
 
 /// Returns `command` with a help page that lists its subcommands in groups.

@@ -34,14 +34,12 @@ fn execute(args: &Args) -> Result<(), CliError> {
     for down in active.unexpected_down_nodes(&*cluster, &step) {
         say!("\n{}.", describe_down_node(&down));
     }
-    if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
-        say!("\nThis exercise isn't set up yet. It needs this starting state:\n  {}", missing.words);
-        say!("Run `swarmlab reset {}` to have the earlier steps done for you.", shown_step.number);
-        return Ok(());
-    }
-    if active.swarm_is_gone(&*cluster, &step) {
-        say!("\n{}", super::step::no_swarm_message(&shown_step));
-        return Ok(());
+    if let Some(explanation) = active.missing(&*cluster, &step).explain() {
+        super::step::print_mismatch(&active, &step, &explanation);
+        // What is missing may not matter, but an exercise that was never set up has nothing to hint at.
+        if active.unmet_precondition(&*cluster, &step).is_some() {
+            return Ok(());
+        }
     }
 
     let failure = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);

@@ -19,9 +19,11 @@ pub mod class;
 pub mod cluster;
 pub mod console;
 mod cp;
+mod disk;
 mod doctor;
 pub mod export;
 pub mod fault;
+mod goto;
 pub mod grade;
 pub mod hand;
 mod help;
@@ -78,7 +80,7 @@ enum Command {
     Console(console::Args),
     /// Start or resume a chapter's lab
     Start(start::Args),
-    /// Open a shell on a node of the open lab
+    /// Open a shell on a node of the open lab or a playground
     Shell(shell::Args),
     /// Copy files between this machine and a node
     Cp(cp::Args),
@@ -92,11 +94,13 @@ enum Command {
     Solve(solve::Args),
     /// Undo a step so that you can try it again
     Reset(reset::Args),
+    /// Put the lab at any step, and keep your points and files
+    Goto(goto::Args),
     /// Show your progress and the state of the open lab
     Status(status::Args),
     /// Shut down the open lab's cluster
     Stop(stop::Args),
-    /// Inject or heal node and network faults in the open lab
+    /// Inject or heal node and network faults
     Fault(fault::Args),
     /// Back up the open lab's swarm, or restore the backup on a node
     Backup(backup::Args),
@@ -106,13 +110,13 @@ enum Command {
     Logs(logs::Args),
     /// Write and pack your answer sheet from the commands you typed
     Submit(submit::Args),
-    /// Move your work between machines and the online book
+    /// Export, import or recover your work
     Work(work::Args),
     /// Create a lab of your own
     New(new::Args),
     /// Verify a chapter's checks against its solutions and wrong answers
     Verify(verify::Args),
-    /// Record the output of a chapter's commands in its Markdown
+    /// Record the output and the starting states of a chapter's steps
     Record(record::Args),
     /// Build the book, or check its links and quizzes
     Book(book::Args),
@@ -130,6 +134,8 @@ enum Command {
     Export(export::Args),
     /// Check whether this machine can run labs, and suggest fixes
     Doctor(doctor::Args),
+    /// Show what swarmlab keeps on disk, and remove what you choose
+    Disk(disk::Args),
     /// Print a shell completion script
     Completion(manual::CompletionArgs),
     /// Write the man pages
@@ -192,6 +198,8 @@ fn dispatch(command: Command) -> ExitCode {
         Command::Hint(args) => hint::run(args),
         Command::Solve(args) => solve::run(args),
         Command::Reset(args) => reset::run(args),
+        Command::Goto(args) => goto::run(args),
+        Command::Disk(args) => disk::run(args),
         Command::Status(args) => status::run(args),
         Command::Stop(args) => stop::run(args),
         Command::Fault(args) => fault::run(args),

@@ -1,13 +1,13 @@
-//! `swarmlab shell`: opens a shell or runs one command on a node of the open lab.
+//! `swarmlab shell`: opens a shell or runs one command on a node of the open lab or a playground.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
 use lab::suggestion;
-use lab_cluster::engine::{Cluster, EngineError};
+use lab_cluster::engine::{self, Cluster, EngineError};
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::active_lab::{ActiveLab, typed};
+use lab_learner::active_lab::{ActiveLab, playground, typed};
 use lab_learner::journal;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -18,12 +18,14 @@ const KILLED: i32 = 128 + 9;
 /// Arguments of `swarmlab shell`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Node name
-    #[arg(default_value = "manager1")]
-    node: String,
+    /// Node name [default: the first node]
+    node: Option<String>,
     /// Command to run instead of a shell
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
+    /// Use this playground cluster (see `swarmlab cluster up`) instead of the open lab
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
     #[command(flatten)]
     labs: LabsDir,
 }
@@ -34,11 +36,26 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
+    let code = match playground(args.cluster.as_deref())? {
+        Some(name) => in_playground(&*engine::attach(&name)?, args)?,
+        None => in_lab(args)?,
+    };
+    Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)))
+}
+
+fn in_playground(cluster: &dyn Cluster, args: &Args) -> Result<i32, EngineError> {
+    let node = args.node.clone().or_else(|| Some(cluster.nodes().first()?.name.clone())).unwrap_or_default();
+    cluster.socket(&node)?;
+    if args.command.is_empty() { open_shell(cluster, &node) } else { cluster.run(&node, &args.command) }
+}
+
+fn in_lab(args: &Args) -> Result<i32, CliError> {
     let active = ActiveLab::open(args.labs.path())?;
     let nodes = active.lab.cluster.nodes();
-    if !nodes.contains(&args.node) {
+    let node = &args.node.clone().or_else(|| nodes.first().cloned()).unwrap_or_default();
+    if !nodes.contains(node) {
         let known: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        return Err(CliError::usage(format!("no node `{}`{}", args.node, suggestion(&args.node, &known))));
+        return Err(CliError::usage(format!("no node `{node}`{}", suggestion(node, &known))));
     }
 
     let cluster = active.cluster()?;
@@ -48,19 +65,19 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 
     let code = if !args.command.is_empty() {
         let argv = if is_homework { journal::recorded(&args.command) } else { args.command.clone() };
-        let code = cluster.run(&args.node, &argv)?;
-        typed::note(&*cluster, &args.node, &args.command);
+        let code = cluster.run(node, &argv)?;
+        typed::note(&*cluster, node, &args.command, code);
         code
     } else if is_homework && !std::io::stdin().is_terminal() {
         // Bash runs the hooks that record commands only when it is interactive. If its input is a pipe, record the
         // session by running Bash under `swarmlab journal run`.
-        cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
+        cluster.run(node, &journal::recorded(&["bash".to_owned()]))?
     } else {
-        open_shell(&*cluster, &args.node)?
+        open_shell(&*cluster, node)?
     };
 
     record_or_warn(Recorder::collect);
-    Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)))
+    Ok(code)
 }
 
 fn open_shell(cluster: &dyn Cluster, node: &str) -> Result<i32, EngineError> {

@@ -12,7 +12,7 @@ use lab_learner::class::join::Join;
 use lab_learner::consent::Consent;
 use lab_learner::lifecycle::{self, OpenRequest};
 use lab_learner::progress_file::student::now;
-use lab_runner::error::CliError;
+use lab_runner::error::{CliError, PARENT_ASKS};
 
 /// Arguments of `swarmlab start`.
 #[derive(Debug, clap::Args)]
@@ -23,10 +23,10 @@ pub struct Args {
     /// Engine that runs the cluster: embedded, docker or dockerd [default: the lab's own, or embedded]
     #[arg(long)]
     engine: Option<String>,
-    /// Discard your progress in the chapter and start over
+    /// Discard your progress in the chapter and start over; a copy of your files is kept
     #[arg(long)]
     fresh: bool,
-    /// Start over at this step; its prerequisites are run for you
+    /// Put the lab at this step, as `swarmlab goto` does
     #[arg(long, value_name = "STEP")]
     at: Option<String>,
     #[command(flatten)]
@@ -55,7 +55,17 @@ fn execute(args: &Args) -> Result<(), CliError> {
         listen: args.listen.address()?,
         labs: args.labs.path(),
     })?;
-    print_overview(&active, at.as_ref())
+    print_overview(&active, at.as_ref())?;
+
+    // The page makes this comparison itself.
+    if at.is_none()
+        && std::env::var_os(PARENT_ASKS).is_none()
+        && let Some(step) = active.progress().upcoming(&active.lab)
+        && let Some(explanation) = active.missing_after_resume(&*active.cluster()?, step).explain()
+    {
+        super::step::print_mismatch(&active, step, &explanation);
+    }
+    Ok(())
 }
 
 fn print_overview(active: &ActiveLab, at: Option<&Step>) -> Result<(), CliError> {

@@ -2,6 +2,7 @@
 
 use lab::{Step, StepKind};
 
+use lab_learner::active_lab::mismatch::Explanation;
 use lab_learner::active_lab::{ActiveLab, heading};
 use lab_learner::ending::Ending;
 use lab_learner::optional::{HEADLINE, Notice};
@@ -63,13 +64,17 @@ pub fn print(active: &ActiveLab, step: &Step) {
     }
 }
 
-/// Returns the message for a lab whose swarm no longer exists.
-pub fn no_swarm_message(step: &Step) -> String {
-    let number = step.number;
-    format!(
-        "The swarm no longer exists, because all of its managers have left. Run `swarmlab reset {number}` to \
-         restore the swarm to its state at the start of this step."
-    )
+/// Says how the lab differs from the start of a step, and how to put it there.
+pub fn print_mismatch(active: &ActiveLab, step: &Step, explanation: &Explanation) {
+    say!("\n{}", explanation.headline);
+    explanation.differences.iter().for_each(|difference| say!("  {difference}"));
+    print_offer(active, step);
+}
+
+/// Says how to put the lab at a step.
+pub fn print_offer(active: &ActiveLab, step: &Step) {
+    let number = active.shown(step).number;
+    say!("`swarmlab goto {number}` restores the lab to the start of this step. Your points and files are kept.");
 }
 
 /// Prints the optional steps that the learner is about to pass, and then the next step or the chapter's result.

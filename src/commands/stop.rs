@@ -10,7 +10,7 @@ use lab_runner::error::CliError;
 /// Arguments of `swarmlab stop`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Delete the cluster and its disks; your progress is kept, and `start` replays the finished steps
+    /// Delete the cluster and its disks; your progress and a copy of your files are kept, and `start` replays the finished steps
     #[arg(long)]
     discard: bool,
 }

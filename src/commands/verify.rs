@@ -1,6 +1,8 @@
 //! `swarmlab verify`: verifies that each check fails before its step and passes after it, and grades the example
 //! answers.
 
+mod pace;
+
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -14,6 +16,7 @@ use lab_runner::error::CliError;
 use lab_runner::executor::{Event, Options, verify_chapter};
 use lab_runner::replay::Replayer;
 use lab_runner::report;
+use lab_runner::states::States;
 use lab_runner::steps::find_step;
 use lab_runner::worker_pool::Jobs;
 use lab_teach::grader::book_answers::{Selection, exercise, trials};
@@ -42,7 +45,9 @@ pub struct Args {
     /// Grade each answer this many times, and require identical results
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=20))]
     repeat: u8,
-    /// Number of answers to grade in parallel [default: based on this machine's CPUs and memory]
+    #[command(flatten)]
+    pace: pace::PaceArgs,
+    /// Number of answers or chapters to work on in parallel [default: based on this machine's CPUs and memory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=96))]
     jobs: Option<u16>,
 }
@@ -53,13 +58,32 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
+    if let Some(result) = pace::run_as_child(&args.of) {
+        return result;
+    }
+
     let content = Content::find(args.of.labs.path())?;
     let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
     for (_, lab) in &labs {
         lab_web::check_picture(&content, lab).map_err(CliError::other)?;
+        if States::read(&content, &lab.id)?.is_some_and(|states| !states.describe(lab)) {
+            let id = &lab.id;
+            eprintln!(
+                "Warning: {} isn't used, because the commands have changed. Run `swarmlab record {id}`.",
+                States::path(id)
+            );
+        }
     }
 
     let engine = engine::by_name(&args.of.engine)?;
+    if let Some(mode) = args.pace.mode() {
+        if matches!(content, Content::Assignment(_)) {
+            return Err(CliError::usage("a handout has no solutions to go through; pass --labs DIR to verify a book"));
+        }
+        let chapters: Vec<String> = labs.into_iter().map(|(_, lab)| lab.id).collect();
+        return Ok(pace::run(&content, &chapters, &args.of.engine, mode, args.jobs));
+    }
+
     lab_cluster::interrupt::watch();
     let is_filtered = !args.step.is_empty() || args.only.is_some();
     let only_checks = args.checks;

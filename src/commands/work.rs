@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
+use lab_learner::active_lab::{ActiveLab, restore};
 use lab_learner::consent::Consent;
+use lab_learner::own_files::{self, discarded};
 use lab_learner::work::{Imported, Work};
 use lab_runner::error::CliError;
 use lab_runner::report::count;
@@ -34,6 +36,13 @@ enum Action {
         #[command(flatten)]
         consent: Consent,
     },
+    /// Put the files of a lab that you discarded or started over into the open lab
+    ///
+    /// Nothing is replaced: if a name is taken, the recovered file ends in `.mine`.
+    Recover {
+        /// One of the copies that `swarmlab disk` lists [default: the latest of the open lab's chapter]
+        copy: Option<String>,
+    },
 }
 
 /// Runs the command.
@@ -41,6 +50,7 @@ pub fn run(args: Args) -> ExitCode {
     let result = match args.action {
         Action::Export { file } => export(&file),
         Action::Import { file, consent } => import(&file, consent),
+        Action::Recover { copy } => recover(copy.as_deref()),
     };
     result.map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
@@ -59,6 +69,20 @@ fn export(file: &Path) -> Result<(), CliError> {
     }
     let chapters = count(work.chapters.len(), "chapter");
     say!("Exported your progress in {chapters}, and {}, to {}.", count(work.files.len(), "file"), file.display());
+    Ok(())
+}
+
+fn recover(name: Option<&str>) -> Result<(), CliError> {
+    let _lock = restore::lock_lab()?;
+    let active = ActiveLab::open(None)?;
+    let mut copies = discarded::list()?.into_iter();
+    let Some(copy) = copies.find(|copy| name.map_or(copy.chapter == active.lab.id, |name| copy.name == name)) else {
+        let wanted = name.map_or(format!("of your files in {}", active.lab.id), |name| format!("named {name:?}"));
+        return Err(CliError::usage(format!("there is no copy {wanted}; `swarmlab disk` lists the copies")));
+    };
+
+    own_files::announce(&own_files::recover(&*active.cluster()?, &copy.path)?);
+    say!("Recovered the files of {} to /root.", copy.name);
     Ok(())
 }
 

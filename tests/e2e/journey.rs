@@ -82,9 +82,10 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
 
     // Leave the line `before: 0` in the `lab` shell, to recognize that shell on the next page.
     succeeds(&mut browser, "lab", "true", "before");
-    browser.click_text(".wb-bar button", quoted("Start over"));
-    browser.agree("Start the chapter over");
-    browser.until("document.querySelector('.wb-score').textContent.startsWith('0 of')");
+    browser.click_text("#step-init button", quoted("Start here"));
+    browser.agree("Prepare the lab");
+    browser.until_text("#step-scale-web .wb-badge", "done earlier");
+    account.expect("status", 0, &["1 of 4 points"]);
 
     // The next page remembers the shell called `lab`.
     let next = browser.value("document.querySelector('main > p:last-of-type a').href");
@@ -194,7 +195,7 @@ fn quoted(text: &str) -> &str {
 
 /// Runs the page's steps and commands up to its last section, and does what the text between them asks for.
 fn follow_page(shells: &mut impl Shells, account: &Account) {
-    let (tour, _) = PAGE.split_once("## Start over").unwrap();
+    let (tour, _) = PAGE.split_once("## Back to the start").unwrap();
     for (number, line) in tour.lines().enumerate() {
         match line.trim_end_matches('}').split_once(' ') {
             Some(("{{#step", "chapter-1 scale-web")) => {

@@ -384,7 +384,7 @@ fn own_work_is_not_discarded_without_confirmation() {
         learner.sh("worker1", "echo mine > /root/note");
         for line in ["start 7 --at publish", "reset look"] {
             let printed = learner.says(line, 2);
-            contains(&printed, &["You would lose", "the config mine", "/root/note on worker1", "`--yes`"]);
+            contains(&printed, &["You would lose", "the config mine", "`--yes`"]);
         }
 
         // The first `solve` works on the lab as it is. The second has to rebuild the lab, which would discard the
@@ -409,6 +409,7 @@ fn own_work_is_not_discarded_without_confirmation() {
 
         learner.says("reset look --yes", 0);
         assert_eq!(learner.docker("config ls -q"), "");
+        assert_eq!(learner.sh("worker1", "cat note"), "mine\n");
         learner.says("stop --discard", 0);
     }
 }

@@ -30,6 +30,7 @@ mod forward;
 mod frozen;
 mod homework;
 mod hostile;
+mod housekeeping;
 mod image;
 mod image_cache;
 mod journey;
@@ -45,6 +46,7 @@ mod optional;
 mod overlay_disks;
 #[cfg(feature = "docker")]
 mod own_docker;
+mod pace;
 mod partition;
 mod path_arguments;
 mod persistence;

@@ -1,5 +1,5 @@
 //! Tests that a lab that was slow to prepare is restored from a snapshot the next time. The restored lab has the same
-//! swarm tasks and none of the learner's changes.
+//! swarm tasks and only the files among the learner's changes.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -118,6 +118,8 @@ fn reset_restores_the_snapshot(learner: &Learner, prepared: &str) {
     learner.sh("manager1", "rm /root/run");
     let printed = prepare(learner, &["reset", "scale", "--yes"]);
     assert!(printed.contains(RESTORED), "{printed}");
+    // This fails unless the learner's own file has come along.
+    learner.sh("manager1", "rm /root/mine");
 
     // The published port, the tasks and the fault are back.
     learner.sh("manager1", &format!("curl -sf 127.0.0.1:{}", learner.port));

@@ -209,12 +209,18 @@ fn booting_cluster_can_be_stopped() {
 }
 
 #[test]
-fn killing_sandbox_init_leaves_nothing() {
+fn killing_sandbox_init_leaves_only_the_disks() {
     needs!(Namespaces);
     for user in users() {
         up(&user);
         let marker = sleeper(&user, "node2");
         kill_hard(process_tree(&user).sandbox_init);
+        eventually("only the disks are left", || match user.traces() {
+            left if left == [user.state().join("c").display().to_string()] => Ok(()),
+            left => Err(left.join("\n")),
+        });
+
+        user.ok(&["cluster", "down", "c"]);
         leaves_nothing(&user, &marker);
     }
 }

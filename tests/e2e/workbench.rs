@@ -141,10 +141,20 @@ fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
     let browser = &mut reader.browser;
 
     browser.run("step-ports", 0);
-    browser.until_text("#step-ports .wb-result", "It builds on step 1");
+    browser.until_text("#step-ports .wb-repair", "It builds on step 1");
     browser.click_text("#step-ports button", "Prepare the lab");
-    browser.agree("Prepare and run");
     browser.until_text("#step-ports .wb-result pre", "web 3/3");
+    browser.until_text("#step-ports .wb-badge", "✓ done");
+
+    // The tick goes when the step stops working, and the book's output is still there.
+    browser.choose_shell("manager1");
+    browser.enter_line("docker service rm web; echo gone$?");
+    browser.until_printed("gone0");
+    browser.run("step-ports", 0);
+    browser.until_text("#step-ports .wb-repair", "The service web is missing.");
+    browser.until_text("#step-ports .wb-badge", "done earlier");
+    browser.click("#step-ports .wb-recording summary");
+    browser.until_text("#step-ports .wb-recording pre", "web 3/3");
 }
 
 #[test]
@@ -189,8 +199,8 @@ fn join_as_ada(browser: &mut Browser, class: &Class) {
 fn teacher_sees_her_hand_and_then_her_solution(browser: &mut Browser, class: &Class) {
     browser.run("step-init", 0);
     browser.click_text("#step-scale-web button", "Check");
-    browser.click_text("#step-scale-web button", "Set it up");
-    browser.until_text("#step-scale-web .wb-verdict", "at the start");
+    browser.click_text("#step-scale-web button", "Prepare the lab");
+    browser.until_text(".wb-notice", "at the start");
     browser.click_text(".wb-switcher button", "Terminal");
     browser.click_text(".wb-bar button", "Raise hand");
     class.awaits("her hand is up", |ada| ada["name"] == "--Ada" && ada["hand"] == true);

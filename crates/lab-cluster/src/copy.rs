@@ -133,42 +133,6 @@ fn backup_name(path: &Path) -> PathBuf {
     }
 }
 
-/// Adds the contents of a directory that [`send`] wrote to `destination`, and replaces nothing. If a name is taken by
-/// something else, `suffix` is appended until it is free. Returns the paths that got a suffix.
-fn merge(input: impl Read, destination: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
-    let staging = tempfile::tempdir_in(destination)?;
-    receive(input, staging.path(), OsStr::new(""), InTheWay::Replace)?;
-    move_contents(staging.path(), destination, suffix)
-}
-
-/// Merges the directory `from` into `to` without overwriting anything. An entry that conflicts with an existing one gets
-/// `suffix` appended until its name is free. Returns the new paths of those entries.
-#[allow(clippy::disallowed_methods, reason = "moves files to free names")]
-fn move_contents(from: &Path, to: &Path, suffix: &OsStr) -> io::Result<Vec<PathBuf>> {
-    let mut renamed = Vec::new();
-    for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
-        let source = entry.path();
-        let mut target = to.join(entry.file_name());
-
-        match target.symlink_metadata() {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => fs::rename(&source, &target)?,
-            Err(error) => return Err(error),
-            Ok(existing) if existing.is_dir() && entry.file_type()?.is_dir() => {
-                renamed.extend(move_contents(&source, &target, suffix)?);
-            }
-            Ok(_) if is_same_file(&source, &target)? => {}
-            Ok(_) => {
-                while target.symlink_metadata().is_ok() {
-                    target.as_mut_os_string().push(suffix);
-                }
-                fs::rename(&source, &target)?;
-                renamed.push(target);
-            }
-        }
-    }
-    Ok(renamed)
-}
-
 /// Returns whether both paths are regular files with the same content, or links with the same target.
 pub(crate) fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
     let first = one.symlink_metadata()?;
@@ -181,8 +145,7 @@ pub(crate) fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
     Ok(may_be_equal && fs::read(one)? == fs::read(other)?)
 }
 
-/// The entry point of `swarmlab copy-stream`. The arguments are `send PATH`, `receive PATH NAME`, or `merge PATH
-/// SUFFIX`, which prints the paths that got the suffix.
+/// The entry point of `swarmlab copy-stream`. The arguments are `send PATH` or `receive PATH NAME`.
 pub fn main(args: &[OsString]) -> ExitCode {
     let (path, result) = match args {
         [verb, path] if verb == "send" => (path, send(path.as_ref(), io::stdout().lock())),
@@ -191,10 +154,6 @@ pub fn main(args: &[OsString]) -> ExitCode {
             let received = receive(&mut input, path.as_ref(), name, InTheWay::Replace);
             // Read the rest of the stream, so that the sender doesn't fail with a broken pipe.
             (path, received.and_then(|()| io::copy(&mut input, &mut io::sink()).map(drop)))
-        }
-        [verb, path, suffix] if verb == "merge" && !suffix.is_empty() => {
-            let renamed = merge(io::stdin().lock(), path.as_ref(), suffix);
-            (path, renamed.map(|renamed| renamed.iter().for_each(|path| println!("{}", path.display()))))
         }
         _ => {
             eprintln!("swarmlab {MODE} is an internal command; don't run it directly");
@@ -213,35 +172,6 @@ pub fn main(args: &[OsString]) -> ExitCode {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-
-    fn directory_with(files: &[(&str, &str)]) -> tempfile::TempDir {
-        let dir = tempfile::tempdir().unwrap();
-        for (name, text) in files {
-            let path = dir.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
-        }
-        dir
-    }
-
-    #[test]
-    fn a_merge_keeps_both_versions_of_a_file() {
-        let own = [("app/stack", "newer"), ("app/stack.old", "mine"), ("same", "text"), ("data", "a file")];
-        let home = directory_with(&own);
-        let sent = directory_with(&[("app/stack", "older"), ("app/extra", "new"), ("same", "text"), ("data/a", "a")]);
-        let mut stream = Vec::new();
-        send(sent.path(), &mut stream).unwrap();
-
-        let mut renamed = merge(&stream[..], home.path(), ".old".as_ref()).unwrap();
-        renamed.sort();
-        assert_eq!(renamed, ["app/stack.old.old", "data.old"].map(|name| home.path().join(name)));
-
-        let added = [("app/stack.old.old", "older"), ("app/extra", "new"), ("data.old/a", "a")];
-        for (name, text) in own.into_iter().chain(added) {
-            assert_eq!(fs::read_to_string(home.path().join(name)).unwrap(), text, "{name}");
-        }
-        assert_eq!(fs::read_dir(home.path()).unwrap().count(), 4, "nothing temporary is left");
-    }
 
     #[test]
     fn a_stream_cannot_write_outside_its_destination() {

@@ -19,6 +19,9 @@ pub struct Consent {
 pub const AGREED: &str = "SWARMLAB_AGREED";
 
 impl Consent {
+    /// The learner has already agreed.
+    pub const GIVEN: Self = Self { yes: true };
+
     /// Asks for confirmation before `objects` are lost. Without a terminal, fails unless `--yes` was passed.
     pub fn confirm_loss(self, objects: &[String]) -> Result<(), CliError> {
         let heading = "The cluster has to be rebuilt. You would lose these things that you added to the lab:";

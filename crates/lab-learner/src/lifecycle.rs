@@ -4,21 +4,23 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use lab::{Lab, ProgressEvent, Step};
+use lab::{Lab, Step};
 
 use crate::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
 use crate::active_lab::{ActiveLab, restore, user_objects};
 use crate::class::join::{Join, PendingJoin};
 use crate::consent::Consent;
+use crate::own_files::{self, OwnFiles};
 use crate::progress_file::student::now;
 use crate::progress_file::{Open, ProgressFile, StepState, cluster_name};
-use crate::work::{self, Existing};
 use lab_cluster::engine::{self, Cluster, EngineError};
+use lab_cluster::home::Conflict;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::released;
 use lab_runner::report::count;
 use lab_runner::say;
+use lab_runner::states::States;
 use lab_runner::steps::find_step;
 
 /// Which lab to open, and how.
@@ -45,23 +47,6 @@ pub struct OpenRequest<'a> {
 /// Opens the lab, with its cluster in the state where the learner left off or at the start of the requested step. Also
 /// returns the requested step, if any.
 pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
-    let Prepared { active, at, plan } = prepare(request)?;
-
-    // The first call to `collect` turns on command recording on the nodes, so call it before the student can type
-    // anything.
-    record_or_warn(Recorder::collect);
-    work::return_files(if plan == Plan::Rebuild { Existing::Replace } else { Existing::Keep })?;
-    Ok((active, at))
-}
-
-/// A lab whose cluster is running.
-struct Prepared {
-    active: ActiveLab,
-    at: Option<Step>,
-    plan: Plan,
-}
-
-fn prepare(request: &OpenRequest<'_>) -> Result<Prepared, CliError> {
     let class = request.join.find()?;
     let target = resolve_target(request, class.as_ref())?;
     let lab = &target.lab;
@@ -88,9 +73,8 @@ fn prepare(request: &OpenRequest<'_>) -> Result<Prepared, CliError> {
 
     // These are the last chances to fail before a cluster is changed.
     engine::by_name(&engine_name)?;
-    let starts_over_at_step = target.at.is_some();
-    if starts_over_at_step && !request.fresh && !is_unfinished(lab, &previous) {
-        request.consent.confirm_loss(&user_objects::of_lab(lab, &previous))?;
+    if plan == Plan::Rebuild {
+        save_files(request, &target, &previous)?;
     }
 
     if replaced.is_some() {
@@ -103,6 +87,8 @@ fn prepare(request: &OpenRequest<'_>) -> Result<Prepared, CliError> {
         cluster.shutdown()?;
     }
 
+    // A step of the book needs the lab's files. Anywhere else, the learner continues with their own.
+    let conflict = if target.at.is_some() && target.exercise.is_none() { Conflict::Keep } else { Conflict::Replace };
     let at = target.at.clone();
     let mut active = mark_open(target, engine_name, request.fresh)?;
     match plan {
@@ -111,9 +97,32 @@ fn prepare(request: &OpenRequest<'_>) -> Result<Prepared, CliError> {
             restore::resume(&active, request.listen)?;
             say!("Resumed {} where you left off.", active.lab.id);
         }
-        Plan::Rebuild => rebuild(&mut active, request.listen, at.as_ref())?,
+        Plan::Rebuild => restore::put_at(&mut active, request.listen, at.as_ref(), conflict)?,
     }
-    Ok(Prepared { active, at, plan })
+
+    // The first call to `collect` turns on command recording on the nodes, so call it before the student can type
+    // anything.
+    record_or_warn(Recorder::collect);
+    own_files::announce(&own_files::return_late(&*active.cluster()?, &active.lab.id)?);
+    Ok((active, at))
+}
+
+/// Takes the learner's files out of a cluster that is about to be replaced, and asks about whatever else they would lose.
+fn save_files(request: &OpenRequest<'_>, target: &Target, previous: &ProgressFile) -> Result<(), CliError> {
+    let lab = &target.lab;
+    let files = OwnFiles::of_lab(&lab.id)?;
+    if request.fresh {
+        own_files::discard_waiting(&lab.id)?;
+    }
+    if request.fresh || is_unfinished(lab, previous) {
+        return files.discard();
+    }
+
+    let objects = user_objects::of_lab(lab, &States::of(&target.content, lab), previous);
+    request.consent.confirm_loss(&[objects, files.left_out()].concat())?;
+
+    // An assigned exercise starts without files from elsewhere, as it does when it's graded.
+    if target.exercise.is_some() { files.discard() } else { files.carry_over() }
 }
 
 /// Where the cluster of a lab comes from.
@@ -214,10 +223,6 @@ fn is_stopped(chapter: &str) -> bool {
 /// Records that the target's lab is open. With `fresh`, forgets the learner's earlier work in it.
 fn mark_open(target: Target, engine: String, fresh: bool) -> Result<ActiveLab, CliError> {
     let Target { content, lab, at, exercise } = target;
-    if fresh {
-        work::discard_files(&lab.id)?;
-    }
-
     let progress_file = ProgressFile::edit(|progress_file| {
         if fresh {
             progress_file.forget(&lab.id);
@@ -233,24 +238,7 @@ fn mark_open(target: Target, engine: String, fresh: bool) -> Result<ActiveLab, C
     {
         Notes::edit(folder, |notes| notes.begin(exercise))?;
     }
-    Ok(ActiveLab { lab: lab.into(), content, progress_file, engine })
-}
-
-/// Creates a cluster at the start of the step `at`, or else where the learner left off.
-fn rebuild(active: &mut ActiveLab, listen: Option<IpAddr>, at: Option<&Step>) -> Result<(), CliError> {
-    let is_completed = |step: &Step| matches!(active.state(&step.id), StepState::Done | StepState::Skipped);
-    let steps = match at {
-        Some(step) => active.lab.prerequisites(&step.id),
-        None => restore::steps_to_replay(&active.lab, &is_completed),
-    };
-    let steps: Vec<Step> = steps.into_iter().cloned().collect();
-
-    if let Err(error) = restore::build(active, listen, &steps, at) {
-        // Even if a replayed step failed, the lab is running, and the learner needs their files.
-        let _ = work::return_files(Existing::Replace);
-        return Err(error);
-    }
-    active.report(ProgressEvent::Prepared(at))
+    Ok(ActiveLab::new(lab, content, progress_file, engine))
 }
 
 /// Returns the engine that wrote a lab's disks. A lab without disks inherits the engine of the lab that it replaces.
@@ -357,54 +345,81 @@ fn warn_of_other_release(homework: &Homework) {
     }
 }
 
-/// Closes the open lab, and returns the new progress and a message for the learner. The caller must hold
-/// [`restore::lock_lab`].
+/// Closes the open lab, and returns the progress and a message for the learner. The cluster stops even if nothing can be
+/// written. The caller must hold [`restore::lock_lab`].
 pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     record_or_warn(Recorder::collect);
-    let progress_file = ProgressFile::load()?;
+    let mut progress_file = ProgressFile::load().inspect_err(|_| halt_all_labs())?;
 
-    // The disks of a lab that is already closed can still be discarded.
-    let stopped_to_discard = progress_file.last().filter(|last| discard && is_stopped(&last.chapter));
-    let chapter = match stopped_to_discard {
-        Some(stopped) => stopped.chapter.clone(),
+    // A closed lab may still have disks to discard, or be running because a session that couldn't see it closed it.
+    let has_cluster =
+        |chapter: &str| (discard && is_stopped(chapter)) || engine::attach(&cluster_name(chapter)).is_ok();
+    let chapter = match progress_file.last().filter(|last| has_cluster(&last.chapter)) {
+        Some(last) => last.chapter.clone(),
         None => progress_file.open()?.chapter.clone(),
     };
 
-    let message = match running_cluster(&chapter)? {
-        Some(cluster) if discard => {
-            cluster.shutdown()?;
-            format!("Deleted the cluster of {chapter}; your progress is kept.")
-        }
-        Some(cluster) => {
-            remember_user_objects(&chapter)?;
-            cluster.halt()?;
-            format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
-        }
-        None if stopped_to_discard.is_some() => format!("Deleted the cluster of {chapter}; your progress is kept."),
-        None => format!("The cluster of {chapter} was not running."),
+    // A stopped lab can't be asked, and a later rebuild needs the list for its question.
+    let running = ActiveLab::open(None).ok().filter(|active| !discard && active.cluster().is_ok());
+    let objects = running.map(|active| user_objects::of_lab(&active.lab, active.states(), &active.progress_file));
+
+    let message = if discard && delete_cluster(&chapter)? {
+        format!("Deleted the cluster of {chapter}; your progress is kept.")
+    } else if halt(&chapter)? {
+        format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
+    } else {
+        format!("The cluster of {chapter} was not running.")
     };
 
-    // A running cluster deletes its disks as it exits, but can't report a failure, so this applies to it too.
-    if discard {
-        engine::discard(&cluster_name(&chapter))?;
-    }
-
-    let progress_file = ProgressFile::edit(|progress_file| {
+    let saved = ProgressFile::edit(|latest| {
         if discard {
-            progress_file.forget_disks(&chapter);
+            latest.forget_disks(&chapter);
+        } else if let Some(objects) = objects {
+            latest.record_user_objects(&chapter, objects);
         }
-        progress_file.leave();
-        progress_file.clone()
-    })?;
+        latest.leave();
+        progress_file = latest.clone();
+    });
+    if let Err(error) = saved {
+        eprintln!("Warning: {error}. `swarmlab disk` shows what you can remove.");
+    }
     Ok((progress_file, message))
 }
 
-/// Records the objects that the learner created, while the cluster can still be queried. A later rebuild asks for
-/// confirmation before discarding them.
-fn remember_user_objects(chapter: &str) -> Result<(), CliError> {
-    if let Ok(active) = ActiveLab::open(None) {
-        let objects = user_objects::of_lab(&active.lab, &active.progress_file);
-        ProgressFile::edit(|progress_file| progress_file.record_user_objects(chapter, objects))?;
+/// Powers a lab off, and returns whether it was running.
+fn halt(chapter: &str) -> Result<bool, EngineError> {
+    match running_cluster(chapter)? {
+        Some(cluster) => cluster.halt().map(|()| true),
+        None => engine::cut_power(&cluster_name(chapter)),
     }
-    Ok(())
+}
+
+/// Without a readable progress file, only a cluster's name says that it's a learner's lab.
+fn halt_all_labs() {
+    let running = engine::list().unwrap_or_default().into_iter();
+    for cluster in running.filter(|cluster| !cluster.playground && cluster.name.starts_with(&cluster_name(""))) {
+        match engine::attach(&cluster.name).and_then(|cluster| cluster.halt()) {
+            Ok(()) => eprintln!("Shut down the cluster {}.", cluster.name),
+            Err(error) => eprintln!("Warning: {error}"),
+        }
+    }
+}
+
+/// Deletes a lab's cluster once there is a copy of the learner's files. Returns whether it had one.
+fn delete_cluster(chapter: &str) -> Result<bool, CliError> {
+    let name = cluster_name(chapter);
+    if let Err(error) = OwnFiles::of_lab(chapter).and_then(|files| files.discard()) {
+        halt(chapter)?;
+        let advice =
+            format!("The lab is stopped, but not deleted. `swarmlab disk rm {name}` deletes it without a copy.");
+        return Err(CliError::explained(format!("{error}\n{advice}"), error));
+    }
+
+    let existed = match running_cluster(chapter)? {
+        Some(cluster) => cluster.shutdown().map(|()| true)?,
+        None => engine::cut_power(&name)? || is_stopped(chapter),
+    };
+    // A running cluster deletes its disks as it exits, but can't report a failure, so this applies to it too.
+    engine::discard(&name)?;
+    Ok(existed)
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use lab_cluster::engine;
 use lab_runner::content::Content;
+use lab_runner::states::Difference;
 use student::Student;
 
 pub mod student;
@@ -103,6 +104,9 @@ pub struct ProgressFile {
     /// The objects that the learner created outside the steps in each stopped lab, by chapter.
     #[serde(default)]
     left: BTreeMap<String, Vec<String>>,
+    /// The ways in which each chapter's cluster rightly differs from the recorded run, such as another solution.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    accepted: BTreeMap<String, BTreeSet<Difference>>,
     /// The class that the learner has joined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Student>,
@@ -137,7 +141,8 @@ pub fn cluster_name(id: &str) -> String {
     format!("lab-{stem}")
 }
 
-fn folder() -> Result<PathBuf, ProgressError> {
+/// Returns swarmlab's directory in the user's state directory.
+pub fn folder() -> Result<PathBuf, ProgressError> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());
     let state = absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
     state.map(|s| s.join("swarmlab")).ok_or(ProgressError::NoHome)
@@ -175,6 +180,7 @@ impl ProgressFile {
             origins: BTreeMap::new(),
             set_to: BTreeMap::new(),
             left: BTreeMap::new(),
+            accepted: BTreeMap::new(),
             class: None,
         }
     }
@@ -255,7 +261,7 @@ impl ProgressFile {
         Ok(folder()?.join("handouts"))
     }
 
-    /// Returns the directory in which [imported](crate::work) files wait for their labs, as `CHAPTER/NODE/PATH`.
+    /// Returns the directory in which [files](crate::own_files) wait for their nodes, as `CHAPTER/NODE/PATH`.
     pub fn imported_dir() -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("imported"))
     }
@@ -299,15 +305,28 @@ impl ProgressFile {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
 
+    /// Records differences that aren't to be reported while the chapter has this cluster.
+    pub fn accept(&mut self, chapter: &str, differences: Vec<Difference>) {
+        for difference in differences {
+            self.accepted.entry(chapter.to_owned()).or_default().insert(difference);
+        }
+    }
+
+    /// Returns whether a difference was [accepted](Self::accept).
+    pub fn accepts(&self, chapter: &str, difference: &Difference) -> bool {
+        self.accepted.get(chapter).is_some_and(|accepted| accepted.contains(difference))
+    }
+
     /// Returns whether the nodes' disks should exist for a chapter's lab. They should if the lab is open, or was
     /// stopped without `--discard`.
     pub fn expects_disks(&self, chapter: &str) -> bool {
         self.left.contains_key(chapter) || self.open.as_ref().is_some_and(|open| open.chapter == chapter)
     }
 
-    /// Records that the learner discarded a lab's disks.
+    /// Records that a lab's disks were deleted.
     pub fn forget_disks(&mut self, chapter: &str) {
         self.left.remove(chapter);
+        self.accepted.remove(chapter);
     }
 
     /// Marks the lab as closed, keeping its progress.

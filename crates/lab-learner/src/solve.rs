@@ -28,11 +28,11 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
     if let Some(missing) = missing_after_convergence(active, step)? {
         say!("{} isn't set up. It needs this starting state:\n  {}", heading(step), missing.words);
         say!("The lab has to be reset to this step's starting state.");
-        restore::rebuild_before(active, step, consent)?;
+        restore::go_to(active, step, consent)?;
     } else if let Some(before) = active.open_prerequisite(step) {
         say!("{} depends on {}, which isn't done yet.", heading(step), heading(before));
         say!("swarmlab has to rebuild the lab and run the earlier steps first.");
-        restore::rebuild_before(active, step, consent)?;
+        restore::go_to(active, step, consent)?;
     }
 
     say!("{}", heading(step));
@@ -75,13 +75,17 @@ fn attempt(active: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
 
     // The output on a learner's cluster may differ from the output printed in the book, so only the cluster's state
     // counts.
-    let mut report = executor.step(step, &mut |event| {
-        if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
-            live.event(&event);
-        }
-    });
+    let run = || {
+        executor.step(step, &mut |event| {
+            if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
+                live.event(&event);
+            }
+        })
+    };
+    let (mut report, notes) = active.keeping_files(&*cluster, step.commands_to_run(), run)?;
     drop(executor);
     live.end();
+    crate::own_files::announce(&notes);
 
     report.checks.retain(|c| c.kind != "recording");
     if report.reason.is_none() {

@@ -254,11 +254,12 @@ const EXIT_HOOK: &str = r#"_note_exit() {
   local code=$? number='\#'
   [ "${number@P}" = "${_noted:-1}" ] && return
   _noted=${number@P}
-  { printf '\0%s' $code; HISTTIMEFORMAT='' history 1; } 2>/dev/null >>/root/.swarmlab-exits
+  { printf '\0%s ' $code; HISTTIMEFORMAT='' history 1; } 2>/dev/null >>/root/.swarmlab-exits
 }
 "#;
 
-const BASHRC_END: &str = "# swarmlab rewrites the lines above at every boot. Add your own below.\n";
+/// The last line of a `.bashrc` that the learner hasn't added to.
+pub const BASHRC_END: &str = "# swarmlab rewrites the lines above at every boot. Add your own below.\n";
 
 /// Brings our part of `.bashrc` up to date, and keeps the learner's.
 fn write_bashrc(node: &str) -> std::io::Result<()> {

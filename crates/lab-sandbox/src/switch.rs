@@ -56,7 +56,9 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
         protocol::send(runner.as_fd(), &Reply::Done, &[])?;
 
         let switch = Arc::new(switch);
-        serve(&switch, &listener, &runner, &|| guard::is_orphaned(dir, &lock));
+        serve(&switch, &listener, &runner, &|| {
+            guard::is_orphaned(dir, &lock) || disk_dir.as_deref().is_some_and(crate::disks::is_power_cut)
+        });
         switch.power_off();
         Ok(())
     });

@@ -40,6 +40,8 @@ pub enum Action {
     Solve,
     /// Undoes the step.
     Reset,
+    /// Puts the lab at the start of the step.
+    Goto,
     /// Shows the key bindings.
     Help,
     /// Quits, leaving the lab running.
@@ -64,7 +66,7 @@ pub const HELP: [(&str, &[HelpEntry]); 3] = [
             ("h", "show a hint; press again for another"),
             ("m", "show the whole step and its messages"),
             ("S", "solve the step (counts as skipped)"),
-            ("R", "reset the step to try it again"),
+            ("R  L", "reset the step, put the lab at it"),
             ("P", "pull the image for an optional step"),
             ("Up Down PgUp PgDn", "scroll"),
             ("a  v", "toggle quiz answers, reveal a result"),
@@ -129,6 +131,7 @@ pub fn action(key: &KeyEvent) -> Option<Action> {
         KeyCode::Char('v') => Action::Reveal,
         KeyCode::Char('S') => Action::Solve,
         KeyCode::Char('R') => Action::Reset,
+        KeyCode::Char('L') => Action::Goto,
         KeyCode::Char('?') | KeyCode::F(1) => Action::Help,
         KeyCode::Char('q') => Action::Quit,
         KeyCode::Char('g') => Action::Switch,

@@ -10,11 +10,12 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use crate::hidden::Hidden;
 use crate::keys::{self, Action};
 use crate::prose::StepLines;
+use lab_learner::active_lab::mismatch::Explanation;
 use lab_learner::ending::Ending;
 use lab_learner::optional::{Notice, Notices};
 use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
-use lab_learner::watcher::event::{WatchEvent, is_satisfied, not_set_up_message};
+use lab_learner::watcher::event::{WatchEvent, is_satisfied};
 
 /// The lines by which a page key scrolls the details. The smallest window shows more than this.
 const DETAILS_PAGE: i32 = 10;
@@ -113,6 +114,8 @@ pub struct Model {
     pub busy: Option<String>,
     /// A message for the learner.
     pub note: Option<(String, Tone)>,
+    /// How the lab differs from what the current step needs.
+    pub mismatch: Option<Explanation>,
     /// The hints requested for the current step.
     pub hint: Option<Hint>,
     /// Whether a hint has arrived since the last frame.
@@ -160,6 +163,7 @@ impl Model {
             checks: Vec::new(),
             busy: None,
             note: is_new_chapter.then(|| (welcome.to_owned(), Tone::Plain)),
+            mismatch: None,
             hint: None,
             has_new_hint: false,
             optional: Notices::default(),
@@ -312,7 +316,7 @@ impl Model {
         match act {
             // An optional step can't run, so skip it or explain why.
             Action::Type if self.notice().is_some() => return self.act(Action::Next),
-            Action::Hint | Action::Solve | Action::Reset if self.notice().is_some() => {
+            Action::Hint | Action::Solve | Action::Reset | Action::Goto if self.notice().is_some() => {
                 return self.act(Action::Details);
             }
 
@@ -357,6 +361,7 @@ impl Model {
             Action::Reveal => self.hidden.reveal(self.at),
             Action::Solve => self.dialog = Some(Dialog::Ask(Work::Solve)),
             Action::Reset => self.dialog = Some(Dialog::Ask(Work::Reset)),
+            Action::Goto => self.dialog = Some(Dialog::Ask(Work::Goto)),
             Action::Help => self.dialog = Some(Dialog::Help),
             Action::Quit => return vec![Effect::Quit],
             Action::Back => self.focus = Focus::Shell,
@@ -384,6 +389,7 @@ impl Model {
     }
 
     fn go_to(&mut self, at: usize) -> Vec<Effect> {
+        self.mismatch.take_if(|_| at != self.at);
         self.at = at.min(self.lab.steps.len() - 1);
         self.checks = Vec::new();
         self.busy = None;
@@ -498,6 +504,7 @@ impl Model {
             return Vec::new();
         }
 
+        self.mismatch = None;
         self.tabs.push(Tab::new(command));
         self.tab = self.tabs.len() - 1;
         self.focus = Focus::Shell;
@@ -559,22 +566,17 @@ impl Model {
             }
             WatchEvent::Done(step) if step == self.at => {
                 self.note = Some((self.done_message(), Tone::Good));
+                self.mismatch = None;
                 self.hint = None;
             }
-            WatchEvent::NotSetUp(step, missing) if step == self.at => {
-                let text = format!(
-                    "{} Do the earlier steps, or press Ctrl-G R and swarmlab will do them for you.",
-                    not_set_up_message(&missing)
-                );
-                self.note = Some((text, Tone::Alert));
-            }
+            WatchEvent::Mismatch(step, mismatch) if step == self.at => self.mismatch = mismatch,
             WatchEvent::Error(why) => {
                 self.busy = Some(why);
                 self.checks = Vec::new();
             }
 
             // These events are for a step that is no longer the current one.
-            WatchEvent::Checks(..) | WatchEvent::Done(_) | WatchEvent::NotSetUp(..) => {}
+            WatchEvent::Checks(..) | WatchEvent::Done(_) | WatchEvent::Mismatch(..) => {}
         }
     }
 

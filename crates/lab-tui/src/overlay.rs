@@ -115,11 +115,15 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
         Work::Solve => {
             format!(
                 "Run the solution to \"{title}\"? The step will count as skipped. You may learn more by trying again \
-                 yourself. If the cluster has to be rebuilt, you lose anything you created that isn't part of a step."
+                 yourself. If the cluster has to be rebuilt, you keep your files, but lose any Docker objects of your own."
             )
         }
+        Work::Goto => format!(
+            "Put the lab at the start of \"{title}\"? You keep your points and your files in /root, but lose any services, \
+             containers and volumes of your own."
+        ),
         Work::Reset => {
-            format!("Reset \"{title}\" to try it again? You may lose anything you created that isn't part of a step.")
+            format!("Reset \"{title}\" to try it again? You keep your files, but may lose Docker objects of your own.")
         }
     };
 

@@ -102,7 +102,11 @@ fn check_lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'stat
 /// Returns the latest note, the chapter's result and the reason why the step is optional, if there are any.
 fn messages(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
-    if let Some((note, tone)) = &model.note {
+    if let Some(mismatch) = &model.mismatch {
+        lines.extend(paragraph("Ctrl-G L restores the lab to the start of this step.", theme::STRONG, width));
+        let text = format!("{} {}", mismatch.headline, mismatch.differences.join(" "));
+        lines.extend(paragraph(&text, style(Tone::Alert), width));
+    } else if let Some((note, tone)) = &model.note {
         lines.extend(paragraph(&mark(note, *tone, symbols), style(*tone), width));
     }
 

@@ -19,14 +19,15 @@ use lab_learner::progress_file::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
-use lab_learner::watcher::event::{WatchEvent, is_satisfied, not_set_up_message};
+use lab_learner::watcher::event::{WatchEvent, is_satisfied};
 use lab_runner::error::CliError;
 use lab_runner::samples::Samples;
 use lab_runner::steps::find_step;
 
 /// The text width, in columns.
 const WIDTH: usize = 80;
-const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, pull, shell NODE, reveal, answers, quit";
+const COMMANDS: &str =
+    "next, back, step NUMBER, check, hint, solve, reset, goto, pull, shell NODE, reveal, answers, quit";
 const PREDICT: &str = "Run the step to find out, or type `reveal` to see the result.";
 
 enum Event {
@@ -54,7 +55,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     let (events, receiver) = channel();
     let sender = events.clone();
     let watcher =
-        Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
+        Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))))
+            .comparing();
 
     let progress: Vec<_> =
         active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
@@ -139,6 +141,7 @@ impl Reader {
             "hint" => self.run("hint", &id),
             "solve" => self.work(Work::Solve, &id),
             "reset" => self.work(Work::Reset, &id),
+            "goto" if rest.is_empty() => self.work(Work::Goto, &id),
             "pull" => self.pull()?,
             "shell" => {
                 let node = if rest.is_empty() { "manager1" } else { rest };
@@ -331,11 +334,13 @@ impl Reader {
                 print_line(&format!("Done: {}. Type `next` to continue.", self.step().title))
             }
 
-            // The watcher repeats these messages, so `busy` remembers the last one.
-            WatchEvent::NotSetUp(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
-                print_line(&not_set_up_message(&missing));
-                self.busy = Some(missing);
+            WatchEvent::Mismatch(at, Some(explanation)) if at == self.at => {
+                print_line(explanation.headline);
+                explanation.differences.iter().for_each(|difference| print_line(difference));
+                print_line("Type `goto` to restore the lab to the start of this step. Your points and files are kept.");
             }
+
+            // The watcher repeats this message, so `busy` remembers the last one.
             WatchEvent::Error(why) if self.busy.as_ref() != Some(&why) => {
                 print_line(&why);
                 self.busy = Some(why);

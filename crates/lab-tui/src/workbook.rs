@@ -92,7 +92,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     let (events, receiver) = channel();
     let sender = events.clone();
     let watcher =
-        Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
+        Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))))
+            .comparing();
     let progress = active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
 

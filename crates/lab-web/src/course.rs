@@ -92,8 +92,11 @@ impl Course {
 /// Removes the output of the steps that the learner is starting over.
 fn forget_reopened_steps(app: &AppState, lab: &Lab, before: &ProgressFile, now: &ProgressFile) {
     for step in &lab.steps {
-        let [was_open, is_open] = [before, now].map(|file| file.step(&lab.id, &step.id).state == StepState::Open);
-        if is_open && !was_open {
+        let [was_open, is_open] = [before, now].map(|file| file.step(&lab.id, &step.id).is_pending());
+        if was_open && !is_open && step.is_observable() {
+            // Its checks have passed since.
+            crate::latest::Latest::default().publish(app, &lab.id, &step.id);
+        } else if is_open && !was_open {
             app.forget(&format!("run:{}/{}/", lab.id, step.id));
         }
     }
@@ -102,11 +105,12 @@ fn forget_reopened_steps(app: &AppState, lab: &Lab, before: &ProgressFile, now: 
 fn chapter_view(app: &AppState, lab: &Lab, progress: &Progress, progress_file: &ProgressFile) -> Value {
     let Score { finished, required, earned, points } = score(lab, progress);
     let steps: BTreeMap<_, _> = lab.steps.iter().map(|step| (&step.id, progress.step(step).state)).collect();
+    let undone: Vec<_> = lab.steps.iter().filter(|step| progress.step(step).undone).map(|step| &step.id).collect();
     let hints = lab.steps.iter().map(|step| (&step.id, progress_file.hints_taken(&lab.id, &step.id)));
     let hints: BTreeMap<_, _> = hints.filter(|(_, taken)| *taken > 0).collect();
 
     json!({
-        "chapter": lab.id, "steps": steps, "hints": hints, "last": progress.last,
+        "chapter": lab.id, "steps": steps, "undone": undone, "hints": hints, "last": progress.last,
         "finished": finished, "required": required, "earned": earned, "points": points,
         "optional": Notices::of(lab, progress_file), "headline": HEADLINE, "canPull": app.is_trusted(),
         "ending": Ending::of(lab, progress, &app.source.content),

@@ -25,6 +25,7 @@ mod course;
 mod files;
 mod homework;
 mod hosts;
+mod latest;
 mod message;
 pub mod online;
 mod picture;

@@ -48,7 +48,7 @@ pub enum ClientMessage {
     },
     /// Returns the lab to the start of an exercise.
     Reset(StepAddress),
-    /// Rebuilds the lab with the prerequisites of a step.
+    /// Puts the lab at a step.
     Prepare(StepAddress),
     /// Runs an exercise's solution in a terminal.
     Solve(StepAddress),

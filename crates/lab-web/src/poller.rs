@@ -119,6 +119,9 @@ impl LabPoller {
     }
 
     fn publish_lab(&mut self, app: &AppState, active: Option<&ActiveLab>, state: LabState) {
+        if self.state == LabState::On && state != LabState::On {
+            app.forget(crate::latest::PREFIX);
+        }
         if std::mem::replace(&mut self.state, state) != state && state != LabState::Preparing {
             // Remove the shells that exited along with their nodes. The output of a command is still worth reading.
             app.terminals.remove_exited(&[Work::Solve.name(), PULL]);

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 
 use lab_cluster::engine::{Cluster, EngineError, Running};
+use lab_learner::active_lab::typed::NOTE_RUN;
 
 /// The maximum number of output bytes to keep. Earlier output is dropped.
 const MAX_OUTPUT_BYTES: usize = 32 * 1024;
@@ -54,7 +55,7 @@ impl Output {
 /// Starts a command on a node, with no input and with stdout and stderr on one pipe.
 pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, PipeReader), EngineError> {
     // Append the command to the shell history, because the watcher uses the history to detect that a demo was run.
-    let wrapped = "line=$1; shift; \"$@\"; code=$?; printf '%s\\n' \"$line\" >>/root/.bash_history; exit $code";
+    let wrapped = &format!("line=$1; shift; \"$@\"; code=$?; {NOTE_RUN}; exit $code");
     let recorded = lab_learner::journal::recorded(&["sh", "-c", line].map(str::to_owned));
     cluster.start(node, &[&["sh", "-c", wrapped, "sh", line].map(str::to_owned)[..], &recorded].concat())
 }

@@ -80,7 +80,7 @@ impl Watchers {
     /// Returns the step on screen, and the exercises that the learner may be working on.
     fn steps_of_book(&mut self, active: &ActiveLab, look: &Look) -> (Option<usize>, BTreeSet<usize>) {
         let lab = &active.lab;
-        let finished = lab.steps.iter().filter(|step| active.state(&step.id) != StepState::Open).count();
+        let finished = lab.steps.iter().filter(|step| !active.is_pending(step)).count();
         if finished != self.finished {
             self.finished = finished;
             self.seen.clear();
@@ -113,7 +113,7 @@ fn next_exercise(active: &ActiveLab) -> Option<&Step> {
 fn can_be_solved(active: &ActiveLab, step: &Step) -> bool {
     let progress = active.progress_file.step(&active.lab.id, &step.id);
     let is_set_up = progress.begun || has_prerequisites(active, step);
-    step.kind == StepKind::Exercise && progress.state == StepState::Open && is_set_up
+    step.kind == StepKind::Exercise && progress.is_pending() && is_set_up
 }
 
 fn has_prerequisites(active: &ActiveLab, step: &Step) -> bool {
@@ -159,5 +159,5 @@ fn step_on_screen<'a>(active: &'a ActiveLab, look: &Look) -> Option<&'a Step> {
         return None;
     }
     let step = active.lab.step(look.step.as_ref()?)?;
-    (active.state(&step.id) != StepState::Done).then_some(step)
+    (active.is_pending(step) || active.state(&step.id) != StepState::Done).then_some(step)
 }

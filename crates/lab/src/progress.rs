@@ -57,6 +57,19 @@ pub struct StepProgress {
     /// demo. If the checks pass later, that can't be a side effect of solving an earlier exercise.
     #[serde(skip_serializing_if = "is_default")]
     pub seen_failing: bool,
+    /// The step was finished on an earlier cluster, and its result isn't in this one. It keeps its points.
+    #[serde(skip_serializing_if = "is_default")]
+    pub undone: bool,
+    /// swarmlab ran the step to prepare this cluster, so its commands aren't in the shell histories.
+    #[serde(skip_serializing_if = "is_default")]
+    pub replayed: bool,
+}
+
+impl StepProgress {
+    /// Returns whether the step is still to be done on this cluster.
+    pub fn is_pending(&self) -> bool {
+        self.state == StepState::Open || self.undone
+    }
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -105,6 +118,8 @@ pub enum ProgressEvent<'a> {
     Reset(&'a Step),
     /// The learner has been told that the demo in [`Progress::unannounced`] is done.
     Announced,
+    /// The cluster was replaced. A [`Replayed`](Self::Replayed) event follows for each step that the new one has.
+    Rebuilt,
 }
 
 impl<'a> ProgressEvent<'a> {
@@ -123,7 +138,7 @@ impl<'a> ProgressEvent<'a> {
             | Self::Solved(step)
             | Self::Replayed(step)
             | Self::Reset(step) => Some(step),
-            Self::Fault(_) | Self::Prepared(_) | Self::Announced => None,
+            Self::Fault(_) | Self::Prepared(_) | Self::Announced | Self::Rebuilt => None,
         }
     }
 }
@@ -156,14 +171,15 @@ impl Progress {
     /// Returns the state of the step `id` in the form that [`Tracker::asks`](crate::Tracker::asks) needs.
     pub fn known(&self, id: &str) -> Known {
         let progress = self.steps.get(id).cloned().unwrap_or_default();
-        Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
+        Known { done: !progress.is_pending(), begun: progress.begun, struck: progress.struck }
     }
 
     /// Returns the default step for commands that don't name one: the step that the cluster was prepared for, or else
     /// the next unfinished step.
     pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
-        let first_open = |steps: &'l [Step]| self.required(steps).find(|step| self.is_open(step));
-        self.prepared_step(lab).or_else(|| first_open(self.remaining_steps(lab))).or_else(|| first_open(&lab.steps))
+        let next_pending = || self.required(self.remaining_steps(lab)).find(|step| self.is_open(step));
+        let never_finished = || self.required(&lab.steps).find(|step| self.step(step).state == StepState::Open);
+        self.prepared_step(lab).or_else(next_pending).or_else(never_finished)
     }
 
     /// Returns the current step, or `None` if the learner has reached the end of the chapter. Earlier steps may then
@@ -259,8 +275,18 @@ impl Progress {
 
             ProgressEvent::Solved(step) => self.finish(lab, step, StepState::Skipped),
             ProgressEvent::Replayed(step) => {
-                self.step_mut(step).begun = true;
+                let progress = self.step_mut(step);
+                progress.begun = true;
+                progress.undone = false;
+                progress.replayed = true;
                 self.close(step, StepState::Skipped);
+            }
+            ProgressEvent::Rebuilt => {
+                for progress in self.steps.values_mut() {
+                    let StepProgress { state, hints, tries, .. } = *progress;
+                    let undone = state != StepState::Open;
+                    *progress = StepProgress { state, hints, tries, undone, ..StepProgress::default() };
+                }
             }
             ProgressEvent::Prepared(step) => self.prepared(step),
             ProgressEvent::Reset(step) => {
@@ -282,7 +308,7 @@ impl Progress {
     }
 
     fn is_open(&self, step: &Step) -> bool {
-        self.step(step).state == StepState::Open
+        self.step(step).is_pending()
     }
 
     /// Returns the step that the learner worked on last, and all steps after it.
@@ -348,7 +374,9 @@ impl Progress {
             self.skip_demos(before);
         }
 
-        if self.prepared_for.take_if(|id| *id == step.id).is_some() && state == StepState::Done {
+        let was_prepared = self.prepared_for.take_if(|id| *id == step.id).is_some();
+        let was_undone = std::mem::take(&mut self.step_mut(step).undone);
+        if (was_prepared || was_undone) && state == StepState::Done {
             // Credit the learner with this step, even if swarmlab did it for them earlier.
             self.step_mut(step).state = state;
         }

@@ -54,6 +54,23 @@ fn current<'l>(lab: &'l Lab, progress: &Progress) -> &'l str {
 }
 
 #[test]
+fn going_back_keeps_the_points_and_leads_through_the_finished_steps_again() {
+    let lab = lab();
+    let step = |id| lab.step(id).unwrap();
+    let mut progress = after(&lab, &["made", "more", "task"].map(|id| Event::Passed(step(id), own_work())));
+    for event in [Event::Rebuilt, Event::Replayed(step("made")), Event::Prepared(Some(step("more")))] {
+        progress.apply(&lab, event);
+    }
+    assert!(!progress.step(step("made")).is_pending());
+
+    for id in ["more", "task"] {
+        assert_eq!((current(&lab, &progress), progress.step(step(id)).state), (id, StepState::Done));
+        progress.apply(&lab, Event::Passed(step(id), own_work()));
+    }
+    assert_eq!(current(&lab, &progress), "after");
+}
+
+#[test]
 fn the_prepared_step_stays_current_until_it_is_finished() {
     let lab = lab();
     let step = |id| lab.step(id).unwrap();

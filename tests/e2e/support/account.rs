@@ -97,7 +97,11 @@ impl Account {
         let marker = format!("{}/", self.runtime.path().display());
         eventually("the lab's processes exit", || {
             let left = processes(&marker);
-            for (pid, _) in &left {
+            // The sandbox's init takes all nodes with it at once. If a part of a node died first, its daemon would notice.
+            let is_listed = |pid| left.iter().any(|(other, _)| *other == pid);
+            for (pid, _) in
+                left.iter().filter(|(pid, _)| !super::parent(*pid).and_then(super::parent).is_some_and(is_listed))
+            {
                 let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(*pid), nix::sys::signal::Signal::SIGKILL);
             }
             if left.is_empty() { Ok(()) } else { Err(format!("{left:?}")) }

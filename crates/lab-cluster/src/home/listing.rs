@@ -28,14 +28,20 @@ struct Written {
     files: Listing,
 }
 
-/// Visits everything but the records of what happened on this cluster, without following links.
+/// Visits everything but the node's own files and the records of what happened on it, without following links.
 pub(super) fn walk(home: &Path) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
     let is_record = |entry: &DirEntry| {
         let name = entry.file_name().to_string_lossy();
-        entry.depth() == 1 && (name.starts_with(OWN_PREFIX) || name == ".bash_history")
+        entry.depth() == 1 && (name.starts_with(OWN_PREFIX) || name == ".bash_history" || is_plain_bashrc(entry))
     };
     let walk = WalkDir::new(home).follow_root_links(false).same_file_system(true).min_depth(1);
     walk.into_iter().filter_entry(move |entry| !is_record(entry))
+}
+
+fn is_plain_bashrc(entry: &DirEntry) -> bool {
+    let is_candidate =
+        entry.file_name() == ".bashrc" && entry.metadata().is_ok_and(|file| file.is_file() && file.len() < 1 << 20);
+    is_candidate && fs::read(entry.path()).is_ok_and(|text| text.ends_with(lab_sandbox::BASHRC_END.as_bytes()))
 }
 
 /// Returns `None` for a file that is missing, unreadable or special.

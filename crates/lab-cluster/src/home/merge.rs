@@ -53,7 +53,7 @@ pub struct SetAside {
 }
 
 /// Returns the names to try for a file that has to give way: `NAME.SUFFIX`, `NAME.SUFFIX-2` and so on.
-pub fn other_names<'a>(name: &'a OsStr, suffix: &'a str) -> impl Iterator<Item = OsString> + 'a {
+fn other_names<'a>(name: &'a OsStr, suffix: &'a str) -> impl Iterator<Item = OsString> + 'a {
     (1..).map(move |number: u64| {
         let mut other = name.to_owned();
         other.push(if number == 1 { suffix.to_owned() } else { format!("{suffix}-{number}") });

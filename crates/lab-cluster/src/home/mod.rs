@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult};
 pub use listing::{DIRECTORY, Listing};
-pub use merge::{Conflict, Rules, SetAside, merge, other_names};
+pub use merge::{Conflict, Rules, SetAside, merge};
 pub use pack::MAX_MIB;
 
 /// The hidden subcommand.
@@ -100,8 +100,15 @@ fn run(
     stdin: Option<Vec<u8>>,
 ) -> Result<ExecResult, EngineError> {
     let argv = ["swarmlab", MODE, HOME, &serde_json::to_string(request).map_err(failed)?].map(str::to_owned);
-    let options =
-        ExecOptions { stdin, timeout: TIMEOUT, output_limit: pack::MAX_ARCHIVE_BYTES, ..ExecOptions::default() };
+    // A reader runs as a check does, so that nothing that the learner has mounted or installed gets in its way.
+    let judges = matches!(request, Request::List(_) | Request::Pack);
+    let options = ExecOptions {
+        stdin,
+        judges,
+        timeout: TIMEOUT,
+        output_limit: pack::MAX_ARCHIVE_BYTES,
+        ..ExecOptions::default()
+    };
     let done = cluster.exec(node, &Command::Argv(argv.into()), &options)?;
 
     if done.exit_code != 0 || done.truncated {

@@ -8,6 +8,7 @@ use super::ActiveLab;
 use super::typed::Histories;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::CliError;
+use lab_runner::states::Stage;
 
 /// Whether a step that passed counts as the learner's work.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +49,7 @@ impl ActiveLab {
     /// whether the step's preconditions were met and whether its commands are in the shell histories.
     pub fn assess(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
-        let is_open = self.state(&step.id) == StepState::Open;
+        let is_open = self.is_pending(step);
         let missing = if is_open { self.unmet_precondition(cluster, step) } else { None };
         evidence.started = missing.is_none();
 
@@ -72,7 +73,11 @@ impl ActiveLab {
 
         let (credit, evidence) = self.assess(cluster, step, evidence);
         if credit == Credit::Given {
+            let is_new_solution = step.kind == StepKind::Exercise && self.is_pending(step);
             self.report(ProgressEvent::Passed(step, evidence))?;
+            if is_new_solution {
+                self.accept_differences(cluster, step, Stage::After)?;
+            }
             self.report_typed(cluster)?;
             self.record_verdict(step, Claim::new(u32::try_from(step.checks.len()).unwrap_or(u32::MAX), 0));
         }

@@ -4,14 +4,16 @@
 pub mod credit;
 mod glance;
 pub mod homework;
+pub mod mismatch;
 pub mod outcome;
 mod prepared;
+mod rebuild;
 pub mod restore;
 pub mod typed;
 pub mod user_objects;
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use classroom::sheet::facts::Claim;
 use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
@@ -24,6 +26,7 @@ use lab_runner::answer::doubt;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::executor::{Executor, Judged, Listener, convergence};
+use lab_runner::states::States;
 use lab_runner::steps::find_step;
 
 /// The prefix of a join token.
@@ -44,17 +47,44 @@ pub struct ActiveLab {
     pub progress_file: ProgressFile,
     /// The engine that its cluster runs on.
     pub engine: String,
+    states: Arc<OnceLock<States>>,
 }
 
-/// Attaches to the named playground cluster, or to the open lab's cluster if no name is given.
+/// Returns the playground that a command is meant for: the named one, or else the only running one if no lab is open.
+pub fn playground(named: Option<&str>) -> Result<Option<String>, CliError> {
+    if named.is_some() || ProgressFile::load()?.open().is_ok() {
+        return Ok(named.map(str::to_owned));
+    }
+
+    let playgrounds = engine::list()?.into_iter().filter(|cluster| cluster.playground);
+    let mut names: Vec<String> = playgrounds.map(|cluster| cluster.name).collect();
+    if names.len() > 1 {
+        return Err(CliError::usage(format!(
+            "no lab is open; choose a playground with --cluster ({})",
+            names.join(", ")
+        )));
+    }
+    Ok(names.pop())
+}
+
+/// Attaches to a [`playground`], or else to the open lab's cluster.
 pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn Cluster>, CliError> {
-    match named {
-        Some(name) => Ok(engine::attach(name)?),
+    match playground(named)? {
+        Some(name) => Ok(engine::attach(&name)?),
         None => ActiveLab::open(labs)?.cluster(),
     }
 }
 
 impl ActiveLab {
+    pub(crate) fn new(lab: Lab, content: Content, progress_file: ProgressFile, engine: String) -> Self {
+        Self { lab: Arc::new(lab), content, progress_file, engine, states: Arc::default() }
+    }
+
+    /// Returns the recorded starting states of the lab's steps.
+    pub fn states(&self) -> &States {
+        self.states.get_or_init(|| States::of(&self.content, &self.lab))
+    }
+
     /// Loads the open lab from the `labs` directory, or else from the directory that the lab was started from. If no
     /// lab is open, the error says how to open one.
     pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
@@ -69,7 +99,7 @@ impl ActiveLab {
         };
 
         let (_, lab) = content.lab(&open.chapter)?;
-        Ok(Self { lab: Arc::new(lab), content, progress_file, engine: open.engine })
+        Ok(Self::new(lab, content, progress_file, open.engine))
     }
 
     /// Returns the assignment that the lab was opened for, if `step` is one of its exercises.
@@ -213,7 +243,7 @@ impl ActiveLab {
         }
 
         let begun = !next.given.is_empty() && self.progress_file.step(&self.lab.id, &next.id).begun;
-        let open = self.state(&next.id) == StepState::Open;
+        let open = self.is_pending(next);
         (step.kind == StepKind::Demo && begun && open && self.passes_now(cluster, next)).then_some(next)
     }
 
@@ -222,14 +252,15 @@ impl ActiveLab {
         self.progress_file.step(&self.lab.id, step).state
     }
 
-    /// Returns whether a step was completed, by the learner or by swarmlab. A read-only demo counts as completed once
+    /// Returns whether a step is still to be done on this cluster.
+    pub fn is_pending(&self, step: &Step) -> bool {
+        self.progress_file.step(&self.lab.id, &step.id).is_pending()
+    }
+
+    /// Returns whether a step was completed on this cluster. A read-only demo counts as completed once
     /// the learner has moved past it.
     pub fn is_completed(&self, step: &Step) -> bool {
-        match self.state(&step.id) {
-            StepState::Open => false,
-            StepState::PassedBy => !step.is_observable(),
-            StepState::Done | StepState::Skipped => true,
-        }
+        !self.is_pending(step) && (self.state(&step.id) != StepState::PassedBy || !step.is_observable())
     }
 
     /// Applies an event to the progress file.
@@ -309,8 +340,7 @@ impl ActiveLab {
         // The learner may have used other commands than the book's, or been faster than the watcher.
         let is_in_place = |before: &Step| self.cluster().is_ok_and(|cluster| self.passes_now(&*cluster, before));
         let mut prerequisites = self.lab.prerequisites(&step.id).into_iter();
-        prerequisites
-            .find(|before| before.is_observable() && self.state(&before.id) == StepState::Open && !is_in_place(before))
+        prerequisites.find(|before| before.is_observable() && self.is_pending(before) && !is_in_place(before))
     }
 
     /// Returns the nodes that are down. Returns no nodes if the step or one of its prerequisites injects faults,
@@ -330,12 +360,12 @@ impl ActiveLab {
         self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
             let next_exercise = self.lab.steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
             let is_posed = self.progress_file.step(&self.lab.id, &riddle.id).struck || self.is_completed(riddle);
-            is_posed && next_exercise.is_some_and(|exercise| self.state(&exercise.id) == StepState::Open)
+            is_posed && next_exercise.is_some_and(|exercise| self.is_pending(exercise))
         })
     }
 
     /// Returns whether the step needs a swarm but all managers have left it.
-    pub fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
+    fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let inits_swarm =
             |s: &&Step| s.commands_to_run().iter().any(|command| command.line.contains("docker swarm init"));
         let initialized =

@@ -1,5 +1,6 @@
 //! Detects which of a demo's commands the learner has run, by searching the nodes' shell histories. For a read-only
-//! demo, this is the only evidence that it was done. Each command is appended to the history when it exits.
+//! demo, this is the only evidence that it was done. Each command is appended to the history when it exits, and
+//! with its exit code to `.swarmlab-exits`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +13,12 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of leading words that identify a command, as in `docker node inspect`. Later words are ignored, because
 /// learners may type them differently.
 const WORDS: usize = 3;
+
+/// The exit code after Ctrl-C, which isn't a failure.
+const INTERRUPTED: i32 = 130;
+/// A shell command that records that `$line` exited with `$code`, as a node's interactive shell does.
+pub const NOTE_RUN: &str =
+    r#"printf '%s\n' "$line" >>/root/.bash_history; printf '\000%s 0 %s\n' $code "$line" >>/root/.swarmlab-exits"#;
 
 /// The nodes' shell histories. Each is read once, when it's first needed.
 pub struct Histories<'c> {
@@ -27,15 +34,45 @@ impl<'c> Histories<'c> {
 
     /// Returns how closely the histories match a demo's commands.
     pub fn typed(&mut self, lab: &Lab, progress: &Progress, step: &Step) -> Typed {
-        match_history(lab, &|step| progress.step(step).state, step, &mut |node| {
-            self.read.entry(node.to_owned()).or_insert_with(|| history(self.cluster, node)).clone()
+        if self.has_failed(lab, step) {
+            return Typed::No;
+        }
+
+        let state_here = |step: &Step| {
+            Some(progress.step(step)).filter(|step| !step.undone && !step.replayed).unwrap_or_default().state
+        };
+        match_history(lab, &state_here, step, &mut |node| self.records(node).next().unwrap_or_default().to_owned())
+    }
+
+    /// Returns whether the latest run of one of a demo's commands ended as that command never does in the book.
+    pub fn has_failed(&mut self, lab: &Lab, step: &Step) -> bool {
+        let mut commands = step.commands.iter().filter(|command| command.node != LAB_NODE && !step.continue_on_error);
+        commands.any(|command| {
+            let line = words(&command.line);
+            let runs = self.records(&command.node).skip(1).filter_map(parse_run);
+            let Some((code, _)) = runs.filter(|(_, typed)| *typed == line).last() else { return false };
+
+            let mut in_book = lab.steps.iter().flat_map(|step| &step.commands);
+            code != INTERRUPTED
+                && !in_book.any(|other| other.exit == code && other.node == command.node && words(&other.line) == line)
         })
     }
+
+    /// Returns a node's history, and then a record of each run.
+    fn records(&mut self, node: &str) -> impl Iterator<Item = &str> + use<'_> {
+        self.read.entry(node.to_owned()).or_insert_with(|| history(self.cluster, node)).split('\0')
+    }
+}
+
+/// Parses `CODE NUMBER COMMAND`, in which the number is Bash's.
+fn parse_run(record: &str) -> Option<(i32, String)> {
+    let (code, rest) = record.split_once(' ')?;
+    Some((code.parse().ok()?, words(rest.trim_start().split_once(' ')?.1)))
 }
 
 fn history(cluster: &dyn Cluster, node: &str) -> String {
     let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
-    let command = Command::Shell("cat /root/.bash_history 2>/dev/null".to_owned());
+    let command = Command::Shell("cat /root/.bash_history /root/.swarmlab-exits".to_owned());
     // A node that is off, or has no history file yet, counts as having an empty history.
     cluster
         .exec(node, &command, &options)
@@ -43,10 +80,9 @@ fn history(cluster: &dyn Cluster, node: &str) -> String {
 }
 
 /// Adds a command that was run with `swarmlab shell NODE -- COMMAND` to the node's shell history.
-pub fn note(cluster: &dyn Cluster, node: &str, command: &[String]) {
+pub fn note(cluster: &dyn Cluster, node: &str, command: &[String], code: i32) {
     let line = crate::journal::command_line(command);
-    let script = "printf '%s\\n' \"$1\" >>/root/.bash_history";
-    let argv = ["sh", "-c", script, "sh", &line].map(str::to_owned).into();
+    let argv = ["sh", "-c", &format!("line=$1 code={code}; {NOTE_RUN}"), "sh", &line].map(str::to_owned).into();
     // If the node has just died, the entry is lost along with the rest of its history.
     let _ = cluster.exec(node, &Command::Argv(argv), &ExecOptions { timeout: TIMEOUT, ..ExecOptions::default() });
 }

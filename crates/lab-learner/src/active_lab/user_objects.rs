@@ -1,54 +1,59 @@
 //! Finds the objects that a learner created outside the lab's steps, which would be lost with the cluster.
 //!
-//! Every object that a step creates is named in that step, so any other object belongs to the learner.
+//! The recorded states list what each step creates. For a step without one, any name in its text counts as the lab's.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lab::Lab;
+use lab::{Lab, Step};
 use serde_json::Value;
 
 use crate::progress_file::{ProgressFile, cluster_name};
-use lab_cluster::engine::{self, Cluster, Command, ExecOptions, Role, api};
+use lab_cluster::engine::{self, Cluster, Role, api};
+use lab_runner::states::States;
 
 /// The timeout for one request, long enough for a busy machine. A node that doesn't respond is skipped.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The networks that Docker creates itself.
 const BUILTIN_NETWORKS: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge", "ingress"];
 
-/// Lists the learner's objects, such as `the service mine` or `/root/note on worker1`. For a stopped lab, returns the
+/// Lists the learner's objects, such as `the service mine` or `the volume tins on worker1`. For a stopped lab, returns the
 /// list that was recorded when it stopped.
-pub fn of_lab(lab: &Lab, progress_file: &ProgressFile) -> Vec<String> {
+pub fn of_lab(lab: &Lab, states: &States, progress_file: &ProgressFile) -> Vec<String> {
     let name = cluster_name(&lab.id);
     match engine::attach(&name) {
-        Ok(cluster) => of(&*cluster, lab),
+        Ok(cluster) => of(&*cluster, &Known::of(lab, states)),
         // Only `swarmlab stop` records the list of objects, so there is no list for a lab that was interrupted.
-        Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
-        Err(_) if engine::halted(&name).unwrap_or(false) => progress_file.user_objects(&lab.id),
+        Err(_) if engine::was_interrupted(&name) => {
+            vec!["any services, containers and volumes that you created before the lab was interrupted".into()]
+        }
+        Err(_) if engine::halted(&name).unwrap_or(false) => {
+            // Releases up to 0.3.0 listed files too, which are no longer lost.
+            progress_file.user_objects(&lab.id).into_iter().filter(|object| !object.starts_with("/root/")).collect()
+        }
         Err(_) => Vec::new(),
     }
 }
 
-fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
-    let known = Known::of(lab);
+fn of(cluster: &dyn Cluster, known: &Known) -> Vec<String> {
     let down = cluster.broken().map(|broken| broken.nodes).unwrap_or_default();
     let running_nodes = || cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name));
 
     let mut found = BTreeSet::new();
     for node in running_nodes() {
-        found.extend(on_node(cluster, &node.name, &known));
+        found.extend(on_node(cluster, &node.name, known));
     }
 
     // Find one manager that responds, and list all swarm objects through it. Give up if none responds: without a
     // leader, every further request would fail slowly.
     let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
     if let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) {
-        found.extend(in_swarm(cluster, &manager.name, &known));
+        found.extend(in_swarm(cluster, &manager.name, known));
     }
     found.into_iter().collect()
 }
 
-/// Lists the learner's containers, volumes and files on one node.
+/// Lists the learner's containers and volumes on one node.
 fn on_node(cluster: &dyn Cluster, node: &str, known: &Known) -> Vec<String> {
     let mut found = Vec::new();
     for (kind, path, name_field) in
@@ -57,11 +62,6 @@ fn on_node(cluster: &dyn Cluster, node: &str, known: &Known) -> Vec<String> {
         let objects = list(cluster, node, path).unwrap_or_default();
         found.extend(known.unknown_names(&objects, name_field).map(|name| format!("the {kind} {name} on {node}")));
     }
-
-    let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
-    let listing = cluster.exec(node, &Command::Shell("ls /root".to_owned()), &options).unwrap_or_default();
-    let files = String::from_utf8_lossy(&listing.stdout);
-    found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name} on {node}")));
     found
 }
 
@@ -94,21 +94,20 @@ fn is_implicit(object: &Value) -> bool {
     is_anonymous || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
 }
 
-/// The set of words that appear in a lab's steps.
+/// Returns the words of a step that may be the name of an object or a file.
+pub(super) fn names_in(step: &Step) -> impl Iterator<Item = String> {
+    let lines = step.commands_to_run().iter().chain(&step.reset).map(|command| &command.line).chain([&step.task]);
+    let words = lines.flat_map(|line| line.split(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c)));
+    words.map(|word| word.trim_matches('.').to_owned())
+}
+
+/// The names of the lab's own objects.
 struct Known(BTreeSet<String>);
 
 impl Known {
-    fn of(lab: &Lab) -> Self {
-        let mut lines = Vec::new();
-        for step in &lab.steps {
-            lines.extend(step.commands_to_run().iter().chain(&step.reset).map(|command| command.line.as_str()));
-            lines.push(&step.task);
-        }
-        let text = lines.join(" ");
-
-        let part_of_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let words = text.split(|c| !part_of_name(c)).map(|word| word.trim_matches('.').to_owned());
-        Self(words.chain(BUILTIN_NETWORKS.map(str::to_owned)).collect())
+    fn of(lab: &Lab, states: &States) -> Self {
+        let words = lab.steps.iter().filter(|step| !states.has(step)).flat_map(names_in);
+        Self(words.chain(states.names().chain(BUILTIN_NETWORKS).map(str::to_owned)).collect())
     }
 
     /// Returns the names of the objects that no step creates.
@@ -133,7 +132,8 @@ mod tests {
     fn objects_named_in_steps_are_not_user_objects() {
         let chapter = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
         let text = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
-        let known = Known::of(&lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap());
+        let known =
+            Known::of(&lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap(), &States::default());
         assert!(known.has("web") && known.has("ingress"));
         assert!(!known.has("mine") && !known.has("web2") && !known.has("my_web"));
     }

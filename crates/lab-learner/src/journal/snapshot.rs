@@ -16,6 +16,8 @@ const MAX_ENTRIES: usize = 5000;
 /// Internal files and directories of shells, editors and swarmlab.
 const IGNORED: &[&str] = &[
     ".swarmlab",
+    ".swarmlab-exits",
+    ".swarmlab-written",
     ".bash_history",
     ".bashrc",
     ".viminfo",

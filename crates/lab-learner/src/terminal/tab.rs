@@ -16,6 +16,8 @@ pub enum Work {
     Solve,
     /// `swarmlab reset`
     Reset,
+    /// `swarmlab goto`
+    Goto,
 }
 
 impl Work {
@@ -24,6 +26,7 @@ impl Work {
         match self {
             Self::Solve => "solve",
             Self::Reset => "reset",
+            Self::Goto => "goto",
         }
     }
 }

@@ -3,6 +3,7 @@
 use lab::report::CheckReport;
 use lab::{Status, Step, StepKind, StepProgress, StepState};
 
+use crate::active_lab::mismatch::Explanation;
 use crate::ending::Ending;
 use crate::optional::Notices;
 
@@ -20,9 +21,9 @@ pub enum WatchEvent {
     Checks(usize, Vec<CheckReport>, Option<String>),
     /// The step with this index was completed.
     Done(usize),
-    /// An exercise's checks pass, but only because it was never set up. Holds the step's index and the unmet
-    /// precondition.
-    NotSetUp(usize, String),
+    /// How the lab differs from what the step with this index needs, or `None` if it no longer does. Only a watcher that
+    /// [compares](super::Watcher::comparing) sends this.
+    Mismatch(usize, Option<Explanation>),
     /// The lab can't be observed. Holds the error message.
     Error(String),
 }
@@ -36,9 +37,4 @@ pub fn is_satisfied(check: &CheckReport) -> bool {
 /// start, so the UI shows them as pending until the learner runs its commands.
 pub fn is_unseen(step: &Step, state: StepState) -> bool {
     step.kind == StepKind::Demo && !step.is_observable() && state == StepState::Open
-}
-
-/// Returns the message for [`WatchEvent::NotSetUp`].
-pub fn not_set_up_message(missing: &str) -> String {
-    format!("This check doesn't count yet, because the exercise isn't set up. Its starting state must be: {missing}")
 }

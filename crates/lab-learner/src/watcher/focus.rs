@@ -2,14 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use lab::{Evidence, Standing, Step, StepJudge, StepKind, StepState, WaitPolicy};
+use lab::{Evidence, Standing, Step, StepJudge, StepKind, WaitPolicy};
 
 use super::event::WatchEvent;
 use super::pace::{MAX_INTERVAL_WITH_EVENTS, MAX_INTERVAL_WITHOUT_EVENTS, max_interval_for};
 use crate::active_lab::ActiveLab;
 use crate::active_lab::credit::Credit;
+use crate::active_lab::mismatch::Explanation;
+use crate::active_lab::typed::Histories;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::CliError;
+use lab_runner::states::Stage;
+
+/// A comparison asks every node, so it's done less often than the step's checks.
+const MIN_COMPARISON_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The evaluation state of the step that is on screen, kept from one poll to the next.
 pub struct Focus {
@@ -20,6 +26,8 @@ pub struct Focus {
     saw_failing: bool,
     /// Whether the step passes and there is nothing more to report about it.
     settled: bool,
+    /// When the lab was last compared with the start of the step, and the result.
+    compared: Option<(Instant, Option<Explanation>)>,
 }
 
 impl Focus {
@@ -31,6 +39,7 @@ impl Focus {
             standing: Standing::Waiting,
             saw_failing: false,
             settled: false,
+            compared: None,
         }
     }
 
@@ -72,7 +81,7 @@ impl Focus {
 
         // A step that was already completed when it came on screen isn't news.
         active.refresh()?;
-        if active.state(&self.step.id) != StepState::Open && !self.saw_failing {
+        if !active.is_pending(&self.step) && !self.saw_failing {
             self.settled = true;
             return Ok(None);
         }
@@ -84,8 +93,27 @@ impl Focus {
                 self.settled = true;
                 Some(WatchEvent::Done(self.index()))
             }
-            Credit::NotRun => None,
-            Credit::NotStarted(missing) => Some(WatchEvent::NotSetUp(self.index(), missing)),
+            Credit::NotRun | Credit::NotStarted(_) => None,
         })
+    }
+
+    /// Compares the lab with the start of the step, and reports the result if it's new.
+    pub fn compare(&mut self, active: &ActiveLab, cluster: &dyn Cluster) -> Option<WatchEvent> {
+        if self.compared.as_ref().is_some_and(|(at, _)| at.elapsed() < MIN_COMPARISON_INTERVAL) {
+            return None;
+        }
+
+        let step = &self.step;
+        let explanation = match (active.is_pending(step), self.standing) {
+            _ if Histories::of(cluster).has_failed(&active.lab, step) => {
+                Some(active.mismatch(cluster, step, Stage::During).explain_failed_demo())
+            }
+            (true, _) => active.missing(cluster, step).explain(),
+            (false, Standing::Waiting) => active.mismatch(cluster, step, Stage::During).explain(),
+            (false, _) => None,
+        };
+
+        let before = self.compared.replace((Instant::now(), explanation.clone())).and_then(|(_, before)| before);
+        (before != explanation).then(|| WatchEvent::Mismatch(self.index(), explanation))
     }
 }

@@ -39,6 +39,8 @@ struct Request {
     serial: usize,
     /// Whether the next poll may be delayed if the previous poll was slow.
     may_wait: bool,
+    /// Whether to compare the lab with the start of the step.
+    compares: bool,
     cancelled: bool,
 }
 
@@ -68,6 +70,12 @@ impl Watcher {
         let handle = Self(Arc::clone(&control));
         std::thread::spawn(move || Watch::new(active, &subscriber, None).run(&control));
         handle
+    }
+
+    /// Also sends [`WatchEvent::Mismatch`]. That suits a front end in which the step on screen is the one being worked on.
+    pub fn comparing(self) -> Self {
+        self.0.change(|request| request.compares = true);
+        self
     }
 
     /// Evaluates `step` on every poll, starting immediately. If `step` is `None`, only progress is reported.
@@ -163,7 +171,7 @@ impl<'a> Watch<'a> {
             }
 
             let began = Instant::now();
-            if let Err(error) = self.poll() {
+            if let Err(error) = self.poll(request.compares) {
                 self.send(WatchEvent::Error(error.to_string()));
             }
             self.wait_for_next_poll(control, handled_serial, began.elapsed());
@@ -189,7 +197,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn poll(&mut self) -> Result<(), CliError> {
+    fn poll(&mut self, compares: bool) -> Result<(), CliError> {
         // Attach on every poll, because `reset` may have replaced the cluster.
         let needs_cluster = self.focus.is_some() || self.background.is_some();
         let cluster = needs_cluster.then(|| self.active.cluster());
@@ -210,7 +218,7 @@ impl<'a> Watch<'a> {
             self.changed |= ahead != self.ahead;
             self.ahead = ahead;
         }
-        self.poll_focus(&*cluster)
+        self.poll_focus(&*cluster, compares)
     }
 
     /// Fails unless the lab is still open and in the learner's hands.
@@ -228,7 +236,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Evaluates the step on screen, and credits it if it passes.
-    fn poll_focus(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
+    fn poll_focus(&mut self, cluster: &dyn Cluster, compares: bool) -> Result<(), CliError> {
         let Some(focus) = &mut self.focus else { return Ok(()) };
         let step = &self.active.lab.steps[focus.index()];
         if self.progress.as_ref().is_some_and(|progress| progress.is_optional(step)) {
@@ -243,6 +251,8 @@ impl<'a> Watch<'a> {
         let Some(focus) = &mut self.focus else { return Ok(()) };
         if let Some(event) = focus.credit(&mut self.active, cluster)? {
             self.send_progress();
+            self.send(event);
+        } else if compares && let Some(event) = focus.compare(&self.active, cluster) {
             self.send(event);
         }
         Ok(())

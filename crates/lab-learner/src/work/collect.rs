@@ -1,15 +1,17 @@
 //! Gathers a learner's work from their progress file, their labs' disks and their handouts.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use std::{fs, io};
 
 use walkdir::WalkDir;
 
 use super::cache::{FileCache, Stamp};
-use super::{Chapter, Existing, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, SET_ASIDE, Work, is_valid_path};
+use super::{Chapter, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, Work, is_valid_path};
+use crate::own_files::{IMPORTED, entries};
 use crate::progress_file::{ProgressFile, cluster_name};
+use lab_cluster::home::Conflict;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_sandbox::disks::DiskStore;
@@ -19,7 +21,8 @@ const MAX_TOTAL_MIB: u64 = 12;
 /// The maximum length of [`Work::left_out`].
 const MAX_LISTED: usize = 20;
 /// Files that belong to one cluster or one machine, or that hold credentials for registries.
-const IGNORED: [&str; 6] = [".bash_history", ".bashrc", ".cache", ".docker", ".git", ".swarmlab"];
+const IGNORED: [&str; 8] =
+    [".bash_history", ".bashrc", ".cache", ".docker", ".git", ".swarmlab", ".swarmlab-exits", ".swarmlab-written"];
 
 /// Why a file isn't included.
 #[derive(Debug, thiserror::Error)]
@@ -60,19 +63,19 @@ impl Work {
             let (steps, last_step) = progress_file.chapter(id);
             chapters.insert(id.to_owned(), Chapter { steps, last_step });
             for (node, directory) in entries(&disks.dir_of(&cluster_name(id)).join("nodes")) {
-                collector.walk(&directory.join("home"), &format!("{HOMES}/{id}/{node}"), Existing::Keep);
+                collector.walk(&directory.join("home"), &format!("{HOMES}/{id}/{node}"), Conflict::Keep);
             }
         }
 
         // Imported files that are still waiting get the names that they would get on their nodes.
         for (id, directory) in entries(&ProgressFile::imported_dir()?) {
             let is_being_built = progress_file.open().is_ok_and(|open| open.chapter == id && open.unfinished);
-            let existing = if is_being_built { Existing::Replace } else { Existing::Keep };
+            let existing = if is_being_built { Conflict::Replace } else { Conflict::Keep };
             collector.walk(&directory, &format!("{HOMES}/{id}"), existing);
         }
 
         for (name, directory) in handouts(&progress_file)? {
-            collector.walk(&directory, &format!("{HANDOUTS}/{name}"), Existing::Keep);
+            collector.walk(&directory, &format!("{HANDOUTS}/{name}"), Conflict::Keep);
         }
 
         // A handout's lab doesn't count as the last chapter.
@@ -89,7 +92,7 @@ impl Work {
 
 impl Collector {
     /// Finds the files below `root`, which needn't exist. `existing` applies to the files that were found before.
-    fn walk(&mut self, root: &Path, prefix: &str, existing: Existing) {
+    fn walk(&mut self, root: &Path, prefix: &str, existing: Conflict) {
         let name_of = |path: &Path| format!("{prefix}/{}", path.strip_prefix(root).unwrap_or(path).display());
         let walk = WalkDir::new(root).follow_root_links(false).min_depth(1).into_iter();
 
@@ -98,8 +101,8 @@ impl Collector {
                 Ok((metadata, _)) if metadata.is_dir() => {}
                 Ok((metadata, path)) if metadata.is_file() => {
                     let mut name = name_of(&path);
-                    while existing == Existing::Keep && self.found.contains_key(&name) {
-                        name += SET_ASIDE;
+                    while existing == Conflict::Keep && self.found.contains_key(&name) {
+                        name += IMPORTED;
                     }
                     self.found.insert(name, (Stamp::of(&metadata), path));
                 }
@@ -166,15 +169,11 @@ fn handouts(progress_file: &ProgressFile) -> Result<BTreeMap<String, PathBuf>, C
     Ok(handouts)
 }
 
-/// Lists a directory, which needn't exist, by name.
-pub(super) fn entries(directory: &Path) -> BTreeMap<String, PathBuf> {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect()
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -185,8 +184,8 @@ mod tests {
         fs::write(waiting.path().join("note"), "older").unwrap();
 
         let mut collector = Collector::default();
-        collector.walk(home.path(), "homes/a/b", Existing::Keep);
-        collector.walk(waiting.path(), "homes/a/b", Existing::Keep);
+        collector.walk(home.path(), "homes/a/b", Conflict::Keep);
+        collector.walk(waiting.path(), "homes/a/b", Conflict::Keep);
 
         let files = collector.read_files(&mut FileCache::default());
         assert_eq!(files["homes/a/b/note"].content.as_slice(), b"newer");

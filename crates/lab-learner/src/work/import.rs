@@ -5,13 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::collect::entries;
-use super::{Existing, File, HANDOUTS, HOMES, SET_ASIDE, Work, WorkError};
+use super::{File, HANDOUTS, HOMES, Work, WorkError};
 use crate::active_lab::restore;
 use crate::consent::Consent;
+use crate::own_files::{self, OwnFiles};
 use crate::progress_file::{ProgressFile, cluster_name};
-use lab_cluster::copy;
-use lab_cluster::engine::{self, Command, ExecOptions};
+use lab_cluster::engine;
 use lab_runner::error::CliError;
 
 /// What differed from the learner's own work, and was therefore imported.
@@ -121,6 +120,9 @@ fn losses(own: &Work, imported: &Imported) -> Result<Vec<String>, CliError> {
 }
 
 fn discard_cluster(chapter: &str) -> Result<(), CliError> {
+    OwnFiles::of_lab(chapter)?.discard()?;
+    own_files::discard_waiting(chapter)?;
+
     let name = cluster_name(chapter);
     if let Ok(cluster) = engine::attach(&name) {
         cluster.shutdown()?;
@@ -148,41 +150,4 @@ fn replace_directory(from: &Path, to: &Path) -> Result<(), WorkError> {
 #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
 fn remove_directory(path: &Path) -> Result<(), WorkError> {
     if path.exists() { fs::remove_dir_all(path).map_err(WorkError::at(path)) } else { Ok(()) }
-}
-
-/// Deletes the imported files that are waiting for a chapter's lab.
-pub fn discard_files(chapter: &str) -> Result<(), CliError> {
-    Ok(remove_directory(&ProgressFile::imported_dir()?.join(chapter))?)
-}
-
-/// Moves imported files to the nodes of the open lab. Those of a node that is off or no longer exists keep waiting.
-pub fn return_files(existing: Existing) -> Result<(), CliError> {
-    let progress_file = ProgressFile::load()?;
-    let Some(open) = progress_file.open().ok().filter(|open| !open.unfinished) else { return Ok(()) };
-
-    let argv = match existing {
-        Existing::Replace => ["swarmlab", copy::MODE, "receive", "/", "root"],
-        Existing::Keep => ["swarmlab", copy::MODE, "merge", "/root", SET_ASIDE],
-    };
-    let command = Command::Argv(argv.map(str::to_owned).into());
-
-    for (node, directory) in entries(&ProgressFile::imported_dir()?.join(&open.chapter)) {
-        let mut archive = Vec::new();
-        copy::send(&directory, &mut archive).map_err(WorkError::at(&directory))?;
-
-        let cluster = engine::attach(&cluster_name(&open.chapter))?;
-        let result = cluster.exec(&node, &command, &ExecOptions { stdin: Some(archive), ..ExecOptions::default() });
-
-        if let Ok(result) = result
-            && result.exit_code == 0
-        {
-            for path in String::from_utf8_lossy(&result.stdout).lines() {
-                eprintln!("{node} already has another version of an imported file. The imported one is in {path:?}.");
-            }
-            remove_directory(&directory)?;
-        } else {
-            eprintln!("Your imported files couldn't be copied to {node}. They are in {}.", directory.display());
-        }
-    }
-    Ok(())
 }

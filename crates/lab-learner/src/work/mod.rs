@@ -1,7 +1,7 @@
 //! A learner's work as one file, which moves between browsers, installations and releases: their progress, the files in
 //! the nodes' home directories, and their handouts with the recorded commands.
 //!
-//! Clusters aren't part of it. `start` rebuilds a lab from the progress, and then [returns the files](return_files).
+//! Clusters aren't part of it. `start` rebuilds a lab from the progress, and then [returns the files](crate::own_files).
 
 mod cache;
 mod collect;
@@ -18,7 +18,7 @@ use versioned_file::{FileFormat, FormatError};
 use crate::progress_file::StepProgress;
 pub use cache::FileCache;
 pub use file::File;
-pub use import::{Imported, discard_files, return_files};
+pub use import::Imported;
 use lab_runner::error::CliError;
 
 /// The maximum size of the JSON, in bytes.
@@ -31,9 +31,6 @@ const MAX_PATH_BYTES: usize = 500;
 const HOMES: &str = "homes";
 /// The directory of `HANDOUT/PATH` in [`Work::files`].
 const HANDOUTS: &str = "handouts";
-
-/// Appended to the name of an imported file if a node's own file has that name.
-const SET_ASIDE: &str = ".imported";
 
 /// The content of a work file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,15 +56,6 @@ pub struct Chapter {
     /// The step that the learner last worked on.
     #[serde(default)]
     pub last_step: Option<String>,
-}
-
-/// What happens to a node's file if an imported file with the same name is waiting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Existing {
-    /// The imported file replaces it. This is for new nodes, on which only replayed steps have written files.
-    Replace,
-    /// It may be the learner's newer work, so it stays, and the imported file gets another name.
-    Keep,
 }
 
 /// Why work can't be moved.

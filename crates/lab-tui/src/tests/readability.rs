@@ -8,7 +8,8 @@ use pulldown_cmark::{Event, Parser};
 use super::{model, press, render, report_all};
 use crate::model::Model;
 use crate::theme::UNICODE;
-use lab_learner::watcher::event::{WatchEvent, not_set_up_message};
+use lab_learner::active_lab::mismatch::Mismatch;
+use lab_learner::watcher::event::WatchEvent;
 use lab_runner::content::Content;
 
 const SIZES: [(u16, u16); 2] = [(80, 24), (120, 30)];
@@ -100,8 +101,11 @@ fn a_message_is_shown_in_full_or_says_how_to_read_the_rest() {
         for focus in ["^G", "^G Esc"] {
             let mut model = model();
             press(&mut model, focus);
-            model.on_watch_event(WatchEvent::NotSetUp(0, "Five tasks run.".to_owned()));
-            assert_shows(&render(&mut model, size, &UNICODE), &not_set_up_message("Five tasks run."));
+            let mismatch = Mismatch { missing: vec!["The service `shop` is missing.".into()], changed: Vec::new() };
+            model.on_watch_event(WatchEvent::Mismatch(0, mismatch.explain()));
+            for part in ["shop is missing.", "Ctrl-G L"] {
+                assert_shows(&render(&mut model, size, &UNICODE), part);
+            }
 
             let long = "The lab can't be reached. ".repeat(100);
             model.on_watch_event(WatchEvent::Error(long.clone()));

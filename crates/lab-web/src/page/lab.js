@@ -66,7 +66,7 @@ export async function startLab(target) {
 }
 
 export async function startOver() {
-  const warning = "This discards your progress and points in this chapter, and everything on its nodes, including your files.";
+  const warning = "This discards your progress and points in this chapter, and everything on its nodes. `swarmlab work recover` brings back your files.";
   if ((await ask(warning, "Start the chapter over")) && (await perform({ do: "start-over", chapter: CHAPTER })) !== undefined) {
     update({ hints: {}, verdicts: {} });
   }

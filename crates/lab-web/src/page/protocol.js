@@ -12,7 +12,7 @@
  * @typedef {{ finished: number, required: number, earned: number, points: number }} Score
  *
  * @typedef {Score & {
- *   chapter: string, steps: Record<string, StepState>, hints: Record<string, number>, last: string | null,
+ *   chapter: string, steps: Record<string, StepState>, undone: string[], hints: Record<string, number>, last: string | null,
  *   optional: Record<string, Unavailable>, headline: string, canPull: boolean,
  *   ending: { summary: string[], next: { id: string, title: string } | null } | null,
  * }} Progress One chapter (course.rs).
@@ -28,7 +28,11 @@
  * @property {number} [code]
  * @property {boolean} [stopped]
  * @property {boolean} [expected] Whether it exited as it does in the book.
- * @property {{ step: string, number: number } | null} [before] A prerequisite that isn't done.
+ *
+ * @typedef {object} Latest What is wrong with a step (latest.rs).
+ * @property {{ headline: string, differences: string[] }} mismatch
+ * @property {boolean} isTooEarly Whether waiting may help.
+ * @property {Check[]} checks
  *
  * @typedef {{ status: "pass" | "fail" | "skip" | "error", why: string | null }} Check
  * @typedef {{ checks: Check[], busy: string | null }} Checks
@@ -82,6 +86,8 @@
  *   handouts?: { key: string, title: string }[], handout?: Handout | { key: string, error: string }, handIn?: HandIn,
  *   class?: { title: string, name: string, handUp: boolean },
  *   [run: `run:${string}`]: Run | undefined,
+ *   [latest: `latest:${string}`]: Latest | undefined,
+ *   [notes: `notes:${string}`]: string[] | undefined,
  *   [checks: `checks:${string}`]: Checks | undefined,
  * }} Board
  */

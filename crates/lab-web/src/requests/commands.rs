@@ -4,18 +4,21 @@ use std::sync::Arc;
 
 use lab::{Evidence, LAB_NODE, ProgressEvent, Step, StepState, Typed};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::error::{RequestError, Result};
 use super::labs;
+use crate::latest::{self, Latest};
 use crate::message::CommandAddress;
 use crate::run_command::{self, Output};
 use crate::state::{AppState, lock};
+use crate::watchers::check_view;
 use lab_cluster::engine::EngineError;
 use lab_cluster::host_command;
 use lab_learner::active_lab::ActiveLab;
 use lab_runner::error::CliError;
 use lab_runner::executor::LEARNER_WAIT;
+use lab_runner::states::Stage;
 use lab_runner::steps::find_step;
 
 /// A command's entry on the board.
@@ -30,8 +33,6 @@ struct Run {
     stopped: bool,
     /// Whether it ended as it does in the book.
     expected: bool,
-    /// An earlier step that it needs, if that step isn't done.
-    before: Option<Value>,
 }
 
 impl Run {
@@ -50,7 +51,7 @@ pub fn run(app: &Arc<AppState>, address: &CommandAddress) -> Result {
 
     app.show(&entry, json!(Run::of(&Output::default(), None)));
     let (active, step) = run_and_publish(app, address).inspect_err(|_| app.show(&entry, previous))?;
-    let credited = credit(app, active, &step, address);
+    let credited = evaluate(app, active, &step, address);
     app.record_action();
     credited
 }
@@ -67,15 +68,16 @@ fn run_and_publish(app: &Arc<AppState>, address: &CommandAddress) -> Result<(Act
     let step = find_step(&active.lab, &address.step)?.clone();
     let command = step.commands.get(address.command).ok_or(RequestError::Outdated)?;
 
-    let mut run = execute(app, &active, &step, address)?;
+    Latest::default().publish(app, &active.lab.id, &step.id);
+
+    let may_write = Some(command).filter(|command| !active.states().keeps_files(&step, &command.node));
+    let (run, notes) =
+        active.keeping_files(&*active.cluster()?, may_write, || execute(app, &active, &step, address))?;
+    latest::add_notes(app, &active.lab.id, &step.id, notes);
+
+    let mut run = run?;
     // Stopping a command isn't a failure, just as with Ctrl-C.
     run.expected = run.stopped || step.continue_on_error || run.code == Some(command.exit);
-
-    // Many commands succeed without their prerequisites, and only print something else.
-    if !run.expected || address.command == 0 {
-        run.before =
-            active.open_prerequisite(&step).map(|before| json!({ "step": before.id, "number": before.number }));
-    }
 
     app.show(&entry(address, address.command), json!(run));
     Ok((active, step))
@@ -103,13 +105,25 @@ fn execute(app: &AppState, active: &ActiveLab, step: &Step, address: &CommandAdd
     Ok(Run { stopped, ..Run::of(&output, Some(code.map_err(EngineError::from)?)) })
 }
 
-/// Evaluates a demo as soon as all its commands have run. The watcher could miss it: a fast reader may have moved on, and
-/// commands that run outside the nodes leave no shell history.
-fn credit(app: &AppState, mut active: ActiveLab, step: &Step, address: &CommandAddress) -> Result {
-    let all_ran = (0..step.commands.len()).all(|command| app.board().get(&entry(address, command))["expected"] == true);
-    let Some(cluster) = active.cluster().ok().filter(|_| all_ran && active.state(&step.id) != StepState::Done) else {
+/// Says what is wrong with a run, and credits a demo as soon as all its commands have run. The watcher could miss it: a fast
+/// reader may have moved on, and commands that run outside the nodes leave no shell history.
+fn evaluate(app: &AppState, mut active: ActiveLab, step: &Step, address: &CommandAddress) -> Result {
+    let Ok(cluster) = active.cluster() else { return Ok(()) };
+    let chapter = active.lab.id.clone();
+    let went_well = |command| app.board().get(&entry(address, command))["expected"] == true;
+
+    if !went_well(address.command) {
+        let stage = if address.command == 0 { Stage::Before } else { Stage::During };
+        let mismatch = active.mismatch(&*cluster, step, stage);
+        let is_too_early =
+            mismatch.is_empty() && (step.settle.is_some() || active.in_progress(&*cluster, step).is_some());
+        Latest { mismatch: Some(mismatch.explain_failed_demo()), is_too_early, ..Latest::default() }
+            .publish(app, &chapter, &step.id);
         return Ok(());
-    };
+    }
+    if !(0..step.commands.len()).all(went_well) {
+        return Ok(());
+    }
 
     // A fault may take longer to show than a check waits. With this record, the watcher credits the step later.
     if let Some(fault) = step.faults().next().filter(|_| !active.progress().step(step).struck) {
@@ -117,12 +131,34 @@ fn credit(app: &AppState, mut active: ActiveLab, step: &Step, address: &CommandA
         active.report(ProgressEvent::Fault(fault))?;
     }
 
-    if active.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
+    let judged = active.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {});
+    let mut latest = Latest::default();
+    if judged.failure().is_some() {
+        active.refresh()?;
+        let mismatch = active.mismatch(&*cluster, step, Stage::During);
+        // While nothing is different, the swarm may just need longer, and the watcher follows a pending step.
+        latest.is_too_early = mismatch.is_empty() && active.is_pending(step);
+        latest.mismatch = Some(mismatch.explain_failed_demo());
+        latest.checks = judged.checks.iter().map(check_view).collect();
+    } else if !step.is_observable() && !looks_as_in_book(app, step, address) {
+        // Such a command often succeeds without what it should show.
+        latest.mismatch = active.missing(&*cluster, step).explain();
+    }
+    latest.publish(app, &chapter, &step.id);
+
+    if latest.mismatch.is_none() && (active.is_pending(step) || active.state(&step.id) != StepState::Done) {
         let mut evidence = Evidence::default();
         evidence.typed = Typed::Exact;
         active.credit(&*cluster, step, evidence)?;
     }
     Ok(())
+}
+
+fn looks_as_in_book(app: &AppState, step: &Step, address: &CommandAddress) -> bool {
+    step.commands.iter().enumerate().all(|(index, command)| {
+        let output = app.board().get(&entry(address, index))["text"].as_str().unwrap_or_default().to_owned();
+        lab::judge_recording(command, step.recording, &output).is_some_and(|result| result.status == lab::Status::Pass)
+    })
 }
 
 /// Returns the name on the board of a command of the same step.

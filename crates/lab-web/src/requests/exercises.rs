@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::error::{RequestError, Result};
 use super::labs;
+use crate::latest::Latest;
 use crate::message::StepAddress;
 use crate::state::AppState;
 use crate::watchers::check_view;
@@ -47,10 +48,12 @@ pub fn check(app: &Arc<AppState>, address: &StepAddress) -> Result<Verdict> {
     let cluster = active.cluster()?;
     active.report(ProgressEvent::Selected(&step))?;
     let mut judged = active.judge(&*cluster, &step, active.wait_policy(&step)?, &mut |_| {});
-    let (standing, mut text) = describe(active.conclude(&*cluster, &step, &judged)?);
+    let outcome = active.conclude(&*cluster, &step, &judged)?;
+    Latest { mismatch: outcome.mismatch(), ..Latest::default() }.publish(app, &active.lab.id, &step.id);
+    let (standing, mut text) = describe(outcome);
     app.record_action();
 
-    if standing == Standing::Unsolved {
+    if standing != Standing::Solved && judged.failure().is_some() {
         for down in active.unexpected_down_nodes(&*cluster, &step) {
             text += &format!(" {} is down, and Reset switches it on.", down.name);
         }
@@ -67,18 +70,12 @@ fn describe(outcome: Outcome) -> (Standing, String) {
     match outcome {
         Outcome::Solved => (Standing::Solved, "Solved. All these checks pass.".into()),
         Outcome::NotRun => (Standing::Unsolved, "The checks pass, but you haven't run this step's commands.".into()),
-        Outcome::Failed => (Standing::Unsolved, "Not yet. The list below shows what's missing.".into()),
+        Outcome::Failed(_) => (Standing::Unsolved, "Not yet. The list below shows what's missing.".into()),
         Outcome::Converging(activity) => {
             (Standing::Unsolved, format!("Not yet, but the swarm is still converging: {activity}."))
         }
         Outcome::CannotRun => (Standing::Unsolved, "The checks can't run right now.".into()),
-        Outcome::NotSetUp(missing) | Outcome::PassesWithoutSetUp(missing) => (
-            Standing::NeedsSetUp,
-            format!("This exercise builds on earlier steps. It needs this starting state: {missing}"),
-        ),
-        Outcome::NoSwarm => {
-            (Standing::NeedsSetUp, "The swarm no longer exists, because its managers have left.".into())
-        }
+        Outcome::WrongState(_) | Outcome::PassesWithoutSetUp(_) => (Standing::NeedsSetUp, String::new()),
     }
 }
 

@@ -11,11 +11,13 @@ use lab::Lab;
 use super::error::{RequestError, Result};
 use super::subcommand::{self, swarmlab};
 use crate::homework::resumable;
+use crate::latest::{self, Latest};
 use crate::message::{StepAddress, Target};
 use crate::state::{AppState, lock};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::active_lab::homework::{Homework, Notes};
 use lab_learner::consent::AGREED;
+use lab_learner::own_files::NOTE;
 use lab_learner::progress_file::ProgressFile;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -45,36 +47,62 @@ pub fn ensure_running(app: &Arc<AppState>, target: &Target) -> Result<ActiveLab>
     Ok(app.active()?)
 }
 
+/// Starts or resumes a lab, and says so if its next step can't work.
+pub fn open(app: &Arc<AppState>, target: &Target) -> Result {
+    let active = ensure_running(app, target)?;
+    if let Some(step) = active.progress().upcoming(&active.lab) {
+        let mismatch = active.missing_after_resume(&*active.cluster()?, step).explain();
+        Latest { mismatch, ..Latest::default() }.publish(app, &active.lab.id, &step.id);
+    }
+    Ok(())
+}
+
 /// Discards the progress in a chapter, and starts its lab on new nodes.
 pub fn start_over(app: &Arc<AppState>, target: &Target) -> Result {
     let _lifecycle = lock(&app.lifecycle);
     start(app, target, &["--fresh".to_owned()])?;
     app.forget(&format!("run:{}/", target.chapter));
+    app.forget("notes:");
     Ok(())
 }
 
 /// Stops the open lab.
 pub fn stop(app: &Arc<AppState>) -> Result {
     let _lifecycle = lock(&app.lifecycle);
-    change(app, "Stopping the lab…", &mut swarmlab("stop"))
+    change(app, "Stopping the lab…", &mut swarmlab("stop")).map(drop)
 }
 
-/// Returns a lab to the start of a step.
-pub fn reset(app: &Arc<AppState>, StepAddress { target, step }: &StepAddress) -> Result {
+/// Undoes an exercise.
+pub fn reset(app: &Arc<AppState>, address: &StepAddress) -> Result {
+    move_to_step(app, address, "reset", "Resetting the exercise…")
+}
+
+/// Puts a lab at a step.
+pub fn prepare(app: &Arc<AppState>, address: &StepAddress) -> Result {
+    move_to_step(app, address, "goto", "Preparing the lab…")
+}
+
+fn move_to_step(
+    app: &Arc<AppState>,
+    StepAddress { target, step }: &StepAddress,
+    command: &str,
+    activity: &str,
+) -> Result {
     let _lifecycle = lock(&app.lifecycle);
-    let step = find_step(&*definition(app, target)?, step)?.id.clone();
+    let lab = definition(app, target)?;
+    let step = find_step(&lab, step)?;
     if ready(app, target).is_none() {
         start(app, target, &[])?;
     }
 
-    let name = target.homework.as_ref().map_or(&step, |assigned| &assigned.exercise);
-    change(app, "Resetting the exercise…", swarmlab("reset").args(target.yes.then_some("--yes")).args(["--", name]))
-}
-
-/// Rebuilds a lab with the prerequisites of a step.
-pub fn prepare(app: &Arc<AppState>, StepAddress { target, step }: &StepAddress) -> Result {
-    let _lifecycle = lock(&app.lifecycle);
-    start(app, target, &[format!("--at={step}")])
+    let name = target.homework.as_ref().map_or(&step.id, |assigned| &assigned.exercise);
+    let notes = change(app, activity, swarmlab(command).args(target.yes.then_some("--yes")).args(["--", name]))?;
+    app.forget(latest::PREFIX);
+    for later in &lab.steps[step.number - 1..] {
+        app.forget(&format!("run:{}/{}/", lab.id, later.id));
+    }
+    latest::add_notes(app, &lab.id, &step.id, notes);
+    Ok(())
 }
 
 /// Runs `swarmlab start` with these options, after stopping any other lab. The caller holds [`AppState::lifecycle`].
@@ -93,7 +121,7 @@ pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result
     if other.is_some() {
         subcommand::run(&mut swarmlab("stop"), |_| {})?;
     }
-    change(app, "Starting the lab…", command.envs(target.yes.then_some((AGREED, "1"))))
+    change(app, "Starting the lab…", command.envs(target.yes.then_some((AGREED, "1")))).map(drop)
 }
 
 /// Returns the title of an exercise that can't be continued once `target` has started. A handout has one current exercise,
@@ -135,9 +163,15 @@ fn start_command(app: &AppState, target: &Target, options: &[String]) -> Result<
     Ok(command)
 }
 
-fn change(app: &Arc<AppState>, activity: &str, command: &mut Command) -> Result {
+/// Runs a subcommand that changes the lab, and returns its messages about the learner's files.
+fn change(app: &Arc<AppState>, activity: &str, command: &mut Command) -> Result<Vec<String>> {
     let _preparing = app.prepare(activity);
-    subcommand::run(command, |line| app.show("activity", line.into()))
+    let mut notes = Vec::new();
+    subcommand::run(command, |line| match line.strip_prefix(NOTE) {
+        Some(note) => notes.push(note.to_owned()),
+        None => app.show("activity", line.into()),
+    })?;
+    Ok(notes)
 }
 
 /// Returns the target's lab if it's running, and wasn't interrupted while it was being prepared.

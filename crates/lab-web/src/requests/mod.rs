@@ -63,7 +63,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::SyncWork { known } => return work::changes(known),
 
         ClientMessage::Look(look) => app.look_at(look),
-        ClientMessage::Open(target) => drop(labs::ensure_running(app, &target)?),
+        ClientMessage::Open(target) => labs::open(app, &target)?,
         ClientMessage::StartOver(target) => labs::start_over(app, &target)?,
         ClientMessage::Close => labs::stop(app)?,
         ClientMessage::Run(address) => commands::run(app, &address)?,

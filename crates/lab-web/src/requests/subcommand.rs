@@ -20,7 +20,7 @@ pub fn swarmlab(name: &str) -> Command {
 }
 
 /// Runs a command from [`swarmlab`], and passes each of its progress messages to `on_progress`.
-pub fn run(command: &mut Command, on_progress: impl Fn(&str)) -> Result {
+pub fn run(command: &mut Command, mut on_progress: impl FnMut(&str)) -> Result {
     let mut child = command.spawn().map_err(RequestError::Spawn)?;
     let mut printed = String::new();
     let stderr = child.stderr.take();

@@ -1,9 +1,9 @@
-// A command in the text: its Run button, and its output, which takes the place of the book's recording.
+// A command in the text: its Run button, and its output, with the book's recording folded below it.
 
 import { html, nothing, render } from "lit-html";
 import { perform, send } from "../connection.js";
 import { isReady } from "../lab.js";
-import { ask, state, update } from "../state.js";
+import { state, update } from "../state.js";
 import { button, findAll, iconButton, markPlace, slot } from "../widgets.js";
 import { labStatus } from "../workbench/bar.js";
 import { mode } from "../workbench/layout.js";
@@ -149,9 +149,9 @@ function resultView(command, run, width) {
     <div class="wb-result-head">
       <span role="status">${summary(run, hasMoved)}</span>${isWide ? move : nothing}
     </div>
-    ${prerequisiteView(command, run)}
     ${run.text && !hasMoved ? outputView(run) : nothing}
-  </div>`;
+  </div>
+  ${recordingView(command)}`;
 }
 
 /**
@@ -164,7 +164,7 @@ function summary({ runs, expected, stopped, code, text }, hasMoved) {
     return isReady() ? "Running…" : labStatus().text;
   }
   if (!expected) {
-    return code ? `Failed with exit code ${code}.` : "This succeeded, but it fails in the book. It may be too early, so run it again.";
+    return code ? `Failed with exit code ${code}.` : "This succeeded, but it fails in the book.";
   }
   if (hasMoved) {
     return "Your output is on the right →";
@@ -177,26 +177,17 @@ function summary({ runs, expected, stopped, code, text }, hasMoved) {
 
 /**
  * @param {Command} command
- * @param {Run} run
  * @returns {View}
  */
-function prerequisiteView(command, { before }) {
-  if (!before || state.progress?.steps[before.step] !== "open") {
+function recordingView({ recording }) {
+  if (!recording) {
     return nothing;
   }
 
-  return html`<div class="wb-result-head">
-    <span role="status">It builds on <a href="#step-${before.step}">step ${before.number}</a>, which isn't done yet.</span>
-    ${button("Prepare the lab", () => prepare(command), { primary: true, busy: !isReady() })}
-  </div>`;
-}
-
-/** @param {Command} command */
-async function prepare({ address }) {
-  const warning = "This replaces the cluster with a new one, and runs the steps that this one needs. Those earn no points, but you can return to them.";
-  if ((await ask(warning, "Prepare and run")) && (await perform({ do: "prepare", ...address })) !== undefined) {
-    perform({ do: "run", ...address, command: 0 });
-  }
+  return html`<details class="wb-recording">
+    <summary>The book's output</summary>
+    <pre tabindex="0">${recording.textContent}</pre>
+  </details>`;
 }
 
 /**

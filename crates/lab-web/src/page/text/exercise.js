@@ -7,6 +7,7 @@ import { IS_ONLINE } from "../site.js";
 import { ask, state, update } from "../state.js";
 import { button, message } from "../widgets.js";
 import { setLayout, showPane } from "../workbench/layout.js";
+import { latestOf, repairView } from "./repair.js";
 
 /** @import { Check, Target, Unavailable } from "../protocol.js" */
 /** @import { View } from "../widgets.js" */
@@ -36,7 +37,7 @@ export function resetButton(address) {
  * @returns {View}
  */
 export function verdictView(address, isSolved) {
-  return html`<div class="wb-verdict" role="status">${verdictText(address, isSolved)}</div>`;
+  return html`<div class="wb-verdict" role="status">${verdictText(address, isSolved)}</div>${repairView(address)}`;
 }
 
 /**
@@ -48,12 +49,13 @@ export function verdictView(address, isSolved) {
  */
 export function checkResult(address, index, isFinished) {
   const verdict = verdictOf(address);
-  const asked = typeof verdict === "object" ? verdict.checks[index] : undefined;
+  const judged = typeof verdict === "object" ? verdict.checks : (latestOf(address)?.checks ?? []);
+  const asked = judged[index];
   const live = isOpen(address) && !isFinished ? state.board[`checks:${keyOf(address)}`]?.checks : undefined;
   const mark = markOf(live?.[index] ?? asked, Boolean(asked), isFinished);
 
   // Later checks usually fail for the same reason.
-  const results = typeof verdict === "object" ? (live ?? verdict.checks) : [];
+  const results = judged.length ? (live ?? judged) : [];
   const why = mark === "fails" && results.findIndex((check) => check.why) === index && results[index].why;
   const spoken = { solved: "Passed.", holds: "True now.", fails: "Fails.", skipped: "", open: "" }[mark];
   const view = html`<span class="wb-spoken">${spoken}</span>
@@ -136,8 +138,16 @@ function verdictText(address, isSolved) {
     return busy ? html`<p>In progress: ${busy}</p>` : nothing;
   }
 
-  const setUp = button("Set it up", () => reset(address), { title: "Run the steps that this exercise builds on" });
-  return html`<p data-is=${verdict.is}>${message(verdict.text)} ${verdict.is === "needs-set-up" ? setUp : nothing}</p>`;
+  return verdict.text ? html`<p data-is=${verdict.is}>${message(verdict.text)}</p>` : nothing;
+}
+
+/**
+ * @param {StepAddress} address
+ * @returns {boolean} Whether the latest check of the step has failed.
+ */
+export function failsNow(address) {
+  const verdict = verdictOf(address);
+  return Boolean(latestOf(address)) || (typeof verdict === "object" && verdict.checks.length > 0);
 }
 
 /** @type {Map<string, boolean>} Whether each exercise was solved when it was last rendered. */
@@ -166,7 +176,7 @@ async function check(address) {
 
 /** @param {StepAddress} address */
 async function confirmReset(address) {
-  if (await ask("This undoes your work on the exercise, and returns the lab to its starting state.", "Reset the exercise")) {
+  if (await ask("This undoes your work on the exercise, and returns the lab to its starting state. Your files are kept.", "Reset the exercise")) {
     reset(address);
   }
 }

@@ -7,12 +7,13 @@ import { ROOT } from "../site.js";
 import { ask, onUpdate, state, update } from "../state.js";
 import { button, findAll, message, slot } from "../widgets.js";
 import { columnWidth, mountCommand, renderCommand, runOf } from "./command.js";
-import { checkButton, checkResult, dropStaleVerdict, resetButton, runInTerminal, unavailableView, verdictView } from "./exercise.js";
+import { checkButton, checkResult, dropStaleVerdict, failsNow, resetButton, runInTerminal, unavailableView, verdictView } from "./exercise.js";
+import { repairView, startHereButton } from "./repair.js";
 
 /** @import { View } from "../widgets.js" */
 /** @typedef {ReturnType<typeof mountStep>} Step */
 
-const BADGES = { done: "✓ done", skipped: "solved for you", optional: "optional", open: "", "passed by": "" };
+const BADGES = { done: "✓ done", earlier: "done earlier", skipped: "solved for you", optional: "optional", open: "", "passed by": "" };
 
 export function mountSteps() {
   const chapter = CHAPTER;
@@ -80,16 +81,24 @@ function renderStep(step, width) {
   const { section, address } = step;
   const { progress } = state;
   const isOptional = progress !== null && Object.hasOwn(progress.optional, address.step);
-  const standing = isOptional ? "optional" : (progress?.steps[address.step] ?? "open");
-  const isFinished = standing === "done" || standing === "skipped";
+  const recorded = progress?.steps[address.step] ?? "open";
+  const wasFinished = recorded === "done" || recorded === "skipped";
+  const isInCluster = wasFinished && !progress?.undone.includes(address.step);
+
+  // A tick describes the latest run. The points stay.
+  const hasFailed = step.commands.map(runOf).some((run) => run && !run.runs && !run.expected);
+  const isFinished = isInCluster && !hasFailed && !failsNow(address);
+  const history = recorded === "done" ? "earlier" : "open";
+  const current = wasFinished && !isFinished ? history : recorded;
+  const standing = isOptional ? "optional" : current;
 
   section.dataset.state = standing;
-  if (standing === "done" || step.commands.every((command) => runOf(command)?.runs === false)) {
+  if (recorded === "done" || step.commands.every((command) => runOf(command)?.runs === false)) {
     section.classList.add("lab-revealed");
   }
-  render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>`, step.badgeSlot);
+  render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>${isOptional ? nothing : startHereButton(address)}`, step.badgeSlot);
   render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], progress.canPull) : nothing, step.noticeSlot);
-  render(endingView(address.step), step.endingSlot);
+  render(html`${step.actionsSlot ? nothing : repairView(address)}${endingView(address.step)}`, step.endingSlot);
 
   step.commands.forEach((command) => renderCommand(command, width));
   step.checks.forEach(({ item, slot }, index) => {
@@ -99,7 +108,7 @@ function renderStep(step, width) {
   });
 
   if (step.actionsSlot) {
-    dropStaleVerdict(address, isFinished);
+    dropStaleVerdict(address, isInCluster);
     step.hints.forEach((hint, index) => hint.classList.toggle("wb-replaced", index >= hintsTaken(step)));
     render(actionsView(step, isFinished), step.actionsSlot);
   }

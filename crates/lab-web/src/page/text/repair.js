@@ -1,0 +1,75 @@
+// Says how the lab differs from what a step needs, and offers to put it at that step.
+
+import { html, nothing } from "lit-html";
+import { perform } from "../connection.js";
+import { isOpen, isReady } from "../lab.js";
+import { ask, state, update } from "../state.js";
+import { button, message } from "../widgets.js";
+
+/** @import { Latest, Target } from "../protocol.js" */
+/** @import { View } from "../widgets.js" */
+/** @typedef {Target & { step: string }} StepAddress */
+
+/**
+ * @param {StepAddress} address
+ * @returns {Latest | undefined} What is wrong with the step, if anything.
+ */
+export function latestOf(address) {
+  return (isOpen(address) && state.board[`latest:${address.chapter}/${address.step}`]) || undefined;
+}
+
+/**
+ * @param {StepAddress} address
+ * @returns {View}
+ */
+export function repairView(address) {
+  const latest = latestOf(address);
+  const notes = state.board[`notes:${address.chapter}/${address.step}`];
+  return html`<div role="status">
+    ${latest ? offerView(address, latest) : nothing}
+    ${notes ? html`<div class="wb-notes">${notes.map((note) => html`<p>${message(note)}</p>`)}</div>` : nothing}
+  </div>`;
+}
+
+/**
+ * @param {StepAddress} address
+ * @returns {View}
+ */
+export function startHereButton(address) {
+  const warning = "This puts a new cluster at the start of this step. You keep your points and your files in /root.";
+  const start = async () => (await ask(warning, "Prepare the lab")) && prepare(address);
+  const busy = state.board.lab?.state === "preparing";
+  return html`<span class="wb-aside wb-start-here">${button("Start here", start, { busy, title: "Put the lab at this step" })}</span>`;
+}
+
+/**
+ * @param {StepAddress} address
+ * @param {Latest} latest
+ * @returns {View}
+ */
+function offerView(address, { mismatch: { headline, differences }, isTooEarly }) {
+  return html`<div class="wb-repair">
+    <p><b>${isTooEarly ? "The swarm may need a moment to get there." : headline}</b></p>
+    ${differences.length ? html`<ul>${differences.map((line) => html`<li>${message(line)}</li>`)}</ul>` : nothing}
+    <p>
+      ${button("Prepare the lab", () => prepare(address), { primary: !isTooEarly, busy: !isReady() })}
+      <span>Puts it at the start of this step. You keep your points and files.</span>
+    </p>
+  </div>`;
+}
+
+/**
+ * Puts the lab at a step, and runs a demo that has failed again.
+ * @param {StepAddress} address
+ */
+async function prepare(address) {
+  const wasRun = Boolean(latestOf(address) && state.board[`run:${address.chapter}/${address.step}/0`]);
+  if ((await perform({ do: "prepare", ...address })) === undefined) {
+    return;
+  }
+
+  update({ verdicts: {}, notice: "The lab is at the start of this step." });
+  if (wasRun) {
+    perform({ do: "run", ...address, command: 0 });
+  }
+}
