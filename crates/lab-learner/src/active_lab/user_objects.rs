@@ -1,11 +1,12 @@
 //! Finds the objects that a learner created outside the lab's steps, which would be lost with the cluster.
 //!
-//! The recorded states list what each step creates. For a step without one, any name in its text counts as the lab's.
+//! The recorded states list what each step creates. An answer to an exercise may create other objects, so for an exercise
+//! or an unrecorded step, any name in its text counts as the lab's too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lab::{Lab, Step};
+use lab::{Lab, Step, StepKind};
 use serde_json::Value;
 
 use crate::progress_file::{ProgressFile, cluster_name};
@@ -106,7 +107,7 @@ struct Known(BTreeSet<String>);
 
 impl Known {
     fn of(lab: &Lab, states: &States) -> Self {
-        let words = lab.steps.iter().filter(|step| !states.has(step)).flat_map(names_in);
+        let words = lab.steps.iter().filter(|step| step.kind == StepKind::Exercise || !states.has(step)).flat_map(names_in);
         Self(words.chain(states.names().chain(BUILTIN_NETWORKS).map(str::to_owned)).collect())
     }
 
