@@ -84,6 +84,7 @@ pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliE
     if plan == Plan::Rebuild
         && let Some(cluster) = &running
     {
+        ProgressFile::edit(|progress_file| progress_file.set_unfinished(true))?;
         cluster.shutdown()?;
     }
 

@@ -81,7 +81,7 @@ pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local, NotForwarded};
 pub use mapped_root::{has_mapped_root, spawn_as_mapped_root};
-pub use node_root::BASHRC_END;
+pub use node_root::is_plain_bashrc;
 pub use program::{allows_programs, build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};

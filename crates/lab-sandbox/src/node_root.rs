@@ -258,8 +258,12 @@ const EXIT_HOOK: &str = r#"_note_exit() {
 }
 "#;
 
-/// The last line of a `.bashrc` that the learner hasn't added to.
-pub const BASHRC_END: &str = "# swarmlab rewrites the lines above at every boot. Add your own below.\n";
+const BASHRC_END: &str = "# swarmlab rewrites the lines above at every boot. Add your own below.\n";
+
+/// Returns whether the learner has added nothing to this `.bashrc`. In releases up to 0.3.0, it ended with the completion.
+pub fn is_plain_bashrc(text: &[u8]) -> bool {
+    [BASHRC_END, include_str!("completion.bash")].iter().any(|end| text.ends_with(end.as_bytes()))
+}
 
 /// Brings our part of `.bashrc` up to date, and keeps the learner's.
 fn write_bashrc(node: &str) -> std::io::Result<()> {

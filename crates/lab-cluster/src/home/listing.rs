@@ -41,7 +41,7 @@ pub(super) fn walk(home: &Path) -> impl Iterator<Item = walkdir::Result<DirEntry
 fn is_plain_bashrc(entry: &DirEntry) -> bool {
     let is_candidate =
         entry.file_name() == ".bashrc" && entry.metadata().is_ok_and(|file| file.is_file() && file.len() < 1 << 20);
-    is_candidate && fs::read(entry.path()).is_ok_and(|text| text.ends_with(lab_sandbox::BASHRC_END.as_bytes()))
+    is_candidate && fs::read(entry.path()).is_ok_and(|text| lab_sandbox::is_plain_bashrc(&text))
 }
 
 /// Returns `None` for a file that is missing, unreadable or special.
@@ -65,8 +65,8 @@ pub(super) fn of_all(home: &Path) -> Listing {
     of_paths(home, walk(home).flatten().filter_map(name_of).take(MAX_LISTED))
 }
 
-pub(super) fn mark_as_written(home: &Path) -> io::Result<()> {
-    let written = Written { format_version: FORMAT.version, files: of_all(home) };
+pub(super) fn mark_as_written(home: &Path, files: Listing) -> io::Result<()> {
+    let written = Written { format_version: FORMAT.version, files };
     atomic_file::write(&home.join(WRITTEN), &serde_json::to_vec(&written)?)
 }
 

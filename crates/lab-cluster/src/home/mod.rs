@@ -25,13 +25,15 @@ pub use pack::MAX_MIB;
 
 /// The hidden subcommand.
 pub const MODE: &str = "home-files";
+/// The exit code of any release for a command line that it doesn't know.
+const UNKNOWN_REQUEST: u8 = 2;
 const HOME: &str = "/root";
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Serialize, Deserialize)]
 enum Request {
     List(Option<Vec<String>>),
-    Mark,
+    Mark(Option<Vec<String>>),
     Pack,
     Merge(Rules),
 }
@@ -55,9 +57,9 @@ pub fn list(cluster: &dyn Cluster, node: &str, paths: Option<Vec<String>>) -> Re
     parse(&run(cluster, node, &Request::List(paths), None)?)
 }
 
-/// Records all of a node's files as written by the lab. They stay the lab's until they change.
-pub fn mark_as_written(cluster: &dyn Cluster, node: &str) -> Result<(), EngineError> {
-    run(cluster, node, &Request::Mark, None).map(drop)
+/// Records these files, or else all, as written by the lab. They stay the lab's until they change.
+pub fn mark_as_written(cluster: &dyn Cluster, node: &str, paths: Option<Vec<String>>) -> Result<(), EngineError> {
+    run(cluster, node, &Request::Mark(paths), None).map(drop)
 }
 
 /// Copies the learner's files out of a node that is up.
@@ -111,6 +113,11 @@ fn run(
     };
     let done = cluster.exec(node, &Command::Argv(argv.into()), &options)?;
 
+    if done.exit_code == i32::from(UNKNOWN_REQUEST) {
+        return Err(failed(io::Error::other(
+            "another release of swarmlab started this lab; stop it and start it again",
+        )));
+    }
     if done.exit_code != 0 || done.truncated {
         return Err(failed(io::Error::other(format!("{node}: {}", String::from_utf8_lossy(&done.stderr).trim()))));
     }
@@ -130,7 +137,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
     let request = args.get(1).and_then(|request| serde_json::from_slice(request.as_encoded_bytes()).ok());
     let (Some(home), Some(request)) = (args.first(), request) else {
         eprintln!("swarmlab {MODE} is an internal command; don't run it directly");
-        return ExitCode::from(2);
+        return ExitCode::from(UNKNOWN_REQUEST);
     };
 
     let served = serve(home.as_ref(), request);
@@ -138,10 +145,12 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn serve(home: &Path, request: Request) -> io::Result<()> {
+    let list = |paths: Option<Vec<String>>| {
+        paths.map_or_else(|| listing::of_all(home), |paths| listing::of_paths(home, paths))
+    };
     match request {
-        Request::List(Some(paths)) => serde_json::to_writer(io::stdout(), &listing::of_paths(home, paths))?,
-        Request::List(None) => serde_json::to_writer(io::stdout(), &listing::of_all(home))?,
-        Request::Mark => listing::mark_as_written(home)?,
+        Request::List(paths) => serde_json::to_writer(io::stdout(), &list(paths))?,
+        Request::Mark(paths) => listing::mark_as_written(home, list(paths))?,
         Request::Pack => pack::pack(home, io::stdout().lock())?.iter().for_each(|omission| eprintln!("{omission}")),
         Request::Merge(rules) => serde_json::to_writer(io::stdout(), &merge(io::stdin().lock(), home, &rules)?)?,
     }

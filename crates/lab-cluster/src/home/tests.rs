@@ -32,7 +32,7 @@ fn contents(home: &TempDir) -> Vec<String> {
 #[test]
 fn only_files_that_differ_from_the_labs_are_carried() {
     let old = home(&[("untouched", "lab"), ("app/edited", "lab"), (".bash_history", "ls")]);
-    listing::mark_as_written(old.path()).unwrap();
+    listing::mark_as_written(old.path(), listing::of_all(old.path())).unwrap();
     fs::write(old.path().join("app/edited"), "own").unwrap();
     fs::write(old.path().join("차 notes"), "own").unwrap();
     fs::set_permissions(old.path().join("차 notes"), fs::Permissions::from_mode(0o4750)).unwrap();

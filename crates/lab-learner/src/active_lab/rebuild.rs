@@ -15,9 +15,10 @@ use lab::{ProgressEvent, Step, WaitPolicy};
 use super::ActiveLab;
 use super::homework::Homework;
 use super::prepared::Entry;
+use crate::own_files::is_up;
 use crate::progress_file::{ProgressFile, cluster_name};
-use lab_cluster::background;
 use lab_cluster::engine::{self, ClusterSpec, ImageAccess, ImageSource, Lifetime, Progress};
+use lab_cluster::{background, home};
 use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
 use lab_runner::executor::{Event, Executor, RestoreError, Snapshot, StartError, boot, cluster_spec};
@@ -63,7 +64,7 @@ pub fn start_daemon(cluster: &str) -> Result<(), CliError> {
     start().map(drop).map_err(CliError::io("cannot start the lab daemon"))
 }
 
-/// Creates a new cluster on which `steps` have been run. `next` is the step that the learner wants to do next.
+/// Replaces the cluster with one on which `steps` have been run. `next` is the step that the learner wants to do next.
 pub fn build(
     active: &mut ActiveLab,
     listen: Option<IpAddr>,
@@ -78,6 +79,8 @@ pub fn build(
     // Mark the lab as unfinished first, so that the watcher never credits the learner with the steps that swarmlab is
     // about to run.
     active.edit(|progress_file, _| progress_file.set_unfinished(true))?;
+    shut_down(active)?;
+
     let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
     let cache_entry = Entry::of(&active.lab, steps, fixtures).filter(|_| active.engine == "embedded");
@@ -166,7 +169,7 @@ fn boot_snapshot(
 }
 
 /// Deletes the lab's cluster, if it is running.
-pub fn shut_down(active: &ActiveLab) -> Result<(), CliError> {
+fn shut_down(active: &ActiveLab) -> Result<(), CliError> {
     if let Ok(cluster) = active.cluster() {
         cluster.shutdown()?;
     }
@@ -176,9 +179,7 @@ pub fn shut_down(active: &ActiveLab) -> Result<(), CliError> {
 /// Marks the cluster as ready for the learner. Each step in `steps` is marked as skipped, unless the learner had
 /// already done it.
 fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
-    if !steps.is_empty() {
-        crate::own_files::mark_as_written(&*active.cluster()?);
-    }
+    mark_files(active, steps)?;
 
     let lab = active.lab.clone();
     active.edit(|progress_file, chapter| {
@@ -187,6 +188,23 @@ fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
         progress_file.apply(&lab, ProgressEvent::Rebuilt);
         steps.iter().for_each(|step| progress_file.apply(&lab, ProgressEvent::Replayed(step)));
     })
+}
+
+/// Records which files `steps` have written. Where that fails, they count as the learner's, which loses nothing.
+fn mark_files(active: &ActiveLab, steps: &[Step]) -> Result<(), CliError> {
+    let Some(first) = steps.first() else { return Ok(()) };
+    let cluster = active.cluster()?;
+    let states = active.states();
+
+    for node in cluster.nodes().iter().filter(|node| is_up(&*cluster, &node.name)) {
+        // The learner may already have opened a shell, so only the recorded paths count, if there is a record.
+        let paths =
+            states.has(first).then(|| Vec::from_iter(states.files_created_from(&active.lab, first, &node.name)));
+        if paths.as_ref().is_none_or(|paths| !paths.is_empty()) {
+            let _ = home::mark_as_written(&*cluster, &node.name, paths);
+        }
+    }
+    Ok(())
 }
 
 /// Runs `steps` on the lab's new cluster. If a step fails, the cluster is left in that state for the learner.

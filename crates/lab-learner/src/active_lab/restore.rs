@@ -61,7 +61,6 @@ pub(crate) fn put_at(
     };
     let steps: Vec<Step> = steps.into_iter().cloned().collect();
 
-    rebuild::shut_down(active)?;
     let built = rebuild::build(active, listen, &steps, at);
     let Ok(cluster) = active.cluster() else { return built };
 

@@ -107,7 +107,8 @@ struct Known(BTreeSet<String>);
 
 impl Known {
     fn of(lab: &Lab, states: &States) -> Self {
-        let words = lab.steps.iter().filter(|step| step.kind == StepKind::Exercise || !states.has(step)).flat_map(names_in);
+        let words =
+            lab.steps.iter().filter(|step| step.kind == StepKind::Exercise || !states.has(step)).flat_map(names_in);
         Self(words.chain(states.names().chain(BUILTIN_NETWORKS).map(str::to_owned)).collect())
     }
 

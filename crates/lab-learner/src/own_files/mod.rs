@@ -111,14 +111,6 @@ pub fn protect<T>(
     Ok((result, notes))
 }
 
-/// Records that the lab wrote all files of a cluster that it has just prepared.
-pub fn mark_as_written(cluster: &dyn Cluster) {
-    // Where this fails, the lab's files count as the learner's, which loses nothing.
-    for node in cluster.nodes().iter().filter(|node| is_up(cluster, &node.name)) {
-        let _ = home::mark_as_written(cluster, &node.name);
-    }
-}
-
 /// Moves the files that wait for a lab to its nodes, and returns messages for the learner. Those of a node that is off keep
 /// waiting.
 pub fn return_waiting(
@@ -162,7 +154,9 @@ fn move_to_nodes(cluster: &dyn Cluster, from: &Path, rules: &dyn Fn(&str) -> Rul
                 notes.extend(renamed);
                 store::remove(&directory)?;
             }
-            Err(error) => notes.push(format!("Your files from {node} are in {}: {error}", directory.display())),
+            Err(error) => {
+                notes.push(format!("A copy of your files from {node} is in {} ({error}).", directory.display()))
+            }
         }
     }
 
