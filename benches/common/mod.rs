@@ -6,6 +6,7 @@
 pub mod book;
 pub mod layers;
 pub mod report;
+pub mod timed;
 
 use std::error::Error;
 use std::io::{Read, Write};
