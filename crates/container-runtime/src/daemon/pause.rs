@@ -173,10 +173,13 @@ fn state_of(pid: i32) -> Option<char> {
 /// can't fork.
 async fn stop_all(init: i32) -> Result<()> {
     let deadline = Instant::now() + PAUSE_TIMEOUT;
+    let mut signalled = std::collections::BTreeSet::new();
     loop {
         // Leave out processes that are stopped (T), zombies (Z), dead (X) or gone.
         let mut running = top::members(init);
         running.retain(|pid| !matches!(state_of(*pid), Some('T' | 'Z' | 'X') | None));
+        // The parent of a stopped `vfork` child stays in uninterruptible sleep (D), and would stop as soon as it woke.
+        running.retain(|pid| signalled.insert(*pid) || state_of(*pid) != Some('D'));
         if running.is_empty() {
             return Ok(());
         }
