@@ -1,5 +1,5 @@
 //! Puts a lab at a step, forwards or backwards, with the learner's points and files. `goto`, `start --at`, `reset` and `solve`
-//! all end in [`put_at`].
+//! all end in `put_at`.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
