@@ -198,20 +198,25 @@ fn a_stalled_replay_is_repeated_and_a_stalled_step_is_an_error() {
 #[test]
 fn verify_finds_steps_that_only_work_in_a_hurry_or_in_one_sitting() {
     needs!(Namespaces);
-    let chapter = CHAPTER.replace("echo green > menu", "echo 2 > /tmp/count");
-    let lab = LAB.replace("docker service ps -q -f desired-state=running shop | wc -l", "cat /tmp/count");
+    // The count is in a container's memory, so a restart loses it.
+    let in_task = "docker exec $(docker ps -q)";
+    let chapter = CHAPTER.replace("> /dev/null", &format!("> /dev/null; {in_task} sh -c 'echo 2 > /dev/shm/count'"));
+    let solution = "docker service ps -q -f desired-state=running shop | wc -l";
+    let lab = LAB.replace(solution, &format!("{in_task} cat /dev/shm/count"));
     let account = one_author(&chapter, &lab);
     account.expect("verify tea --wait 10ms", 0, &["4 passed at once"]);
     account.expect("verify tea --resume", 1, &["count, after resuming: fails, and no repair is offered"]);
 
-    let given = "given = [{ kind = \"file\", path = \"/tmp/count\", expect = { contains = \"2\" }, words = \"There is a count.\" }]\nreset =";
-    account.write("course/labs/tea/lab.toml", lab.replace("reset =", given));
+    let given = format!(
+        "given = [{{ kind = 'command', run = '{in_task} cat /dev/shm/count', words = 'There is a count.' }}]\nreset ="
+    );
+    account.write("course/labs/tea/lab.toml", lab.replace("reset =", &given));
     account.expect("record tea", 0, &[]);
     account.expect("verify tea --resume", 0, &["3 passed at once, 1 after a repair", "There is a count."]);
 
     let hurried = chapter.replace(
         "docker service inspect",
-        "[ $(($(date +%s) - $(date -r /tmp/count +%s))) -lt 2 ] && docker service inspect",
+        "[ $(($(date +%s) - $(date -r menu +%s))) -lt 2 ] && docker service inspect",
     );
     account.write("course/book/src/tea.md", hurried);
     account.expect("verify tea --wait 2s", 1, &["states.toml isn't used", "PROBLEM   look"]);
