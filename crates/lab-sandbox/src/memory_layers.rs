@@ -26,6 +26,11 @@ pub fn choose(spec: &SandboxSpec, base: &Path, snapshot: Option<&Path>) -> Sandb
         return spec;
     }
 
+    // A node in a Docker container has its disks mounted below a directory of the container's own file system.
+    if spec.share.is_some() && spec.persistent {
+        return spec;
+    }
+
     let disks = spec.disks.clone().unwrap_or_else(|| base.join(&spec.name));
     let source = snapshot.unwrap_or(&disks);
     spec.layers_in_memory =
