@@ -206,9 +206,7 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         // The only remaining feature is `tap`.
         _ => Finding::note(
             "tap",
-            format!(
-                "{seen}; encrypted networks need a TAP device. `swarmlab fault delay` also needs TAP if the kernel lacks netem"
-            ),
+            format!("{seen}; encrypted networks need a TAP device"),
             Platform::detect().add_tun_device().unwrap_or(tap_remedy(why)),
         ),
     }
@@ -224,7 +222,7 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
     static ABILITIES: OnceLock<Vec<probe::Ability>> = OnceLock::new();
     // Each inner list is one way to support `feature`, and names all the kernel features that this way requires.
     let alternatives: &[&[&str]] = match feature {
-        "delay" => &[&["netem"], &["tap"]],
+        "delay" => &[&["netem"], &["bridge", "veth"]],
         "encryption" => &[&["vxlan", "tap"]],
         "vip" => &[&["vxlan", "nftables", "nft-nat", STATISTIC, "nft-conntrack"]],
         _ => return None,

@@ -585,11 +585,9 @@ impl<'a> Init<'a> {
         let inserted = self.runtime.block_on(async { NetNamespace::current()?.insert_delay_line(&names).await });
         let line = inserted.map_err(|error| {
             let name = &self.nodes[index].spec.name;
-            let tap = error.tap_remedy();
             SandboxError::Refused(format!(
-                "{name}: can't delay packets, because this kernel doesn't have netem and the fallback, a TAP device, \
-                 couldn't be set up: {error}. Enable one of the two. For netem, run: {NETEM_REMEDY}. For TAP devices, \
-                 run: {tap}"
+                "{name}: can't delay packets, because this kernel doesn't have netem and the fallback couldn't be set \
+                 up: {error}. To enable netem, run: {NETEM_REMEDY}"
             ))
         })?;
 
@@ -640,7 +638,7 @@ impl<'a> Init<'a> {
         let names = line_names(index);
         let remove = async {
             let here = NetNamespace::current()?;
-            here.delete_link(&names.between).await?;
+            here.delete_delay_links(&names).await?;
             here.delete_link(&names.port).await
         };
         self.runtime.block_on(remove).map_err(network_error)?;

@@ -1,10 +1,9 @@
 //! Delays packets in userspace, for kernels without `netem`.
 //!
-//! The bridge port whose packets should be delayed is moved into a small intermediate bridge, together with a TAP
-//! device (`near`). A second TAP device (`far`) takes the port's place in the original bridge. This process copies
-//! frames between the two TAP devices. It delays frames that come from the port, and immediately forwards frames that
-//! go to the port. The kernel segments and checksums packets for TAP devices, so the process only sees complete frames
-//! that fit the MTU.
+//! The bridge port whose packets should be delayed is moved into a small intermediate bridge, together with a
+//! [packet port](super::packet_port) (`near`). A second one (`far`) takes the port's place in the original bridge. This
+//! process copies frames between the two. It delays frames that come from the port, and immediately forwards frames
+//! that go to the port. It only sees complete frames that fit the MTU.
 //!
 //! The delay is accurate to a fraction of a millisecond, but this method is much slower than `netem` at rates of
 //! 100,000 packets per second.
@@ -22,7 +21,7 @@ use nix::sys::time::TimeSpec;
 use swarm_types::IdSource;
 
 use super::delay::MAX_QUEUED_PACKETS;
-use super::program::{self, put, take};
+use super::program::{put, take};
 use super::{Delay, NetError, NetNamespace, io};
 use crate::plan::{LinkKind, LinkPlan, NetPlan};
 
@@ -31,8 +30,8 @@ const MAX_FRAME_SIZE: usize = 9200;
 /// The maximum number of frames to read from one device before switching to the other.
 const BATCH_SIZE: usize = 64;
 
-/// The names of the interfaces that make up a delay line (the userspace substitute for `netem`). The names in
-/// `between`, `near` and `far` must not be in use in the namespace yet.
+/// The names of the interfaces that make up a delay line (the userspace substitute for `netem`). Existing interfaces
+/// with the names in `between`, `near` and `far` are replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineNames {
     /// The existing port whose packets are delayed.
@@ -41,14 +40,14 @@ pub struct LineNames {
     pub bridge: String,
     /// The intermediate bridge.
     pub between: String,
-    /// The TAP device in the intermediate bridge.
+    /// The packet port in the intermediate bridge.
     pub near: String,
-    /// The TAP device in the original bridge.
+    /// The packet port in the original bridge.
     pub far: String,
 }
 
-/// A userspace substitute for `netem` that delays frames between two TAP devices. Dropping this value removes the
-/// devices.
+/// A userspace substitute for `netem` that delays frames between two packet ports. They stay until
+/// [`NetNamespace::remove_delay_line`] is called.
 pub struct DelayLine {
     near: File,
     far: File,
@@ -68,7 +67,7 @@ impl NetNamespace {
     /// disconnected until [`DelayLine::run`] is called.
     ///
     /// # Errors
-    /// Fails if TAP devices aren't available or the names are taken. The port then stays in its bridge.
+    /// Fails if the kernel has no packet sockets. The port then stays in its bridge.
     pub async fn insert_delay_line(&self, names: &LineNames) -> Result<DelayLine, NetError> {
         let inserted = self.try_insert(names).await;
         if inserted.is_err() {
@@ -79,7 +78,10 @@ impl NetNamespace {
     }
 
     async fn try_insert(&self, names: &LineNames) -> Result<DelayLine, NetError> {
-        let (near, far) = self.within(|| Ok::<_, NetError>((tap(&names.near)?, tap(&names.far)?)))??;
+        // A node that crashed leaves its line's interfaces behind.
+        self.delete_delay_links(names).await?;
+        let near = self.create_packet_port(&names.near)?;
+        let far = self.create_packet_port(&names.far)?;
 
         let links = vec![
             LinkPlan::new(&names.between, LinkKind::Bridge),
@@ -95,6 +97,11 @@ impl NetNamespace {
     pub async fn remove_delay_line(&self, names: &LineNames) -> Result<(), NetError> {
         let port = bridge_port(&names.port, &names.bridge);
         self.apply(&NetPlan { links: vec![port], ..NetPlan::default() }).await?;
+        self.delete_delay_links(names).await
+    }
+
+    /// Removes the delay line's interfaces, if there are any, without reconnecting the port.
+    pub async fn delete_delay_links(&self, names: &LineNames) -> Result<(), NetError> {
         for link in [&names.between, &names.near, &names.far] {
             self.delete_link(link).await?;
         }
@@ -107,17 +114,8 @@ fn bridge_port(name: &str, bridge: &str) -> LinkPlan {
     LinkPlan { master: Some(bridge.to_owned()), ..LinkPlan::new(name, LinkKind::Existing) }
 }
 
-fn tap(name: &str) -> Result<File, NetError> {
-    program::open(name, netlink::tap)
-}
-
-/// Checks that TAP devices are available by creating one.
-pub(crate) fn try_tap() -> Result<(), NetError> {
-    tap("probe4").map(drop)
-}
-
 impl DelayLine {
-    /// Returns the file descriptors of the two TAP devices. A caller that closes file descriptors in bulk must keep
+    /// Returns the file descriptors of the two packet ports. A caller that closes file descriptors in bulk must keep
     /// these two open.
     pub fn ends(&self) -> [BorrowedFd<'_>; 2] {
         [self.near.as_fd(), self.far.as_fd()]
@@ -175,7 +173,7 @@ impl DelayLine {
 
         let closed = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
         if ends.iter().any(|end| end.revents().is_some_and(|events| events.intersects(closed))) {
-            return Err(NetError::Invalid("a TAP device of the delay line was removed".into()));
+            return Err(NetError::Invalid("an interface of the delay line was removed".into()));
         }
         Ok(())
     }

@@ -19,13 +19,14 @@ mod delay_line;
 mod entries;
 mod execute;
 mod observe;
+mod packet_port;
 mod pin;
 pub(crate) mod program;
 
 pub use compat::tap_remedy;
 pub use delay::{Delay, NETEM_REMEDY};
-pub(crate) use delay_line::try_tap;
 pub use delay_line::{DelayLine, LineNames};
+pub(crate) use program::try_tap;
 
 use crate::plan::{NetPlan, Step, diff};
 

@@ -1,4 +1,4 @@
-//! Non-blocking I/O on TAP and TUN devices.
+//! Non-blocking I/O on TAP and TUN devices, and on packet sockets.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
@@ -20,12 +20,17 @@ pub(crate) fn open(name: &str, make: fn(&str) -> std::io::Result<File>) -> Resul
     Ok(file)
 }
 
+/// Checks that TAP devices are available by creating one.
+pub(crate) fn try_tap() -> Result<(), NetError> {
+    open("probe4", netlink::tap).map(drop)
+}
+
 /// Reads the next packet into `buffer` and returns its length, or `None` if no packet is waiting.
 pub(crate) fn take(end: &mut File, buffer: &mut [u8]) -> Result<Option<usize>, NetError> {
     match end.read(buffer) {
         Ok(size) => Ok(Some(size)),
         Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => Ok(None),
-        Err(error) => Err(io("read a packet from a tap device")(error)),
+        Err(error) => Err(io("read a packet")(error)),
     }
 }
 
@@ -35,8 +40,8 @@ pub(crate) fn put(end: &mut File, packet: &[u8]) -> Result<bool, NetError> {
         Ok(_) => Ok(true),
         // Like a physical link, drop the packet if the queue is full or the interface is down.
         Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => Ok(true),
-        Err(error) if error.raw_os_error() == Some(libc::EIO) => Ok(true),
-        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Ok(false),
-        Err(error) => Err(io("write a packet to a tap device")(error)),
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EIO | libc::ENOBUFS)) => Ok(true),
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EMSGSIZE)) => Ok(false),
+        Err(error) => Err(io("write a packet")(error)),
     }
 }
