@@ -17,6 +17,7 @@ use core::ops::Range;
 use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 
 use crate::diagnostic::{Diagnostic, Lines};
+use crate::file_change::FileChange;
 use crate::limits;
 use crate::model::{Recording, Step};
 use crate::table::{Sink, cut};
@@ -314,8 +315,12 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
         }
 
         // The output runs up to the next prompt.
-        let output_start = index;
+        let mut output_start = index;
         index += lines[index..].iter().take_while(|(_, line)| prompt(line).is_none()).count();
+        if let Some(line) = FileChange::command_line(&text, joined(&lines[output_start..index]).trim_end()) {
+            text = line;
+            output_start = index;
+        }
         let recording = Recording {
             text: joined(&lines[output_start..index]).trim_end().to_owned(),
             range: offset_of(lines, output_start)..offset_of(lines, index),
