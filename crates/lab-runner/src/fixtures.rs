@@ -3,6 +3,8 @@
 //! Under `sudo`, a node's root user isn't the files' owner, so the files must be readable by everyone, whatever the umask
 //! was. Scripts must have Unix line endings, because `sh` takes a carriage return for part of a word. Other files aren't
 //! converted.
+//!
+//! A script that sets up a riddle is sealed, so that a learner who opens it doesn't see the answer by accident.
 
 use std::borrow::Cow;
 use std::fs::{self, Permissions};
@@ -12,6 +14,9 @@ use std::path::{Path, PathBuf};
 
 /// The size above which a file isn't treated as a script.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
+
+/// The line of a shell script after which it's encoded.
+const SEAL: &str = "\n# swarmlab: sealed\n";
 
 /// The subdirectory that holds a converted copy. Nothing outside it is ever deleted.
 const COPY: &str = ".converted";
@@ -61,16 +66,25 @@ fn create_dir(dir: &Path) -> io::Result<()> {
     fs::set_permissions(dir, mode(true))
 }
 
-/// Converts a script's line endings, and returns any other file unchanged.
+/// Converts a script's line endings and seals it, and returns any other file unchanged.
 fn for_nodes<'c>(path: &Path, content: &'c [u8]) -> Cow<'c, [u8]> {
     let is_script = |text: &&str| {
         text.trim_start_matches('\u{feff}').starts_with("#!")
             || path.extension().is_some_and(|e| e == "sh" || e == "bash")
     };
     match std::str::from_utf8(content).ok().filter(is_script) {
-        Some(script) => lab::unix_text(script).into_bytes().into(),
+        Some(script) => sealed(lab::unix_text(script)).into_bytes().into(),
         None => content.into(),
     }
+}
+
+/// Encodes the part of a script after [`SEAL`] as octal escapes, which any shell can decode without another program.
+fn sealed(script: String) -> String {
+    let Some((head, secret)) = script.split_once(SEAL) else { return script };
+    let encode = |bytes: &[u8]| bytes.iter().map(|byte| format!("\\0{byte:03o}")).collect::<String>();
+    let lines: Vec<String> = secret.as_bytes().chunks(15).map(encode).collect();
+    let notice = "# The rest is encoded, because it would give away an exercise. Look for the answer in the swarm.";
+    format!("{head}\n{notice}\neval \"$(printf %b \\\n'{}')\"\n", lines.join("' \\\n'"))
 }
 
 /// Returns a file's converted content, or `None` if it needs no conversion.
@@ -129,6 +143,18 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sealed_script_is_unreadable_and_does_the_same() {
+        let script = "#!/bin/sh\r\n# swarmlab: sealed\r\necho \"pause $1\" '100% \\d é'\r\nexit 3\r\n";
+        let once = for_nodes("a.sh".as_ref(), script.as_bytes());
+        let text = std::str::from_utf8(&once).unwrap();
+        assert!(!text.contains("pause"));
+        assert_eq!(for_nodes("a.sh".as_ref(), &once), once);
+
+        let ran = std::process::Command::new("sh").args(["-c", text, "sh", "worker2"]).output().unwrap();
+        assert_eq!((&*ran.stdout, ran.status.code()), ("pause worker2 100% \\d é\n".as_bytes(), Some(3)));
+    }
 
     #[test]
     fn fixtures_are_copied_only_if_nodes_could_not_use_them() {
