@@ -1,5 +1,5 @@
-// Reading aids that need no lab: revealing a step, highlighting YAML, scrolling by keyboard, printing, and searching in
-// any alphabet. This isn't a module, because a page that is opened from a file can't load one.
+// Reading aids that need no lab: revealing a step, listing the sittings, highlighting YAML, scrolling by keyboard, printing,
+// and searching in any alphabet. This isn't a module, because a page that is opened from a file can't load one.
 (function () {
   "use strict";
 
@@ -24,6 +24,68 @@
     // The button is gone, so the focus moves to the result.
     const result = step.querySelector(".lab-out") ?? step.querySelector(".lab-id");
     if (result instanceof HTMLElement) result.focus({ preventScroll: true });
+  }
+
+  /**
+   * Hides what would give away a prediction: the checks of the demo before it, and what follows it, up to and including the
+   * next step. A heading or the end of the sitting ends that sooner, because a reader may arrive there from elsewhere.
+   * @param {Element} step
+   * @param {Element | undefined} previous
+   */
+  function veil(step, previous) {
+    /** @type {Element[]} */
+    const after = [];
+    for (let next = step.nextElementSibling; next?.matches(":not(h2, h3, .lab-sitting, .lab-predict)"); next = next.nextElementSibling) {
+      after.push(next);
+      // A reader who gets here has moved on.
+      next.addEventListener("click", () => after.splice(0).forEach((block) => block.classList.remove("lab-veiled")));
+      if (next.matches(".lab-step")) break;
+    }
+
+    const follow = () => {
+      const isOpen = !step.matches(".lab-revealed");
+      after.forEach((block) => block.classList.toggle("lab-veiled", isOpen));
+      previous?.classList.toggle("lab-asks", isOpen && !previous.matches(".lab-exercise"));
+    };
+    new MutationObserver(follow).observe(step, { attributeFilter: ["class"] });
+    follow();
+  }
+
+  /**
+   * @param {string} tag
+   * @param {object} properties
+   * @param {(Node | string)[]} children
+   */
+  function element(tag, properties, ...children) {
+    const created = Object.assign(document.createElement(tag), properties);
+    created.append(...children);
+    return created;
+  }
+
+  /**
+   * Lists each chapter's sittings in the sidebar.
+   * @param {{ chapter: string, anchor: string, number: string, core: boolean, minutes: number, question: string, exercises: string[] }[]} all
+   */
+  function listSittings(all) {
+    const pathOf = (/** @type {boolean} */ core) => ({ className: core ? "lab-core" : "", title: core ? "core path" : "going deeper" });
+    const badge = (/** @type {string} */ text) => element("span", { className: "lab-number" }, text);
+
+    for (const link of document.querySelectorAll(".sidebar .chapter a")) {
+      const page = link.getAttribute("href") ?? "";
+      const items = all.filter(({ chapter }) => `/${page}`.endsWith(`/${chapter}.html`)).map((sitting) => {
+        const item = element("a", { ...pathOf(sitting.core), href: `${page}#${sitting.anchor}` }, badge(sitting.number), " ", sitting.question);
+        item.title += `, ${sitting.minutes} minutes`;
+        Object.assign(item.dataset, { chapter: sitting.chapter, exercises: sitting.exercises.join(" ") });
+        return item;
+      });
+      if (items.length) link.closest("li")?.append(element("div", { className: "lab-sittings" }, ...items));
+    }
+
+    const legend = [...new Set(all.map(({ core }) => core))].map((core) => {
+      const minutes = all.reduce((sum, sitting) => sum + (sitting.core === core ? sitting.minutes : 0), 0);
+      return element("span", pathOf(core), badge(`${pathOf(core).title}, ${Math.max(1, Math.round(minutes / 60))} h`));
+    });
+    document.querySelector(".sidebar .chapter")?.before(element("div", { className: "lab-paths" }, ...legend));
   }
 
   /**
@@ -71,6 +133,10 @@
       });
     };
   }
+
+  const sittings = document.querySelector(".lab-course")?.getAttribute("data-sittings");
+  if (sittings) listSittings(JSON.parse(sittings));
+  document.querySelectorAll("main .lab-step").forEach((step, index, all) => step.matches(".lab-predict") && veil(step, all[index - 1]));
 
   document.addEventListener("click", reveal);
   document.body.addEventListener("keydown", keepArrowKeys);

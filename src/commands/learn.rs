@@ -14,8 +14,8 @@ use lab_tui::{self, plain, workbook};
 /// Arguments of `swarmlab learn`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Chapter id, number or name (`chapter-3`, `3`), or an exercise if run in an assignment folder [default: the most
-    /// recent one]
+    /// Chapter id, number or name (`chapter-3`, `3`), a sitting (`3.2`), or an exercise if run in an assignment folder
+    /// [default: the most recent one]
     chapter: Option<String>,
     /// Discard your progress in the chapter and start over
     #[arg(long)]

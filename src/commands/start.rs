@@ -17,8 +17,8 @@ use lab_runner::error::{CliError, PARENT_ASKS};
 /// Arguments of `swarmlab start`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Chapter id, number or name (`chapter-3`, `3`), or an exercise if run in an assignment folder [default: the most
-    /// recent one]
+    /// Chapter id, number or name (`chapter-3`, `3`), a sitting (`3.2`), or an exercise if run in an assignment folder
+    /// [default: the most recent one]
     chapter: Option<String>,
     /// Engine that runs the cluster: embedded, docker or dockerd [default: the lab's own, or embedded]
     #[arg(long)]

@@ -21,6 +21,7 @@ use lab_cluster::engine::{self, Cluster, EngineError};
 use lab_cluster::home::Conflict;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
+use lab_runner::outline::find_sitting;
 use lab_runner::released;
 use lab_runner::report::count;
 use lab_runner::say;
@@ -29,7 +30,7 @@ use lab_runner::steps::find_step;
 /// Which lab to open, and how.
 #[derive(Debug)]
 pub struct OpenRequest<'a> {
-    /// The chapter, or the exercise of an assignment. The default is the most recent one.
+    /// The chapter, a sitting, or the exercise of an assignment. The default is the most recent one.
     pub chapter: Option<&'a str>,
     /// The step to start over at. The default is to resume.
     pub at: Option<&'a str>,
@@ -294,7 +295,8 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
              chapters",
         ));
     };
-    let (_, lab) = match content.lab(chapter) {
+    let (of_sitting, sitting) = find_sitting(&content, chapter)?.unzip();
+    let (_, lab) = match content.lab(of_sitting.as_deref().unwrap_or(chapter)) {
         Ok(found) => found,
         // Commands suggest `swarmlab start EXERCISE` in any directory.
         Err(error) => {
@@ -306,7 +308,12 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
             return resolve_exercise(request, &Arc::new(homework.ok_or(error)?), progress_file);
         }
     };
-    let at = request.at.map(|step| find_step(&lab, step).cloned()).transpose()?;
+
+    // A learner who has stopped in the middle of the sitting continues there.
+    let upcoming = progress_file.progress(&lab).upcoming(&lab).filter(|_| !request.fresh);
+    let begun_now = sitting.filter(|sitting| !upcoming.is_some_and(|step| sitting.contains(step)));
+    let at = request.at.or(begun_now.as_ref().map(|sitting| sitting.steps[0].as_str()));
+    let at = at.map(|step| find_step(&lab, step).cloned()).transpose()?;
     Ok(Target { active: ActiveLab::new(lab, content, progress_file), at })
 }
 

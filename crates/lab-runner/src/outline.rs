@@ -5,10 +5,11 @@
 
 use std::fs;
 
-use lab::Lab;
+use lab::{Lab, Sitting, Source};
 use serde::{Deserialize, Serialize};
 
 use crate::content::{Content, ContentError};
+use crate::error::CliError;
 
 /// The cache's file name. The file is disposable: it is rewritten if it is damaged or belongs to another build.
 const CACHE: &str = "outline.json";
@@ -28,6 +29,8 @@ pub struct ChapterOutline {
     pub workers: u32,
     /// The steps, in order.
     pub steps: Vec<StepOutline>,
+    /// The sittings, if the chapter has any.
+    pub sittings: Vec<Sitting>,
 }
 
 /// A step without its commands and checks.
@@ -44,21 +47,22 @@ pub struct StepOutline {
 }
 
 impl ChapterOutline {
-    fn of(lab: Lab) -> Self {
+    fn of((source, lab): (Source, Lab)) -> Result<Self, ContentError> {
         let step = |step: lab::Step| StepOutline {
             kind: step.kind.name().to_owned(),
             points: step.points,
             id: step.id,
             title: step.title,
         };
-        Self {
+        Ok(Self {
+            sittings: sittings(&source, &lab)?,
             managers: lab.cluster.managers.into(),
             workers: lab.cluster.workers.into(),
             steps: lab.steps.into_iter().map(step).collect(),
             id: lab.id,
             slug: lab.slug,
             title: lab.title,
-        }
+        })
     }
 
     /// Returns the points of all steps.
@@ -67,10 +71,34 @@ impl ChapterOutline {
     }
 }
 
+/// Returns a chapter's sittings.
+pub fn sittings(source: &Source, lab: &Lab) -> Result<Vec<Sitting>, ContentError> {
+    lab.sittings(&source.chapter_path, &source.chapter).map_err(|problem| ContentError::Malformed(vec![problem]))
+}
+
+/// Finds a sitting by its number, and returns it with its chapter's id. Returns `None` unless `name` looks like `3.2` and the
+/// book has sittings.
+pub fn find_sitting(content: &Content, name: &str) -> Result<Option<(String, Sitting)>, CliError> {
+    if !name.contains('.') || !name.chars().all(|c| c.is_ascii_digit() || c == '.') {
+        return Ok(None);
+    }
+
+    let mut all = Vec::new();
+    for ChapterOutline { id, sittings, .. } in outline(content)? {
+        all.extend(sittings.into_iter().map(|sitting| (id.clone(), sitting)));
+    }
+    match all.iter().find(|(_, sitting)| sitting.number == name) {
+        None if !all.is_empty() => {
+            Err(CliError::usage(format!("no sitting {name}; `swarmlab list --sittings` lists them")))
+        }
+        found => Ok(found.cloned()),
+    }
+}
+
 /// Returns the outline of every chapter.
 #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's cache")]
 pub fn outline(content: &Content) -> Result<Vec<ChapterOutline>, ContentError> {
-    let parse = || Ok(content.all()?.into_iter().map(|(_, lab)| ChapterOutline::of(lab)).collect());
+    let parse = || content.all()?.into_iter().map(ChapterOutline::of).collect();
     let Some(cache) = matches!(content, Content::Embedded).then(lab_sandbox::cache_dir).flatten() else {
         return parse();
     };

@@ -1,6 +1,6 @@
 //! Writes the output of a chapter's commands into its Markdown and its samples, and their effects into its states.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use lab::report::Report;
 use lab::{Lab, NewOutput, Source};
@@ -44,6 +44,18 @@ pub fn update_states(folder: &Path, id: &str, traces: &[Trace; 2]) -> Result<boo
         atomic_file::edit(&path, states.to_toml().as_bytes()).map_err(|why| ContentError::Io { path, why })?;
     }
     Ok(states != before)
+}
+
+/// Replaces the figure of a step of the lab `id` in `folder`, and returns its path.
+#[allow(clippy::disallowed_methods, reason = "the author asked for these edits")]
+pub fn update_figure(folder: &Path, id: &str, step: &str, svg: &str) -> Result<PathBuf, ContentError> {
+    let chapter = folder.join(Content::Folder(folder.to_owned()).chapter_file(id));
+    let directory = chapter.with_file_name("figures").join(id);
+    let path = directory.join(format!("{step}.svg"));
+
+    let written = std::fs::create_dir_all(&directory).and_then(|()| atomic_file::edit(&path, svg.as_bytes()));
+    written.map_err(|why| ContentError::Io { path: path.clone(), why })?;
+    Ok(path)
 }
 
 fn demo_outputs(report: &Report) -> Vec<NewOutput> {

@@ -1,6 +1,6 @@
 //! Finds a step by the id or number that a user typed, and labels it for readers.
 
-use lab::{Lab, Step, suggestion};
+use lab::{Command, Lab, Step, suggestion};
 
 use crate::error::CliError;
 
@@ -30,3 +30,17 @@ pub fn position(lab: &Lab, step: &Step) -> String {
 
 /// What stands in for the title of a step while the reader predicts its result.
 pub const PREDICTION_TITLE: &str = "What do you expect?";
+
+/// Returns what a reader types for a command. For a change to a file, that opens the editor.
+pub fn as_typed(command: &Command) -> String {
+    command.file_change().map_or_else(|| command.line.clone(), |change| format!("edit {}", change.path))
+}
+
+/// Formats a command for a terminal, with its prompt. `line` is its text in the reader's lab. Further lines are indented by two
+/// spaces.
+pub fn with_prompt(command: &Command, line: &str) -> String {
+    match command.file_change() {
+        Some(change) => format!("{}$ {}\n  {}", command.node, as_typed(command), change.diff.replace('\n', "\n  ")),
+        None => format!("{}$ {}", command.node, line.replace('\n', "\n  > ")),
+    }
+}

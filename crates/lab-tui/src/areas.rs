@@ -60,7 +60,7 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     }
 
     // The step's summary stays visible above the shell. Two rows fit most messages, so the shell is rarely resized.
-    let (summary, lower) = split_rows(body, step.clamp(MIN_STEP_ROWS, body.height / 3));
+    let (summary, lower) = split_rows(body, step.clamp(MIN_STEP_ROWS, body.height / 2));
     let (tabs, shell) = split_rows(lower, 1);
     Areas { step: summary, tabs, shell, footer, ..Areas::default() }
 }

@@ -111,6 +111,9 @@ fn title(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
         return;
     }
     let mut left = vec![Span::styled(format!(" {}", model.lab.title), theme::STRONG)];
+    if let Some(sitting) = model.sittings.iter().find(|sitting| sitting.contains(model.step())) {
+        left.push(Span::raw(format!("  {}, {}", sitting.number, sitting.path())));
+    }
     if !model.step().section.is_empty() {
         left.push(Span::styled(format!("  {}", model.step().section), theme::FAINT));
     }

@@ -156,6 +156,10 @@ pub struct Model {
     pub answers: bool,
     /// The steps whose result is still to be predicted.
     pub hidden: Hidden,
+    /// The chapter's sittings.
+    pub sittings: Vec<lab::Sitting>,
+    /// Whether the reader has scrolled since the current step was shown.
+    pub has_scrolled: bool,
     /// The first visible line of the text.
     pub top: usize,
     /// The dimensions of the laid-out text.
@@ -192,6 +196,8 @@ impl Model {
             zoomed: false,
             answers: false,
             hidden: Hidden::default(),
+            sittings: Vec::new(),
+            has_scrolled: false,
             top: 0,
             page: Page::default(),
         };
@@ -417,15 +423,19 @@ impl Model {
     /// Scrolls the text by `lines`, stopping at either end.
     pub fn scroll(&mut self, lines: i32) {
         let last = self.page.lines.saturating_sub(self.page.seen);
+        self.has_scrolled |= lines != 0;
         let by = usize::try_from(lines.unsigned_abs()).unwrap_or(usize::MAX);
         self.top = if lines < 0 { self.top.saturating_sub(by) } else { self.top.saturating_add(by) }.min(last);
     }
 
-    /// Scrolls to the text that introduces the current step.
+    /// Scrolls to the text that introduces the current step. An exercise's own text comes first if both don't fit.
     pub fn show_step(&mut self) {
+        self.has_scrolled = false;
         if let Some(lines) = self.page.steps.get(self.at) {
             let last = self.page.lines.saturating_sub(self.page.seen);
-            self.top = lines.from.min(last);
+            let is_exercise = self.step().kind == lab::StepKind::Exercise;
+            let least = if is_exercise { lines.end.saturating_sub(self.page.seen).min(lines.head) } else { 0 };
+            self.top = lines.from.max(least).min(last);
         }
     }
 

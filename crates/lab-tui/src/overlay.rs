@@ -72,6 +72,12 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
     let mut selected_line = 0;
     let mut section = "";
     for (index, step) in model.lab.steps.iter().enumerate() {
+        if let Some(sitting) = model.sittings.iter().find(|sitting| sitting.steps[0] == step.id) {
+            let facts = format!("Sitting {}, {}, {} minutes", sitting.number, sitting.path(), sitting.minutes);
+            lines.extend(
+                [&facts, &sitting.question].map(|text| Line::styled(cut(text, width, symbols.cut), theme::TITLE)),
+            );
+        }
         if step.section != section {
             section = &step.section;
             lines.push(Line::styled(cut(section, width, symbols.cut), theme::STRONG));

@@ -125,6 +125,10 @@ impl Reader {
 
     fn start(&mut self, tag: &Tag<'_>, step: &dyn Fn() -> Option<usize>) {
         match tag {
+            // In a quote, an image is a figure of the book, and is reduced to its description.
+            Tag::Image { dest_url, .. } if self.quotes > 0 && dest_url.ends_with(".svg") => {
+                self.push_text("Figure: ", TextStyle::Emphasis)
+            }
             Tag::Image { dest_url, .. } => self.push_text(&format!("Picture {dest_url}: "), TextStyle::Emphasis),
             Tag::Strong => self.strong += 1,
             Tag::Emphasis => self.emphasis += 1,

@@ -23,12 +23,16 @@ pub fn heading(model: &Model) -> String {
     format!("{}: {}", position(&model.lab, step), model.hidden.title(step))
 }
 
-/// Returns the summary that replaces the panel in a small window: the messages, or else the step's heading.
+/// Returns the summary that replaces the panel in a small window: the messages, or else the step's heading, and then an
+/// exercise's text.
 pub fn summary(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let width = width.saturating_sub(marks(model, symbols).width());
     let mut lines = messages(model, width, symbols);
     if lines.is_empty() {
         lines = paragraph(&heading(model), theme::STRONG, width);
+    }
+    if model.step().kind == StepKind::Exercise && model.state(model.at) != StepState::Done {
+        lines.extend(prose::piece(&model.step().task, width, symbols).into_iter().filter(|line| line.width() > 0));
     }
     if let Some(busy) = &model.busy
         && !model.hidden.contains(model.step())
@@ -64,7 +68,11 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
         return lines;
     }
 
-    lines.extend(check_lines(model, width, symbols));
+    // These checks may describe the result that the next step asks about.
+    let precedes_prediction = model.lab.steps.get(step.number).is_some_and(|next| model.hidden.contains(next));
+    if step.kind == StepKind::Exercise || !precedes_prediction || model.hint.is_some() {
+        lines.extend(check_lines(model, width, symbols));
+    }
     lines.extend(hint(model, width, symbols));
     lines
 }

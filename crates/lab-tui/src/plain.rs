@@ -271,7 +271,7 @@ impl Reader {
         match step.kind {
             StepKind::Demo => {
                 for command in &step.commands {
-                    print_line(&format!("  {}$ {}", command.node, command.line.replace('\n', "\n  > ")));
+                    print_line(&format!("  {}", lab_runner::steps::with_prompt(command, &command.line)));
                 }
             }
             StepKind::Exercise => print_line(&step.task),

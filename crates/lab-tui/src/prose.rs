@@ -11,7 +11,7 @@ use crate::wrap::{Pieces, columns, cut, wrap, wrap_verbatim};
 use lab_learner::optional::Notices;
 use lab_learner::progress_file::StepState;
 use lab_runner::report::count;
-use lab_runner::steps::position;
+use lab_runner::steps::{as_typed, position};
 
 /// The maximum text width, because longer lines are hard to read.
 pub const MAX_WIDTH: usize = 92;
@@ -62,9 +62,21 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
     let mut sheet = Sheet { lines: Vec::new(), steps: vec![StepLines::default(); lab.steps.len()] };
     let width = options.width.min(MAX_WIDTH);
     let mut introduction_start = 0;
+    let mut explains_prediction = false;
 
     let is_collapsed = |item: &Item| item.folded && options.fold.is_some();
     for item in items.iter().filter(|item| !is_collapsed(item)) {
+        // The text after a prediction explains its result, so it waits until the reader has seen that or has moved on.
+        match item.block {
+            Block::Step(at) => {
+                let is_ahead = options.at.is_some_and(|current| current <= at);
+                explains_prediction = is_ahead && lab.steps.get(at).is_some_and(|step| options.hidden.contains(step));
+            }
+            Block::Heading(..) => explains_prediction = false,
+            _ if explains_prediction => continue,
+            _ => {}
+        }
+
         if !item.is_tight && !sheet.lines.is_empty() {
             sheet.lines.push(Line::default());
         }
@@ -248,7 +260,7 @@ pub fn head(lab: &Lab, step: &Step, options: &LayoutOptions<'_>) -> Pieces {
 /// Lays out a command with its prompt.
 pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
-    for (at, line) in command.line.lines().enumerate() {
+    for (at, line) in as_typed(command).lines().enumerate() {
         let prompt = if at == 0 { format!("{}$ ", command.node) } else { "> ".to_owned() };
         // Wrapping drops leading spaces, but they matter in a here-document that contains YAML.
         let indent: String = line.chars().take_while(|c| *c == ' ').collect();
@@ -259,6 +271,17 @@ pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
             &first,
             &vec![("    ".to_owned(), theme::PLAIN)],
         ));
+    }
+
+    for line in command.file_change().iter().flat_map(|change| change.diff.lines()) {
+        let style = if line.starts_with('+') {
+            theme::GOOD
+        } else if line.starts_with('-') {
+            theme::ALERT
+        } else {
+            theme::FAINT
+        };
+        lines.extend(wrap_verbatim(line, style, width, &Vec::new()));
     }
     lines
 }

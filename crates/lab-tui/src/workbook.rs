@@ -102,6 +102,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<Option<usize>,
     let shown = Samples::read(&active.content, &active.lab.id)?.shown(&active.lab);
     let mut model = Model::new(Arc::new(shown), progress, at);
     model.hidden = Hidden::new(chapter, &model.lab, &model.progress);
+    // Building the book reports a malformed sitting.
+    model.sittings = model.lab.sittings("", chapter).unwrap_or_default();
     if let Some(homework) = active.homework() {
         model.assign(Rules { hint_costs: homework.class.assignment.hint_costs });
         model.warn_of(&active.unrecorded());
@@ -368,7 +370,7 @@ impl Workbook {
 
         // The scroll position is a line number, so it's no longer valid once the text is wrapped to a new width. Scroll
         // to the current step instead.
-        if width_before != Some(key.width) {
+        if width_before != Some(key.width) || !self.model.has_scrolled {
             self.model.show_step();
         }
         self.layout_key = Some(key);

@@ -76,7 +76,8 @@ fn code_blocks(text: &str) -> Vec<String> {
         let language = opening.trim_start_matches('`');
         let fence = &opening[..opening.len() - language.len()];
         let block: Vec<&str> = lines.by_ref().take_while(|line| *line != fence).collect();
-        if !FILE_LANGUAGES.contains(&language) {
+        // A block that quotes a step runs with its chapter.
+        if !FILE_LANGUAGES.contains(&language) && !language.contains("{from=") {
             blocks.push(block.join("\n"));
         }
     }

@@ -243,7 +243,7 @@ impl ActiveLab {
             let is_recorded_token = |word: &str| word.starts_with(TOKEN) && command.line.contains(word);
             let words = line.split(' ').map(|word| if is_recorded_token(word) { placeholder } else { word });
             let line = words.collect::<Vec<_>>().join(" ");
-            lines.push(format!("{}$ {}", command.node, line.replace('\n', "\n  > ")));
+            lines.push(lab_runner::steps::with_prompt(command, &line));
         }
         lines
     }

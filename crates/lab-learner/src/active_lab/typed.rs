@@ -97,6 +97,12 @@ fn match_history(
 ) -> Typed {
     let mut matches = Vec::new();
     for command in step.commands.iter().filter(|command| command.node != LAB_NODE) {
+        // The page's editor leaves no history, so only the step's checks can show that the change was made.
+        if command.file_change().is_some() {
+            matches.push(if step.is_observable() || step.commands.len() > 1 { Typed::Exact } else { Typed::No });
+            continue;
+        }
+
         let prefix = command_prefix(&command.line);
         let done_before = lab.steps.iter().take(step.number - 1).filter(|step| state(step) == StepState::Done);
         let is_same = |other: &&lab::Command| other.node == command.node && command_prefix(&other.line) == prefix;

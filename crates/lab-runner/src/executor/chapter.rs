@@ -95,7 +95,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
 }
 
 /// Like [`run_chapter`], and lets `inspect` look at the cluster at each event of a step.
-pub(crate) fn run_chapter_with(
+pub fn run_chapter_with(
     lab: &Lab,
     engine: &dyn Engine,
     options: &Options,

@@ -28,7 +28,7 @@ use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, Wa
 
 pub use answer::MAX_INPUTS;
 pub(crate) use answer::Pace;
-pub(crate) use chapter::run_chapter_with;
+pub use chapter::run_chapter_with;
 pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
 pub use cluster_snapshot::{RestoreError, Snapshot};
 pub use judge::{Judged, LEARNER_WAIT, too_slow};

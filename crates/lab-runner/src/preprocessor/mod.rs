@@ -3,8 +3,10 @@
 //! mdBook runs it as `swarmlab preprocessor` or `mdbook-swarmlab`, and `swarmlab book build` calls it in-process.
 
 mod embed;
+mod figure;
 pub mod quiz;
 mod render;
+mod sittings;
 mod yaml;
 
 use std::ffi::OsString;
@@ -12,7 +14,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use lab::{Lab, Source};
+use lab::{Lab, Sitting, Source};
 use mdbook_preprocessor::book::{Book, Chapter};
 use mdbook_preprocessor::errors::{Error, Result};
 use mdbook_preprocessor::{Preprocessor, PreprocessorContext};
@@ -31,13 +33,30 @@ impl Preprocessor for Swarmlab {
     fn run(&self, context: &PreprocessorContext, mut book: Book) -> Result<Book> {
         let mut errors: Vec<String> = Vec::new();
         let content = Content::Folder(context.root.clone());
+
+        // Every page lists the sittings of all chapters.
+        let mut labs = Vec::new();
+        for chapter in book.chapters().filter(|chapter| lab::has_steps(&chapter.content)) {
+            match lab_of(&context.root, &context.config.book.src, chapter) {
+                Ok((lab, sittings)) => labs.push((chapter.path.clone(), lab, sittings)),
+                Err(error) => errors.push(error.to_string()),
+            }
+        }
+        let entries =
+            labs.iter().flat_map(|(_, lab, all)| all.iter().map(move |sitting| sittings::Entry { lab, sitting }));
+        let course: Vec<_> = entries.collect();
+
         book.for_each_chapter_mut(|chapter| {
-            if lab::has_steps(&chapter.content) {
-                chapter.content = lab::unix_text(&chapter.content);
-                match lab_of(&context.root, &context.config.book.src, chapter) {
-                    Ok(lab) => chapter.content = quiz::render(&render::chapter(&chapter.content, &lab)),
-                    Err(error) => errors.push(error.to_string()),
-                }
+            if let Some((_, lab, _)) = labs.iter().find(|(path, ..)| *path == chapter.path) {
+                let text = lab::unix_text(&chapter.content);
+                let parts = [render::steps(&text, lab), sittings::replacements(&text, lab, &course)];
+                chapter.content = quiz::render(&render::splice(&text, parts.concat()));
+            }
+
+            let directory = chapter.path.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));
+            chapter.content = figure::render(&chapter.content, &context.config.book.src.join(directory), &content);
+            if !course.is_empty() {
+                chapter.content += &format!("\n\n{}\n", sittings::index(&course));
             }
 
             match embed::steps(&chapter.content, &content) {
@@ -64,7 +83,7 @@ enum LabError {
 }
 
 /// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root directory.
-fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab, LabError> {
+fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<(Lab, Vec<Sitting>), LabError> {
     let file = chapter.path.as_deref().unwrap_or(Path::new("chapter.md"));
     let stem = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     let lab_path = format!("labs/{stem}/lab.toml");
@@ -77,9 +96,10 @@ fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab
 
     let content = Content::Folder(root.to_owned());
     let samples = Samples::read(&content, &stem)?;
-    let source = Source { id: stem, chapter_path, chapter: chapter.content.clone(), lab_path, lab };
-    let lab = crate::content::parse(&content.assemble(source)?).map_err(ContentError::Malformed)?;
-    Ok(samples.shown(&lab))
+    let source = Source { id: stem, chapter_path, chapter: lab::unix_text(&chapter.content), lab_path, lab };
+    let source = content.assemble(source)?;
+    let lab = crate::content::parse(&source).map_err(ContentError::Malformed)?;
+    Ok((samples.shown(&lab), crate::outline::sittings(&source, &lab)?))
 }
 
 /// Implements mdBook's preprocessor protocol. mdBook either passes the arguments `supports RENDERER`, or sends the book

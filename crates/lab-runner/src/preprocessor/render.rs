@@ -3,24 +3,36 @@
 //! The HTML is embedded in Markdown, where a blank line ends an HTML block. Newlines inside `<pre>` are therefore
 //! written as `&#10;`. The only blank lines are around an exercise's instructions, which must be parsed as Markdown.
 
-use lab::{Command, Lab, Step, StepKind};
+use std::ops::Range;
+
+use lab::{Command, FileChange, Lab, Step, StepKind};
 use maud::{Markup, PreEscaped, html};
 use pulldown_cmark::{Event, Parser, Tag, TagEnd};
 
 use super::yaml;
-use crate::steps::{PREDICTION_TITLE, position};
+use crate::steps::{PREDICTION_TITLE, as_typed, position};
 
-/// Returns the chapter's text with each step's block replaced by HTML.
-pub fn chapter(text: &str, lab: &Lab) -> String {
+/// Returns the HTML that replaces each step's block in the chapter `text`.
+pub(super) fn steps(text: &str, lab: &Lab) -> Vec<(Range<usize>, String)> {
+    lab.steps.iter().map(|step| (step.block.clone(), section(text, lab, step, &position(lab, step)))).collect()
+}
+
+/// Returns `text` with each of these ranges replaced. They must not overlap.
+pub(super) fn splice(text: &str, mut replacements: Vec<(Range<usize>, String)>) -> String {
+    replacements.sort_by_key(|(range, _)| range.start);
     let mut out = String::with_capacity(text.len() * 2);
     let mut offset = 0;
-    for step in &lab.steps {
-        out.push_str(text.get(offset..step.block.start).unwrap_or_default());
-        out.push_str(&section(text, lab, step, &position(lab, step)));
-        offset = step.block.end;
+    for (range, replacement) in replacements {
+        out.push_str(text.get(offset..range.start).unwrap_or_default());
+        out.push_str(&replacement);
+        offset = range.end;
     }
-    out.push_str(text.get(offset..).unwrap_or_default());
-    out
+    out + text.get(offset..).unwrap_or_default()
+}
+
+/// Returns the Markdown of a block quote, on one line.
+pub(super) fn unquoted(quote: &str) -> String {
+    quote.lines().map(|line| line.strip_prefix('>').unwrap_or(line).trim()).collect::<Vec<_>>().join(" ")
 }
 
 /// Renders one step of the chapter `text`, with `label` in front of its title.
@@ -94,23 +106,41 @@ fn terminal(commands: &[Command]) -> Markup {
     html! {
         div.lab-term {
             @for command in commands {
-                div.lab-cmd {
+                @let change = command.file_change();
+                div.lab-cmd data-node=(command.node) data-edit=[change.map(|change| change.path)] {
                     pre.lab-line {
                         span.lab-prompt.lab-worker[command.node.starts_with("worker")] { (command.node) "$ " }
-                        @if let Some((first, body, end)) = yaml::here_document(&command.line) {
+                        @if let Some((first, body, end)) = yaml::here_document(&command.line).filter(|_| change.is_none()) {
                             (first) "\n" span.lab-yaml { (body) } "\n" (end)
                         } @else {
-                            (command.line.replace('\n', "\n> "))
+                            (as_typed(command).replace('\n', "\n> "))
                         }
                     }
-                    button.lab-copy type="button" data-copy=(command.line) title="Copy the command"
+                    button.lab-copy type="button" data-copy=(as_typed(command)) title="Copy the command"
                         aria-label={ "Copy the command for " (command.node) } { "copy" }
                 }
+                @if let Some(change) = change { (diff(change)) }
                 @if let Some(save) = &command.save {
                     div.lab-note { "saved as " code { "$" (save) } " for later commands" }
                 }
                 @if let Some(recording) = command.recording.as_ref().filter(|recording| !recording.text.is_empty()) {
                     (output(&command.line, &recording.text))
+                }
+            }
+        }
+    }
+}
+
+/// Renders a change to a file. The theme adds the signs, so that they aren't copied with the text.
+fn diff(change: FileChange<'_>) -> Markup {
+    html! {
+        pre.lab-diff tabindex="0" role="group" aria-label={ "The change to " (change.path) } {
+            @for line in change.diff.lines() {
+                @match line.split_at_checked(1).unwrap_or_default() {
+                    ("+", text) => ins { (text) "\n" },
+                    ("-", text) => del { (text) "\n" },
+                    (".", _) => span { "⋮\n" },
+                    (_, text) => span { (text) "\n" },
                 }
             }
         }
@@ -192,6 +222,10 @@ mod tests {
 
     const CHAPTER: &str = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
     const LAB: &str = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
+
+    fn chapter(text: &str, lab: &Lab) -> String {
+        splice(text, steps(text, lab))
+    }
 
     #[test]
     fn a_step_shows_prompt_output_checks_and_copies_only_the_command() {

@@ -41,7 +41,7 @@ impl Workbook {
     /// Queues a step's command to be typed into the active shell, with this lab's join tokens filled in.
     pub(super) fn command(&mut self, step: usize, command: usize) {
         let Some(step) = self.active.lab.steps.get(step).cloned() else { return };
-        let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };
+        let Some(line) = step.commands.get(command).map(lab_runner::steps::as_typed) else { return };
         let is_known = !line.contains("SWMTKN-");
         self.pending =
             Some(PendingCommand { tab: self.model.tab, line: is_known.then(|| line.clone()), keys: Vec::new() });
