@@ -102,6 +102,9 @@ export class Autosave {
     performance.measure("save", { start: began, detail: added.length });
 
     const error = await stored;
+    if (this.#isStopped) {
+      return;
+    }
     if (error) {
       await this.#recover(error, error === "MissingSegment" ? all : added.map(([id]) => id));
     } else {

@@ -5,7 +5,7 @@ import { CHAPTER, IS_HOMEWORK } from "../lab.js";
 import { state, update } from "../state.js";
 import { keepPage } from "./edition.js";
 import { own } from "./ownership.js";
-import { load, report, store } from "./saved.js";
+import { claim, load, report, store } from "./saved.js";
 
 export async function mountOnlineBook() {
   keepPage();
@@ -41,13 +41,15 @@ async function resume() {
 export async function discardMachine({ keepsWork }) {
   await machine()?.autosave?.save();
   machine()?.close();
-  const disown = await own(() => true, () => {});
+  const lost = new AbortController();
+  const disown = await own({ mayAsk: () => true, onWanted: async () => {}, onLost: () => lost.abort() });
   if (!disown) {
     return false;
   }
 
   const names = keepsWork ? ["machine"] : ["machine", "work", "overview"];
-  const error = await store({ claims: true, records: names.map((name) => [name, undefined]), segments: [] });
+  const erase = () => store({ records: names.map((name) => [name, undefined]), segments: [] });
+  const error = await claim(lost.signal).then(erase, () => "OtherOwner");
   report(error);
   disown();
   return !error;

@@ -5,6 +5,7 @@
  * @typedef {object} Change
  * @property {number} owner A random number for the page that writes.
  * @property {boolean} [claims] Whether that page takes over. Otherwise it must be the last one that did.
+ * @property {number | null} [replaces] The owner that the page last saw. A claim fails if another page has taken over since.
  * @property {[string | number, unknown][]} records A number is the key of a segment of memory.
  * @property {number[]} [segments] The segments that remain in use, which must exist. All others are deleted.
  */
@@ -45,9 +46,10 @@ export async function write(change) {
  * @param {Change} change
  * @returns {Promise<string | null>} The reason for a refusal.
  */
-async function apply(store, { owner, claims, records, segments }) {
+async function apply(store, { owner, claims, replaces, records, segments }) {
   const [current, keys] = await Promise.all([resultOf(store.get("owner")), resultOf(store.getAllKeys())]);
-  if (!claims && current !== undefined && current !== owner) {
+  const takesOver = claims && (replaces === undefined || replaces === current);
+  if (!takesOver && current !== undefined && current !== owner) {
     return "OtherOwner";
   }
 

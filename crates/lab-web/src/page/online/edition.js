@@ -1,6 +1,7 @@
 // Downloads the files of one edition, and keeps them for use offline.
 
 import { EDITION, ROOT } from "../site.js";
+import { cacheKey, cacheResponse } from "./cache.js";
 import { NAME } from "./database.js";
 
 /**
@@ -50,7 +51,11 @@ export async function keepPage() {
 export async function keep(paths, mode = "force-cache") {
   const cache = await openCache();
   const addresses = paths.map((path) => new URL(path, ROOT).href.split(/[?#]/)[0]).filter((address) => address.startsWith(ROOT.href));
-  await Promise.allSettled(addresses.map(async (address) => (await cache?.match(address)) ?? cache?.add(new Request(address, { cache: mode }))));
+  await Promise.allSettled(addresses.map(async (address) => {
+    if (cache && !(await cache.match(cacheKey(address)))) {
+      await cacheResponse(cache, address, await fetch(address, { cache: mode }));
+    }
+  }));
 }
 
 /** @returns {Promise<Edition>} Fails if this page is from another edition, so that old and new files are never mixed. */
@@ -88,7 +93,7 @@ async function replaceEdition(cache, edition) {
 
   const outdated = (await cache.keys()).filter((request) => !current.has(request.url));
   await Promise.all(outdated.map((request) => cache.delete(request)));
-  await cache.put(DESCRIPTION, Response.json(edition));
+  await cache.put(DESCRIPTION, new Response(JSON.stringify(edition)));
 }
 
 /**

@@ -5,9 +5,10 @@ import { state, update } from "../state.js";
 import { Autosave } from "./autosave.js";
 import { currentEdition, download, forget, keep, serviceWorker } from "./edition.js";
 import { loadEmulator } from "./emulator.js";
+import { evictionWarning, requestPersistence } from "./eviction.js";
 import { Line } from "./line.js";
 import { IN_OTHER_TAB, own } from "./ownership.js";
-import { load, loadSnapshot, report, store } from "./saved.js";
+import { claim, loadSnapshot, report } from "./saved.js";
 
 /** @import { Edition } from "./edition.js" */
 /** @import { Saved } from "./saved.js" */
@@ -76,20 +77,22 @@ export class Machine {
     update({ loading: "Loading the lab…", pausedBecause: null });
     const edition = await currentEdition();
 
-    this.#disown = await own(isRequested, () => this.#handOver());
+    this.#disown = await own({ mayAsk: isRequested, onWanted: () => this.#handOver(), onLost: () => this.#giveUp() });
     if (!this.#disown) {
       update({ pausedBecause: IN_OTHER_TAB });
       this.close();
       return;
     }
 
-    const { work, machine: stored } = await load();
-    report(await store({ claims: true, records: [] }));
+    const { signal } = this.#closed;
+    const { work, machine: stored } = await claim(signal);
+    protectWork({ isFirstLab: !work && !stored });
+
     const snapshot = stored?.image === edition.machine.image.file ? loadSnapshot(stored) : Promise.resolve(null);
-    const emulator = await loadEmulator(edition.machine, snapshot, (loading) => update({ loading }));
+    const emulator = await loadEmulator(edition.machine, snapshot, (loading) => signal.aborted || update({ loading }));
     const saved = { work, machine: (await snapshot) ? stored : undefined };
     this.#emulator = emulator;
-    this.#closed.signal.throwIfAborted();
+    signal.throwIfAborted();
 
     emulator.run();
     const line = new Line(emulator.port(), saved.machine?.unsent ?? [], (message) => this.#receive(message));
@@ -171,6 +174,18 @@ export class Machine {
     }
   }
 
+  /** Stops a machine that another tab has taken. If it has work that couldn't be saved, it stays open for an export. */
+  #giveUp() {
+    if (this.autosave && state.storageProblem) {
+      this.autosave.stop();
+      this.#disown?.();
+      report("OtherOwner");
+    } else {
+      update({ pausedBecause: IN_OTHER_TAB });
+      this.close();
+    }
+  }
+
   /**
    * @param {object} message
    * @returns {Promise<any>}
@@ -199,5 +214,16 @@ export class Machine {
         this.autosave?.touch();
       }
     }
+  }
+}
+
+/**
+ * Requests persistent storage. Only the first lab interrupts the reader with a prompt or a warning.
+ * @param {{ isFirstLab: boolean }} options
+ */
+async function protectWork({ isFirstLab }) {
+  await requestPersistence({ mayPrompt: isFirstLab });
+  if (isFirstLab) {
+    update({ notice: state.notice ?? evictionWarning() });
   }
 }

@@ -124,6 +124,10 @@ async function fetchPort(address, redirects = MAX_REDIRECTS) {
  * @returns {Address} On the same port, whatever host the link names.
  */
 function follow(address, link) {
-  const url = URL.parse(link, `http://lab${address.path}`);
-  return url ? { ...address, path: url.pathname + url.search } : address;
+  try {
+    const url = new URL(link, `http://lab${address.path}`);
+    return { ...address, path: url.pathname + url.search };
+  } catch {
+    return address;
+  }
 }

@@ -50,6 +50,23 @@ export async function load() {
 }
 
 /**
+ * Makes this page the only one that may write, and then reads what the previous one left.
+ * @param {AbortSignal} lost Aborted once this page has lost the lock. It may be suspended at any `await`.
+ * @returns {Promise<Saved>}
+ */
+export async function claim(lost) {
+  await send(null);
+  const [replaces = null] = await database.read(["owner"]).catch(() => []);
+  lost.throwIfAborted();
+
+  const error = await send({ owner: OWNER, claims: true, replaces, records: [] });
+  const saved = await load();
+  lost.throwIfAborted();
+  report(readFailure ?? error);
+  return saved;
+}
+
+/**
  * @param {SavedMachine} machine
  * @returns {Promise<import("./emulator.js").Snapshot | null>} Null if a part of it is gone.
  */
@@ -59,7 +76,7 @@ export async function loadSnapshot({ devices, segments }) {
 }
 
 /**
- * @param {Omit<database.Change, "owner">} change
+ * @param {Pick<database.Change, "records" | "segments">} change
  * @returns {Promise<string | null>} The name of the error, if nothing was written.
  */
 export async function store(change) {

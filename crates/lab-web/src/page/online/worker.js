@@ -1,5 +1,6 @@
 // The service worker. It serves the book offline, and writes the pages' saves, because it outlives a page that is closing.
 
+import { cacheKey, cacheResponse } from "./cache.js";
 import { NAME, write } from "./database.js";
 
 /** @typedef {{ waitUntil: (work: Promise<unknown>) => void }} Extendable */
@@ -48,7 +49,7 @@ worker.onfetch = (/** @type {Extendable & { request: Request, respondWith: Funct
  * @returns {Promise<Response>}
  */
 async function respond(request, event) {
-  const address = request.url.split(/[?#]/)[0];
+  const address = cacheKey(request.url);
   const cache = await caches.open(NAME).catch(() => null);
   const stored = await cache?.match(address).catch(() => undefined);
   const hasHashedName = request.mode !== "navigate" && /-[0-9a-f]{8,}[./]/.test(address.slice(ROOT.length));
@@ -58,7 +59,7 @@ async function respond(request, event) {
 
   const fetched = fetch(request, { cache: "no-cache" }).then((response) => {
     if (cache && response.ok) {
-      event.waitUntil(cache.put(address, response.clone()).catch(() => {}));
+      event.waitUntil(cacheResponse(cache, request.url, response.clone()));
     }
     return response;
   });
@@ -66,6 +67,9 @@ async function respond(request, event) {
   if (!stored) {
     return fetched.catch(() => new Response(NOT_STORED, { status: 503 }));
   }
+
+  // A host that is down may still answer, through its proxy or CDN.
+  const usable = fetched.then((response) => (response.status >= 500 ? stored : response), () => stored);
   const timeout = new Promise((resolve) => setTimeout(resolve, NETWORK_TIMEOUT_MS, stored));
-  return Promise.race([fetched.catch(() => stored), timeout]);
+  return Promise.race([usable, timeout]);
 }

@@ -4,6 +4,7 @@ import { html, nothing } from "lit-html";
 import { machine } from "../connection.js";
 import { discardMachine } from "../online/book.js";
 import { serviceWorker } from "../online/edition.js";
+import { evictionWarning, requestPersistence } from "../online/eviction.js";
 import { IS_ONLINE } from "../site.js";
 import { ask, state, update } from "../state.js";
 import { remember } from "../storage.js";
@@ -40,10 +41,11 @@ export function workDialog() {
 function storageView({ usage = 0, quota }) {
   const megabytes = (/** @type {number} */ bytes) => `${Math.round(bytes / 1e6).toLocaleString("en")} MB`;
   const leftOut = machine()?.autosave?.work?.left_out ?? [];
+  const advice = evictionWarning() ?? "Browsers may clear their storage, so export it now and then.";
   const sentences = [
-    state.storageProblem ?? "Your work is saved in this browser as you go. Browsers may clear their storage, so export it now and then.",
+    state.storageProblem ?? `Your work is saved in this browser as you go. ${advice}`,
     quota && `This site uses ${megabytes(usage)} of the ${megabytes(quota)} that the browser allows.`,
-    serviceWorker() ? "The pages that you have opened work offline." : "The book can't work offline here, because that needs HTTPS and a service worker.",
+    serviceWorker() ? "The pages that you have opened work offline." : "The book can't work offline here, because that needs HTTPS and a service worker (in Firefox, version 147).",
   ];
 
   return html`<p>${sentences.filter(Boolean).join(" ")}</p>
@@ -60,11 +62,11 @@ function row(control, explanation) {
 }
 
 async function openDialog() {
-  update({ workDialog: (await navigator.storage?.estimate().catch(() => null)) ?? {} });
+  update({ workDialog: (await navigator.storage?.estimate?.().catch(() => null)) ?? {} });
 
-  // Firefox asks the reader, so this waits until they have storage in mind.
   if (IS_ONLINE) {
-    navigator.storage?.persist().catch(() => {});
+    await requestPersistence({ mayPrompt: true });
+    update({});
   }
 }
 
