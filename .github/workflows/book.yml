@@ -1,22 +1,47 @@
-# Publishes the book, with in-browser labs, to GitHub Pages: copy this file to .github/workflows/book.yml, and choose "GitHub Actions"
-# as the source in the repository's Pages settings.
+# Publishes the book, with in-browser labs, to GitHub Pages. It does nothing until "GitHub Actions" is the source in the repository's
+# Pages settings. See docs/online-book.md.
 name: book
 
 on:
+  workflow_dispatch:
   push:
     branches: [main]
 
-permissions:
-  contents: read
-  pages: write
-  id-token: write
+permissions: {}
 
 concurrency:
   group: pages
 
 jobs:
+  settings:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions:
+      pages: read
+    outputs:
+      source: ${{ steps.pages.outputs.source }}
+    steps:
+      - id: pages
+        name: Check whether Pages is enabled
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          # The request fails in a repository without Pages.
+          source=$(gh api "repos/$GITHUB_REPOSITORY/pages" --jq .build_type) || source=none
+          echo "source=$source" >>"$GITHUB_OUTPUT"
+          if [ "$source" != workflow ]; then
+            echo "::notice::The book wasn't published. Under Settings > Pages, choose GitHub Actions as the source, and run this workflow again."
+          fi
+
   book:
-    runs-on: ubuntu-latest
+    needs: settings
+    if: needs.settings.outputs.source == 'workflow'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
     # The in-browser VM is built from this distribution's packages. Its labs boot inside an emulator, so this job needs no
     # user namespaces, which hosted runners restrict.
     container: debian:bookworm
@@ -38,7 +63,7 @@ jobs:
           restore-keys: machine-
       - run: |
           machine=$(book/online/make)
-          cargo run -- book build --dest site --online "$machine"
+          SWARMLAB_REQUIRE_WEB_LIBRARIES=1 cargo run --locked -- book build --dest site --online "$machine"
       - uses: actions/upload-pages-artifact@v5
         with:
           path: site
