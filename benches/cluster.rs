@@ -1,5 +1,5 @@
 //! `cargo bench --bench cluster`: benchmarks whole clusters with our engine. The same run also measures Docker Engine
-//! if it has root privileges and `dockerd` is installed.
+//! if you start it as root with `tests/oracle/with-docker`.
 //!
 //! Both engines are measured from outside, through the CLI and the Docker API. The timed operations are booting and
 //! joining five nodes, starting 10 and 50 tasks, replacing those 50 tasks, and deploying a stack. Memory is measured

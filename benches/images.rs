@@ -1,5 +1,5 @@
 //! `cargo bench --bench images`: the time to pull an image from a local registry. It is compared with `tar -x` on the
-//! same layers, and with Docker Engine if possible (requires root and `dockerd`).
+//! same layers, and with Docker Engine if you start it as root with `tests/oracle/with-docker`.
 //!
 //! The image has three layers of generated files, some of them large. It is 300 MB in total and compresses to a third.
 //! Everything runs on one node, so the network isn't measured.

@@ -1,5 +1,5 @@
 //! `cargo bench --bench managers`: measures write latency with three managers, and failover time after the leader dies.
-//! Docker Engine is measured too if possible (requires root and `dockerd`).
+//! Docker Engine is measured too if you start it as root with `tests/oracle/with-docker`.
 //!
 //! Each write creates a one-byte config through a manager's Docker API, and is acknowledged once two managers have it
 //! on disk. Failover is measured both with Docker's default election timeout and with the shorter timeout that chapter

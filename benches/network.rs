@@ -1,5 +1,6 @@
 //! `cargo bench --bench network`: benchmarks swarm networking with real packets. The same run also measures Docker
-//! Engine if possible. Requires root, because traffic is generated inside the containers' network namespaces.
+//! Engine if you start it with `tests/oracle/with-docker`. Requires root, because traffic is generated inside the
+//! containers' network namespaces.
 //!
 //! The benchmark boots five-node clusters and generates traffic from its own threads (see `traffic`). To compare two
 //! network paths, it measures them alternately. It prints a table and one line of JSON per figure, and writes the

@@ -31,7 +31,7 @@ labs_at_a_persons_pace() {
 # Every exercise's wrong answers and alternatives, side by side, which keeps all CPUs busy.
 answers_get_their_verdicts() { each_changed_chapter 1 "$release" verify --answers; }
 
-# Every chapter passes on Docker Engine 26, in a virtual machine whose kernel has IPVS and ESP.
+# Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
 labs_on_docker_engine() { each_changed_chapter "$(nproc)" tests/oracle/run "$release"; }
 
 # The last first: they take longest.
