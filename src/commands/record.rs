@@ -1,20 +1,36 @@
 //! `swarmlab record`: runs a chapter, writes the output of its commands into its Markdown, and records the state in
 //! which each step starts.
 
+use std::path::Path;
 use std::process::ExitCode;
 
-use lab::Status;
 use lab::report::Report;
+use lab::{Lab, Status};
 
 use lab_cluster::engine;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::executor::Options;
+use lab_runner::executor::{Event, Options, run_chapter_with};
 use lab_runner::recordings;
 use lab_runner::report::{self, Format, Live};
 use lab_runner::states::{States, trace_chapter};
 
-pub use crate::commands::args::ChapterArgs as Args;
+use super::args::LabsDir;
+
+/// Arguments of `swarmlab record`.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Chapter id, number or name (`chapter-3`, `3`)
+    chapter: String,
+    /// Engine that runs the cluster: embedded, docker or dockerd
+    #[arg(long, default_value = "embedded")]
+    engine: String,
+    /// Draw the figures that the lab's picture.toml declares, instead of recording output and states
+    #[arg(long)]
+    figures: bool,
+    #[command(flatten)]
+    labs: LabsDir,
+}
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
@@ -34,6 +50,10 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     lab_cluster::interrupt::watch();
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
+    if args.figures {
+        return draw_figures(&content, folder, &lab, &*engine, &options);
+    }
+
     let mut live = Live::new(Format::Pretty);
     let (report, first) = trace_chapter(&lab, &*engine, &options, &mut |event| live.event(&event));
     live.summary(&report);
@@ -61,6 +81,37 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         say!("{}: recorded the steps' starting states", folder.join(States::path(&lab.id)).display());
     }
     Ok(report::exit_code(status(&report)))
+}
+
+fn draw_figures(
+    content: &Content,
+    folder: &Path,
+    lab: &Lab,
+    engine: &dyn engine::Engine,
+    options: &Options,
+) -> Result<ExitCode, CliError> {
+    let Some(mut figures) = lab_web::Figures::of(content, lab)? else {
+        return Err(CliError::usage(format!("labs/{}/picture.toml declares no `[[figure]]`", lab.id)));
+    };
+
+    let mut live = Live::new(Format::Pretty);
+    let report = run_chapter_with(lab, engine, options, &mut |event| live.event(&event), &mut |cluster, event| {
+        if let Event::StepDone(step) = event
+            && step.status == Status::Pass
+        {
+            figures.step_passed(cluster, &step.id);
+        }
+    });
+    live.summary(&report);
+
+    let mut code = report::exit_code(report.status);
+    for (step, svg) in figures.finish() {
+        match svg {
+            Ok(svg) => say!("{}: drawn", recordings::update_figure(folder, &lab.id, step, svg)?.display()),
+            Err(error) => code = error.report(),
+        }
+    }
+    Ok(code)
 }
 
 /// Output that differed from its recording is no failure, because it has just been recorded.

@@ -355,7 +355,8 @@ fn every_node_has_an_editor_that_shows_how_to_leave_it() {
     editor.until("^S save | ^Q quit");
     editor.types("tea: 녹차\x13");
     editor.until("written to shop.yml");
-    editor.types("\x11");
+    // F10.
+    editor.types("\x1b[21~");
     assert_eq!(editor.finish(), Some(0));
     assert_eq!(c.user.sh("manager1", "cat shop.yml").trim_end(), "tea: 녹차");
     assert!(c.user.sh("manager1", "edit shop.yml 2>&1 || true").contains("needs a terminal"));

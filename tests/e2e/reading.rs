@@ -44,3 +44,17 @@ fn search_finds_a_korean_term() {
     let (_account, mut browser) = open("index.html?search=쿼럼");
     browser.until("document.querySelector('#mdbook-searchresults a[href*=glossary]')");
 }
+
+#[test]
+fn nothing_around_a_prediction_gives_it_away() {
+    needs!(Program("chromium"));
+    let (_account, mut browser) = open("chapter-3.html");
+    let is_readable =
+        "[document.querySelector('#step-node-down .lab-checks'), document.querySelector('[data-step=moved]')]
+        .map((part) => part.offsetHeight > 0 && getComputedStyle(part).filter === 'none').join()";
+
+    browser.until(&format!("{is_readable} === 'false,false'"));
+    browser.click("#step-moved .lab-reveal");
+    browser.until(&format!("{is_readable} === 'true,true'"));
+    browser.until_text("[data-step=moved] svg", "powered off");
+}

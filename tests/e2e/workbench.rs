@@ -3,6 +3,7 @@
 
 pub mod homework;
 mod random_walk;
+mod sittings;
 
 use crate::live_class::Class;
 use crate::serve::Book;
@@ -53,10 +54,10 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
 }
 
 fn output_replaces_the_recording(browser: &mut Browser) {
-    // A command's output replaces the recording, and a table moves to where it fits.
+    // A command's output replaces the recording, and appears in the terminal.
     browser.work_through(4);
-    browser.until_text(".wb-wide-output", "DESIRED STATE");
-    assert_eq!(browser.value("document.querySelector('#step-list').innerText.match(/SERVICES|DESIRED/g).length"), 1);
+    browser.until_printed("DESIRED STATE");
+    assert_eq!(browser.value("document.querySelector('#step-list').innerText.includes('DESIRED')"), false);
 }
 
 fn check_the_exercise_and_scroll_away(browser: &mut Browser) {
@@ -105,7 +106,7 @@ fn deploying_solves_the_exercise(browser: &mut Browser) {
         "[...document.querySelectorAll('.xterm-rows > div')].some((row) => /^ID .* PORTS/.test(row.textContent))",
     );
     browser.until_text("#step-write .wb-badge", "done");
-    browser.until_text(".wb-resume", "Stacks, step 15");
+    browser.until_text(".wb-resume", "Stacks, step 10");
 }
 
 fn reset_reopens_the_exercise(reader: &mut Reader) {
@@ -153,8 +154,8 @@ fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
     browser.run("step-ports", 0);
     browser.until_text("#step-ports .wb-repair", "The service web is missing.");
     browser.until_text("#step-ports .wb-badge", "done earlier");
-    browser.click("#step-ports .wb-recording summary");
-    browser.until_text("#step-ports .wb-recording pre", "web 3/3");
+    browser.click("#step-ports .wb-result + .wb-recording summary");
+    browser.until_text("#step-ports .wb-result + .wb-recording pre", "web 3/3");
 }
 
 #[test]

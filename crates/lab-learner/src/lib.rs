@@ -15,6 +15,7 @@ pub mod journal;
 pub mod lifecycle;
 pub mod optional;
 pub mod own_files;
+pub mod page_notes;
 pub mod progress_file;
 pub mod rehearsal;
 pub mod solve;

@@ -175,7 +175,7 @@ pub fn folder() -> Result<PathBuf, ProgressError> {
 
 /// Takes an exclusive file lock, blocking until it is available.
 #[allow(clippy::disallowed_methods, reason = "writes only in swarmlab's state directory")]
-fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, ProgressError> {
+pub(crate) fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, ProgressError> {
     let path = folder.join(name);
     let io = |why| ProgressError::Io { path: path.clone(), why };
     fs::create_dir_all(folder).map_err(io)?;

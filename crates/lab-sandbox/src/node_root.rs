@@ -261,6 +261,13 @@ const EXIT_HOOK: &str = r#"_note_exit() {
 }
 "#;
 
+/// The part of a node's `.bashrc` that tells a page where each prompt ends and each command's output begins. The module
+/// `prompt` in `lab-web` reads these marks. Homework has no commands for a page to type.
+const PAGE_MARKS: &str = r#"if [[ -n $SWARMLAB_PAGE && ! -d /root/.swarmlab ]]; then
+  PS1+='\[\e]7770;$$.$((++_prompts));$?;\w\a\]' PS0+='\e]7770;\a'
+fi
+"#;
+
 const BASHRC_END: &str = "# swarmlab rewrites the lines above at every boot. Add your own below.\n";
 
 /// Returns whether the learner has added nothing to this `.bashrc`. In releases up to 0.3.0, it ended with the completion.
@@ -288,7 +295,7 @@ fn bashrc(node: &str) -> String {
         "PS1='{node}$ '\n\
          HISTFILE=/root/.bash_history HISTCONTROL=ignoredups\n\
          shopt -s histappend\n\
-         PROMPT_COMMAND='_note_exit; history -a'\n{EXIT_HOOK}{JOURNAL_HOOKS}{}{BASHRC_END}",
+         PROMPT_COMMAND='_note_exit; history -a'\n{EXIT_HOOK}{JOURNAL_HOOKS}{PAGE_MARKS}{}{BASHRC_END}",
         include_str!("completion.bash")
     )
 }

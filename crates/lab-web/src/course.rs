@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lab::{Lab, Progress, StepState};
+use lab::{Lab, Progress, StepKind, StepState};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -24,10 +24,13 @@ pub struct Course {
 
 #[derive(Serialize)]
 struct Score {
-    /// The number of required steps that aren't open.
+    /// The number of steps that aren't open.
     finished: usize,
-    /// The number of steps that this machine can run.
+    /// That number, plus the open steps that this machine can run.
     required: usize,
+    total: usize,
+    /// The exercises that the learner has solved.
+    solved: Vec<String>,
     earned: u32,
     points: u32,
 }
@@ -103,7 +106,7 @@ fn forget_reopened_steps(app: &AppState, lab: &Lab, before: &ProgressFile, now: 
 }
 
 fn chapter_view(app: &AppState, lab: &Lab, progress: &Progress, progress_file: &ProgressFile) -> Value {
-    let Score { finished, required, earned, points } = score(lab, progress);
+    let Score { finished, required, total, earned, points, .. } = score(lab, progress);
     let steps: BTreeMap<_, _> = lab.steps.iter().map(|step| (&step.id, progress.step(step).state)).collect();
     let undone: Vec<_> = lab.steps.iter().filter(|step| progress.step(step).undone).map(|step| &step.id).collect();
     let hints = lab.steps.iter().map(|step| (&step.id, progress_file.hints_taken(&lab.id, &step.id)));
@@ -111,18 +114,22 @@ fn chapter_view(app: &AppState, lab: &Lab, progress: &Progress, progress_file: &
 
     json!({
         "chapter": lab.id, "steps": steps, "undone": undone, "hints": hints, "last": progress.last,
-        "finished": finished, "required": required, "earned": earned, "points": points,
+        "upcoming": progress.upcoming(lab).map(|step| &step.id),
+        "finished": finished, "required": required, "total": total, "earned": earned, "points": points,
         "optional": Notices::of(lab, progress_file), "headline": HEADLINE, "canPull": app.is_trusted(),
         "ending": Ending::of(lab, progress, &app.source.content),
     })
 }
 
 fn score(lab: &Lab, progress: &Progress) -> Score {
-    let required = lab.steps.iter().filter(|step| !progress.is_optional(step));
+    let open = lab.steps.iter().filter(|step| progress.step(step).state == StepState::Open);
+    let total = lab.steps.len();
     let done = lab.steps.iter().filter(|step| progress.step(step).state == StepState::Done);
     Score {
-        finished: required.clone().filter(|step| progress.step(step).state != StepState::Open).count(),
-        required: required.count(),
+        finished: total - open.clone().count(),
+        required: total - open.filter(|step| progress.is_optional(step)).count(),
+        total,
+        solved: done.clone().filter(|step| step.kind == StepKind::Exercise).map(|step| step.id.clone()).collect(),
         earned: done.map(|step| step.points).sum(),
         points: lab.points(),
     }

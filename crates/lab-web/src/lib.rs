@@ -34,6 +34,7 @@ mod picture;
 mod picture_request;
 mod poller;
 mod ports;
+mod prompt;
 mod requests;
 mod run_command;
 mod scrollback;
@@ -53,7 +54,7 @@ use tokio::net::TcpListener;
 
 pub use files::Files;
 pub use hosts::AllowedHosts;
-pub use picture::check as check_picture;
+pub use picture::{Figures, check as check_picture};
 use server::Served;
 use state::AppState;
 pub use state::Source;

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use lab_learner::text_file;
+use lab_learner::{page_notes, text_file};
 
 /// A message, with the number that its reply repeats. Without a number, it gets a reply only if it fails.
 #[derive(Debug, Deserialize)]
@@ -77,6 +77,8 @@ pub enum ClientMessage {
     /// Sends a GET request to a published port, on one node or through the routing mesh.
     Fetch { port: u16, node: Option<String>, path: String },
 
+    /// Applies a page's changes to a book's drafts or quiz results, and returns them all.
+    SyncNotes { book: String, kind: page_notes::Kind, changes: page_notes::Entries },
     /// Returns the learner's work.
     ExportWork,
     /// Returns the changes to the learner's work since a revision.
@@ -164,6 +166,8 @@ pub struct CommandAddress {
     pub target: Target,
     pub step: String,
     pub command: usize,
+    /// The rows and columns of the node's terminal, if the command should run there.
+    pub terminal: Option<(u16, u16)>,
 }
 
 /// The size of an input frame's header, in bytes.
@@ -196,7 +200,7 @@ mod tests {
         let parse = |text: &str| serde_json::from_str::<ClientMessage>(text);
         let run = parse(r#"{ "do": "run", "chapter": "chapter-2", "step": "look", "command": 1 }"#).unwrap();
         let target = Target { chapter: "chapter-2".into(), ..Target::default() };
-        assert_eq!(run, ClientMessage::Run(CommandAddress { target, step: "look".into(), command: 1 }));
+        assert_eq!(run, ClientMessage::Run(CommandAddress { target, step: "look".into(), command: 1, terminal: None }));
         assert_eq!(parse(r#"{ "do": "close" }"#).unwrap(), ClientMessage::Close);
         assert!(parse(r#"{ "do": "format the disk" }"#).is_err());
         assert!(parse(r#"{ "do": "size", "terminal": 1, "rows": -4, "columns": 80 }"#).is_err());

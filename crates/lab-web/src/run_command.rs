@@ -34,7 +34,8 @@ impl Output {
         output
     }
 
-    fn append(&mut self, bytes: &[u8]) {
+    /// Adds output, and drops the oldest lines if there is too much.
+    pub fn append(&mut self, bytes: &[u8]) {
         self.bytes.extend(bytes);
         let excess = self.bytes.len().saturating_sub(MAX_OUTPUT_BYTES);
         if excess > 0 {

@@ -12,7 +12,6 @@ use tokio::sync::watch;
 use crate::homework::Library;
 use crate::message::Look;
 use crate::terminals::Terminals;
-use lab_cluster::engine::Running;
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::progress_file::{self, ProgressFile};
 use lab_runner::content::Content;
@@ -38,8 +37,8 @@ pub struct AppState {
     pub library: Library,
     /// The terminals that are shown in the browser.
     pub terminals: Arc<Terminals>,
-    /// The commands that were run from the text and haven't ended, by the name of their entry on the board.
-    pub running: Mutex<BTreeMap<String, Arc<Running>>>,
+    /// How to stop each command that was run from the text and hasn't ended, by the name of its entry on the board.
+    pub running: Mutex<BTreeMap<String, Box<dyn FnOnce() + Send>>>,
     /// Held while a request starts, stops or resets a lab, so that other requests wait for the result.
     pub lifecycle: Mutex<()>,
     board: Mutex<Board>,

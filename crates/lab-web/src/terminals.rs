@@ -1,23 +1,29 @@
 //! The terminals that are shown in the browser, each with a program and its scrollback.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::prompt::{Finished, Prompt};
 use crate::scrollback::Scrollback;
 use lab_learner::terminal::tab::Ended;
 use lab_learner::terminal::{OpenError, Opened, Terminal};
 
 /// The maximum number of rows or columns that a page may request.
 const MAX_DIMENSION: u16 = 1000;
+/// How long a new shell may take to print its prompt. One that isn't Bash never marks it.
+const PROMPT_WAIT: Duration = Duration::from_secs(10);
 
 /// The set of all terminals.
 pub struct Terminals {
     all: Mutex<Registry>,
     /// Notified when a browser acknowledges output.
     room: Condvar,
+    /// Notified when a terminal prints or exits.
+    output: Condvar,
     /// Called when a terminal prints, opens or exits.
     on_change: Box<dyn Fn() + Send + Sync>,
 }
@@ -33,6 +39,8 @@ struct Entry {
     /// `None` only while the terminal is starting.
     terminal: Option<Terminal>,
     scrollback: Scrollback,
+    prompt: Prompt,
+    opened: Instant,
     ended: Option<Ended>,
 }
 
@@ -85,7 +93,12 @@ impl Cursor {
 impl Terminals {
     /// Creates an empty set that calls `on_change` on every change.
     pub fn new(on_change: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
-        Arc::new(Self { all: Mutex::default(), room: Condvar::new(), on_change: Box::new(on_change) })
+        Arc::new(Self {
+            all: Mutex::default(),
+            room: Condvar::new(),
+            output: Condvar::new(),
+            on_change: Box::new(on_change),
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Registry> {
@@ -110,7 +123,14 @@ impl Terminals {
         all.entries.retain(|_, entry| entry.name != name);
         all.last += 1;
         let number = all.last;
-        let entry = Entry { name: name.to_owned(), terminal: None, scrollback: Scrollback::default(), ended: None };
+        let entry = Entry {
+            name: name.to_owned(),
+            terminal: None,
+            scrollback: Scrollback::default(),
+            prompt: Prompt::default(),
+            opened: Instant::now(),
+            ended: None,
+        };
         all.entries.insert(number, entry);
 
         let terminals = Arc::clone(self);
@@ -137,8 +157,10 @@ impl Terminals {
     fn record_exit(&self, number: u32, code: Ended, message: &str) {
         if let Some(entry) = self.lock().entries.get_mut(&number) {
             entry.ended = Some(code);
+            entry.prompt = Prompt::default();
             entry.scrollback.print(message.as_bytes());
         }
+        self.output.notify_all();
     }
 
     /// Appends a program's output, blocking until the scrollback has room.
@@ -148,6 +170,8 @@ impl Terminals {
             match all.entries.get_mut(&number) {
                 Some(entry) if entry.scrollback.has_room() => {
                     entry.scrollback.print(bytes);
+                    entry.prompt.printed(bytes);
+                    self.output.notify_all();
                     break;
                 }
                 Some(_) => all = self.room.wait(all).unwrap_or_else(PoisonError::into_inner),
@@ -160,8 +184,27 @@ impl Terminals {
 
     /// Sends input to a terminal.
     pub fn send_input(&self, number: u32, keys: &[u8]) {
-        if let Some(terminal) = self.lock().entries.get(&number).and_then(|entry| entry.terminal.as_ref()) {
+        if let Some(Entry { terminal: Some(terminal), prompt, .. }) = self.lock().entries.get_mut(&number) {
+            prompt.typed(keys);
             terminal.send_input(keys.to_vec());
+        }
+    }
+
+    /// Types a command into the shell called `name`, unless that would disturb it. Returns the terminal's number, and where
+    /// the result arrives. None does if the shell exits first.
+    pub fn enter(&self, name: &str, line: &str) -> Option<(u32, Receiver<Finished>)> {
+        let mut all = self.lock();
+        loop {
+            let (number, entry) =
+                all.entries.iter_mut().find(|(_, entry)| entry.name == name && entry.ended.is_none())?;
+            if entry.prompt.has_appeared() {
+                let (keys, result) = entry.prompt.begin(line)?;
+                entry.terminal.as_ref()?.send_input(keys);
+                return Some((*number, result));
+            }
+
+            let left = PROMPT_WAIT.checked_sub(entry.opened.elapsed())?;
+            all = self.output.wait_timeout(all, left).unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 

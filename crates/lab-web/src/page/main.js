@@ -7,9 +7,12 @@ import { keepOwnEntries, reportPosition } from "./lab.js";
 import { mountOnlineBook } from "./online/book.js";
 import { IS_ONLINE } from "./site.js";
 import { onUpdate, update } from "./state.js";
+import { mountSync } from "./sync.js";
 import { discardScreens, mountTerminals, print } from "./terminal/shells.js";
+import { mountFigures } from "./text/figures.js";
 import { mountQuiz } from "./text/quiz.js";
 import { mountSidebar } from "./text/sidebar.js";
+import { mountSittings } from "./text/sittings.js";
 import { mountSteps } from "./text/steps.js";
 import { mountWorkbench } from "./workbench/view.js";
 
@@ -22,8 +25,11 @@ mountWorkbench();
 mountTerminals();
 mountEditor();
 mountSteps();
+mountSittings();
+mountFigures();
 mountQuiz();
 mountSidebar();
+mountSync();
 update({});
 
 connect({

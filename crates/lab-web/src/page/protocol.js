@@ -9,11 +9,11 @@
  * @typedef {Partial<Target> & { state: "on" | "off" | "preparing", title?: string, nodes?: string[] }} Lab
  * @typedef {"open" | "done" | "skipped" | "passed by"} StepState
  * @typedef {{ explanation: string[], images: string[] }} Unavailable Why this machine can't run a step.
- * @typedef {{ finished: number, required: number, earned: number, points: number }} Score
+ * @typedef {{ finished: number, required: number, total: number, solved?: string[], earned: number, points: number }} Score
  *
  * @typedef {Score & {
  *   chapter: string, steps: Record<string, StepState>, undone: string[], hints: Record<string, number>, last: string | null,
- *   optional: Record<string, Unavailable>, headline: string, canPull: boolean,
+ *   upcoming: string | null, optional: Record<string, Unavailable>, headline: string, canPull: boolean,
  *   ending: { summary: string[], next: { id: string, title: string } | null } | null,
  * }} Progress One chapter (course.rs).
  *
@@ -27,6 +27,8 @@
  * @property {boolean} [cut] Whether earlier output was dropped.
  * @property {number} [code]
  * @property {boolean} [stopped]
+ * @property {boolean} [typed] Whether it ran in the node's terminal.
+ * @property {boolean} [diverted] Whether it was meant to, but couldn't.
  * @property {boolean} [expected] Whether it exited as it does in the book.
  *
  * @typedef {object} Latest What is wrong with a step (latest.rs).

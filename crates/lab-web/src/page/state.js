@@ -47,8 +47,8 @@ export const state = {
   phonePane: "",
   /** @type {string | null} The step that the reader is at. */
   reading: null,
-  /** @type {import("./text/command.js").Command | null} The command whose output is too wide for the text's column. */
-  wideOutput: null,
+  /** @type {string[]} What the text on screen points at in the picture, such as `node worker2`. */
+  watched: [],
   /** @type {Record<string, Verdict | "checking" | undefined>} By `CHAPTER/STEP`. */
   verdicts: {},
   /** @type {Record<string, number>} The number of hints taken in this page, by step. */

@@ -3,7 +3,7 @@
 import { IS_ONLINE, ROOT } from "./site.js";
 
 // Books on one host differ in their paths. The path of `swarmlab serve` is its access key, which mustn't be stored.
-const BOOK = IS_ONLINE ? ROOT.pathname : document.querySelector(".menu-title")?.textContent;
+export const BOOK = IS_ONLINE ? ROOT.pathname : document.querySelector(".menu-title")?.textContent;
 const PREFIX = `swarmlab/1/${BOOK}/`;
 
 /**

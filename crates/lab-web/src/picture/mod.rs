@@ -8,10 +8,12 @@
 //!
 //! `follow` runs all this on one thread while pages are connected, as often as `schedule` allows. A lab's `picture.toml`
 //! (`spec`) says what to show and what to withhold. The picture uses the same sockets and probes as the checks, so it leaves
-//! nothing in a node's shell history or journal.
+//! nothing in a node's shell history or journal. For readers without a lab, `figures` takes the same picture during a recorded
+//! run, and `svg` draws it.
 
 mod docker;
 mod draw;
+mod figures;
 mod follow;
 mod job;
 mod model;
@@ -20,7 +22,9 @@ mod plot;
 mod riddle;
 mod schedule;
 mod spec;
+mod svg;
 mod trace;
 
+pub use figures::Figures;
 pub use follow::{PLOTS, PictureThread};
 pub use spec::check;

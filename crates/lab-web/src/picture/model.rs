@@ -114,7 +114,7 @@ pub struct Task {
     pub id: String,
     pub slot: Option<u64>,
     pub node: Option<String>,
-    /// Docker's task state, `stopping`, or `lost` if the managers still count on a node that is off.
+    /// Docker's task state, `stopping`, `exited` for `complete` outside a job, or `lost` if the managers still count on a node that is off.
     pub state: String,
     pub reason: Option<String>,
     /// The image's tag, if it isn't the service's.

@@ -23,23 +23,23 @@ const MAX_SERIES: usize = 6;
 /// An item of the board's `picture:plots` entry.
 #[derive(Default, Serialize)]
 pub struct Chart {
-    title: String,
-    unit: String,
+    pub title: String,
+    pub unit: String,
     /// The title of the exercise for which the query and its result are withheld.
     riddle: Option<String>,
     query: Option<String>,
     port: u16,
     /// The node that publishes the port, unless the routing mesh does.
     node: Option<String>,
-    series: Vec<Series>,
+    pub series: Vec<Series>,
     error: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Series {
-    name: String,
+pub struct Series {
+    pub name: String,
     /// One value per step, oldest first. A gap is `None`.
-    values: Vec<Option<f64>>,
+    pub values: Vec<Option<f64>>,
 }
 
 #[derive(Debug, thiserror::Error)]

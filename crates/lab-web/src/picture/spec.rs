@@ -24,6 +24,8 @@ pub struct Spec {
     pub riddles: Vec<Riddle>,
     #[serde(default, rename = "plot")]
     pub plots: Vec<Plot>,
+    #[serde(default, rename = "figure")]
+    pub figures: Vec<Figure>,
 }
 
 /// Something that the picture can show in addition to nodes, services and tasks.
@@ -73,6 +75,16 @@ pub struct Plot {
     pub after: Option<String>,
 }
 
+/// A moment at which the book shows the picture.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Figure {
+    /// The step after which it's recorded.
+    pub step: String,
+    /// What the text points at: `quorum`, or a kind and a name, such as `node worker2`.
+    pub highlight: Vec<String>,
+}
+
 /// An invalid `picture.toml`.
 #[derive(Debug, thiserror::Error)]
 #[error("labs/{lab}/picture.toml: {problem}")]
@@ -97,6 +109,8 @@ enum Problem {
     NoExercise { id: String, help: String },
     #[error("the riddle `{0}` withholds nothing; name at least one service in `services`")]
     NoServices(String),
+    #[error("a figure names the step `{0}`, which the lab doesn't have")]
+    NoStep(String),
 }
 
 /// Returns the layers of a lab that names none.
@@ -120,7 +134,7 @@ fn read(content: &Content, lab: &Lab) -> Result<Option<Spec>, Problem> {
 
     // A handout's copy of a chapter may lack some of the book's exercises.
     if !matches!(content, Content::Assignment(_)) {
-        check_exercises(&spec, lab)?;
+        check_steps(&spec, lab)?;
     }
     Ok(Some(spec))
 }
@@ -150,7 +164,11 @@ fn parse(text: &str) -> Result<Spec, Problem> {
     }
 }
 
-fn check_exercises(spec: &Spec, lab: &Lab) -> Result<(), Problem> {
+fn check_steps(spec: &Spec, lab: &Lab) -> Result<(), Problem> {
+    if let Some(figure) = spec.figures.iter().find(|figure| lab.step(&figure.step).is_none()) {
+        return Err(Problem::NoStep(figure.step.clone()));
+    }
+
     let exercises = lab.steps.iter().filter(|step| step.kind == StepKind::Exercise);
     let known: Vec<&str> = exercises.map(|step| step.id.as_str()).collect();
 

@@ -7,9 +7,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::error::{RequestError, Result};
-use super::labs;
+use super::{labs, shells};
 use crate::latest::{self, Latest};
 use crate::message::CommandAddress;
+use crate::prompt::{CTRL_C, suits_shell};
 use crate::run_command::{self, Output};
 use crate::state::{AppState, lock};
 use crate::watchers::check_view;
@@ -20,6 +21,9 @@ use lab_runner::error::CliError;
 use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::states::Stage;
 use lab_runner::steps::find_step;
+
+/// The exit code of a command whose terminal was closed.
+const HUNG_UP: i32 = 129;
 
 /// A command's entry on the board.
 #[derive(Default, Serialize)]
@@ -33,6 +37,10 @@ struct Run {
     stopped: bool,
     /// Whether it ended as it does in the book.
     expected: bool,
+    /// Whether it was typed into the node's terminal.
+    typed: bool,
+    /// Whether the page asked for that, but the terminal couldn't be used.
+    diverted: bool,
 }
 
 impl Run {
@@ -58,8 +66,8 @@ pub fn run(app: &Arc<AppState>, address: &CommandAddress) -> Result {
 
 /// Stops a running command.
 pub fn halt(app: &AppState, address: &CommandAddress) {
-    if let Some(running) = lock(&app.running).remove(&entry(address, address.command)) {
-        running.abandon();
+    if let Some(stop) = lock(&app.running).remove(&entry(address, address.command)) {
+        stop();
     }
 }
 
@@ -83,7 +91,7 @@ fn run_and_publish(app: &Arc<AppState>, address: &CommandAddress) -> Result<(Act
     Ok((active, step))
 }
 
-fn execute(app: &AppState, active: &ActiveLab, step: &Step, address: &CommandAddress) -> Result<Run> {
+fn execute(app: &Arc<AppState>, active: &ActiveLab, step: &Step, address: &CommandAddress) -> Result<Run> {
     let cluster = active.cluster()?;
     let lab::Command { node, line, .. } = &step.commands[address.command];
     if node == LAB_NODE {
@@ -94,15 +102,42 @@ fn execute(app: &AppState, active: &ActiveLab, step: &Step, address: &CommandAdd
 
     let entry = entry(address, address.command);
     let line = active.with_tokens(&*cluster, step).swap_remove(address.command);
+    let terminal = address.terminal.filter(|_| suits_shell(&line));
+    if let Some(size) = terminal {
+        shells::open(app, node, size);
+        if let Some(run) = type_in_terminal(app, &entry, node, &line) {
+            return Ok(run);
+        }
+    }
+
     let (running, pipe) = run_command::begin(&*cluster, node, &line)?;
     let running = Arc::new(running);
-    lock(&app.running).insert(entry.clone(), Arc::clone(&running));
+    let to_stop = Arc::clone(&running);
+    lock(&app.running).insert(entry.clone(), Box::new(move || to_stop.abandon()));
 
     let output = run_command::follow(&running, pipe, &mut |so_far| app.show(&entry, json!(Run::of(so_far, None))));
     let code = running.finish();
     // Halting a command removes its entry.
     let stopped = lock(&app.running).remove(&entry).is_none();
-    Ok(Run { stopped, ..Run::of(&output, Some(code.map_err(EngineError::from)?)) })
+    Ok(Run { stopped, diverted: terminal.is_some(), ..Run::of(&output, Some(code.map_err(EngineError::from)?)) })
+}
+
+/// Runs a command in the node's terminal, where the reader can recall it. Returns `None` if that would disturb the shell.
+fn type_in_terminal(app: &AppState, entry: &str, node: &str, line: &str) -> Option<Run> {
+    let (number, result) = app.terminals.enter(node, line)?;
+    let terminals = Arc::clone(&app.terminals);
+    lock(&app.running).insert(entry.to_owned(), Box::new(move || terminals.send_input(number, &[CTRL_C])));
+    app.show(entry, json!(Run { runs: true, typed: true, ..Run::default() }));
+
+    let finished = result.recv();
+    lock(&app.running).remove(entry);
+    let Ok(finished) = finished else {
+        return Some(Run::of(&Output::of(b"The shell exited before the command did."), Some(HUNG_UP)));
+    };
+
+    let run = Run::of(&finished.output, Some(finished.code));
+    let text = run.text.strip_suffix(&format!("{node}$")).unwrap_or(&run.text).trim_end().to_owned();
+    Some(Run { text, typed: true, stopped: finished.stopped, ..run })
 }
 
 /// Says what is wrong with a run, and credits a demo as soon as all its commands have run. The watcher could miss it: a fast
@@ -121,7 +156,10 @@ fn evaluate(app: &AppState, mut active: ActiveLab, step: &Step, address: &Comman
             .publish(app, &chapter, &step.id);
         return Ok(());
     }
-    if !(0..step.commands.len()).all(went_well) {
+    // The reader may have made a change in the editor, which the checks will show.
+    let is_change = |command: usize| step.commands[command].file_change().is_some();
+    if !(0..step.commands.len()).all(|command| went_well(command) || (is_change(command) && command < address.command))
+    {
         return Ok(());
     }
 

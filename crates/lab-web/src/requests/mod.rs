@@ -20,7 +20,7 @@ use crate::message::{ClientMessage, Envelope};
 use crate::stack_file;
 use crate::state::AppState;
 use error::{RequestError, Result};
-use lab_learner::text_file;
+use lab_learner::{page_notes, text_file};
 
 /// Handles a request without blocking, and sends its reply to `replies`.
 pub fn handle(app: &Arc<AppState>, Envelope { id, message }: Envelope, replies: &UnboundedSender<Value>) {
@@ -59,6 +59,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::Download { handout } => return Ok(hand_in::download(app, &handout)?.into()),
         ClientMessage::FindClass { address } => return class::find(&address),
         ClientMessage::Fetch { port, node, path } => return preview::fetch(app, port, node.as_deref(), &path),
+        ClientMessage::SyncNotes { book, kind, changes } => return Ok(page_notes::sync(book, kind, changes)?.into()),
         ClientMessage::ExportWork => return Ok(json!(work::export()?)),
         ClientMessage::SyncWork { known } => return work::changes(known),
 

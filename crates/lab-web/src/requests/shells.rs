@@ -40,7 +40,11 @@ fn shell(app: &AppState, name: &str, size: (u16, u16)) -> std::result::Result<Op
     let opened = match name {
         LAB_NODE if !app.is_trusted() => return Err(OpenError::UntrustedBook),
         LAB_NODE => Opened::on_host(host_shell::shell(&ProgressFile::tools_dir()?), size),
-        node => Opened::on_node(app.active()?.cluster()?.open_shell(node, size, &host_shell::environment())?),
+        node => {
+            let mut environment = host_shell::environment();
+            environment.push((lab_cluster::editor::PAGE_VARIABLE.to_owned(), "1".to_owned()));
+            Opened::on_node(app.active()?.cluster()?.open_shell(node, size, &environment)?)
+        }
     };
     opened.map_err(OpenError::Io)
 }

@@ -14,7 +14,7 @@ impl Browser {
     pub fn run(&mut self, step: &str, command: u64) {
         let button = format!("document.querySelectorAll('#{step} .wb-run')[{command}]");
         self.click_found(&button);
-        self.until(&format!("{button}.matches(':not(.wb-primary)') && {button}.textContent === 'Run'"));
+        self.until(&format!("{button}.matches('[data-ended]')"));
     }
 
     /// Runs the open steps among the first `most` of a chapter by clicking their buttons. swarmlab solves the exercises.

@@ -1,9 +1,9 @@
-// Lists, opens and saves a node's files. Unsaved text is a draft, which the browser keeps until it's saved or discarded.
+// Lists, opens and saves a node's files. Unsaved text is a draft, which is kept until it's saved or discarded.
 
 import { request } from "../connection.js";
 import { isReady } from "../lab.js";
 import { ask, state, update } from "../state.js";
-import { onStored, recall, remember } from "../storage.js";
+import { recall, remember } from "../storage.js";
 
 /**
  * @typedef {object} OpenFile
@@ -43,7 +43,6 @@ let queue = Promise.resolve();
 
 export function keepDrafts() {
   adoptLegacyDraft();
-  onStored("drafts", followOtherTab);
   window.addEventListener("beforeunload", (event) => {
     if (!areDraftsStored && Object.keys(state.drafts).length) {
       event.preventDefault();
@@ -264,9 +263,12 @@ function storeDraft(file) {
   update({ drafts });
 }
 
-/** All tabs show the same draft, so none overwrites what was typed in another. */
-function followOtherTab() {
-  update({ drafts: recall("drafts", {}) });
+/**
+ * All tabs show the same draft, so none overwrites what was typed in another.
+ * @param {Record<string, OpenFile>} drafts
+ */
+export function followDrafts(drafts) {
+  update({ drafts });
 
   const { file } = state.editor;
   if (file && state.drafts[keyOf(file)]) {

@@ -4,7 +4,7 @@ import { html, nothing } from "lit-html";
 import { isReady } from "../lab.js";
 import { onUpdate, state, update } from "../state.js";
 import { button, findAll, onSubmit } from "../widgets.js";
-import { isVisible } from "../workbench/layout.js";
+import { isVisible, showPane } from "../workbench/layout.js";
 import { FIXTURES, discard, enterLab, keepDrafts, keyOf, open, refresh, resolve, save } from "./files.js";
 
 /** @import { View } from "../widgets.js" */
@@ -12,6 +12,8 @@ import { FIXTURES, discard, enterLab, keepDrafts, keyOf, open, refresh, resolve,
 /** @type {Promise<typeof import("./codemirror.js") | void> | undefined} */
 let library;
 let wasActive = false;
+/** @type {{ node: string, path: string } | null} What to open once the editor is ready. */
+let wanted = null;
 
 export function mountEditor() {
   keepDrafts();
@@ -24,6 +26,11 @@ export function mountEditor() {
       refresh();
     }
     wasActive = isActive;
+
+    if (isActive && wanted) {
+      choose(wanted.path, wanted.node);
+      wanted = null;
+    }
 
     if (state.editor.file) {
       showText();
@@ -119,10 +126,25 @@ function messageView() {
   return html`<p>${button(`Line ${problem.line}`, async () => (await showText())?.focus(problem.line))} ${problem.message}</p>`;
 }
 
-/** @param {string} name */
-async function choose(name) {
+/**
+ * Shows the editor with a file, and gives it the focus.
+ * @param {string} node
+ * @param {string} path Absolute.
+ */
+export async function openInEditor(node, path) {
+  await showPane("editor");
+  // The server confirms that a lab has started before it lists the lab as ready.
+  wanted = { node, path };
+  update({});
+}
+
+/**
+ * @param {string} name
+ * @param {string} [node]
+ */
+async function choose(name, node) {
   const path = resolve(name);
-  await open(name);
+  await open(name, node);
   if (state.editor.error) {
     return;
   }

@@ -3,7 +3,7 @@
 import { html, nothing } from "lit-html";
 import { repeat } from "lit-html/directives/repeat.js";
 
-import { columnOf, hasFailed, hue, hueOf, rowOf, selectable, slotName } from "./parts.js";
+import { columnOf, hasFailed, hue, hueOf, rowOf, selectable, slotName, watchedLook } from "./parts.js";
 import { portLink } from "./ports.js";
 
 /** @import { Context, Holder, Selection, Service, Store, Task } from "./types.js" */
@@ -35,7 +35,7 @@ export function serviceLane(context, service, lane) {
   });
 
   return html`<div class="pic-lane ${fitsNames(context, service) ? "pic-named" : ""}" style="--pic-row: ${rowOf(lane)}; ${hueOf(service.name)}">
-    <div class="pic-rule ${isOnSelectedNetwork ? "pic-lit" : ""}"></div>
+    <div class="pic-rule ${isOnSelectedNetwork ? "pic-lit" : ""} ${watchedLook(context, `service ${service.name}`)}"></div>
     ${serviceHeading(context, service)} ${cells} ${notesView(context, service)}
   </div>`;
 }
@@ -47,7 +47,7 @@ export function serviceLane(context, service, lane) {
  */
 function fitsNames({ picture, charts }, service) {
   const counts = picture.nodes.map(({ name }) => service.tasks.filter((task) => task.node === name).length);
-  const hasSuffix = picture.layers.includes("versions") || service.tasks.some(hasFailed);
+  const hasSuffix = picture.layers.includes("versions") || service.tasks.some((task) => hasFailed(task) || task.outdated || task.state === "exited");
   const chars = nameInStack(service).length + (hasSuffix ? 10 : 4);
   return charts.length === 0 && Math.max(...counts) * chars * picture.nodes.length <= LANE_CHARS;
 }
@@ -119,7 +119,7 @@ function tasksView(context, service, tasks) {
     return repeat(tasks, (task) => task.id, (task) => taskView(context, service, task));
   }
 
-  const worst = tasks.find(hasFailed) ?? tasks.find((task) => task.state !== "running" || task.outdated) ?? tasks[0];
+  const worst = tasks.find(hasFailed) ?? tasks.find((task) => task.state !== "running") ?? tasks[0];
   const label = `${service.name} on ${worst.node ?? "no node"}: ${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
   const content = context.isDense ? tasks.length : `${tasks.length} tasks`;
   return selectable(context, selectionOf(service, worst.node), { look: `pic-task ${lookOf(service, worst)}`, label }, content);
@@ -135,8 +135,9 @@ function taskView(context, service, task) {
   const version = task.version ?? service.version;
   const shownVersion = picture.layers.includes("versions") ? version : undefined;
   const answers = trace?.tally[task.id];
-  const ending = task.state === "complete" ? "✓" : hasFailed(task) && task.state;
-  const suffix = ending || shownVersion;
+  const ending = task.state === "complete" ? "✓" : (hasFailed(task) || task.state === "exited") && task.state;
+  const isOnlyOlder = task.outdated && !(shownVersion && task.version);
+  const suffix = ending || (isOnlyOlder ? "old" : shownVersion);
 
   // The label starts with the visible text, for those who use voice control.
   const words = [slotName(service, task), suffix, answers && `${answers} answered`, task.state, task.node && `on ${task.node}`];
@@ -166,8 +167,10 @@ function lookOf(service, task) {
   if (task.container && service.kind !== "container") {
     return "pic-unreported";
   }
-  const isSettled = task.state === "running" || task.state === "complete";
-  return `${isSettled ? "" : "pic-changing"} ${task.outdated ? "pic-grey" : ""}`;
+  if (task.state === "exited") {
+    return "pic-grey";
+  }
+  return task.state === "running" || task.state === "complete" ? "" : "pic-changing";
 }
 
 /**
@@ -188,7 +191,7 @@ export function networkTag(context, name) {
 export function storeLane(context, store, lane) {
   const { kind, name } = store;
   return html`<div class="pic-lane" style="--pic-row: ${rowOf(lane)}">
-    <div class="pic-rule"></div>
+    <div class="pic-rule ${watchedLook(context, `${kind} ${name}`)}"></div>
     <div class="pic-heading">
       ${selectable(context, { kind, name }, { look: "pic-name", label: `${kind} ${name}` }, html`${icon(store)}<b>${name}</b>`)}
       <span class="pic-kind">${kind}</span>

@@ -24,6 +24,15 @@ export function selectable({ ui, setUi }, selection, { look, label, style, isEnt
 }
 
 /**
+ * Returns the class that highlights an object, if the text points at it.
+ * @param {Context} context
+ * @param {string} object Its kind and name.
+ */
+export function watchedLook({ watched }, object) {
+  return watched.includes(object) ? "pic-watched" : "";
+}
+
+/**
  * Returns the style that colours an item of a list.
  * @param {number} index
  */

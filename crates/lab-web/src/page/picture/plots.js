@@ -2,13 +2,14 @@
 
 import { html, nothing, svg } from "lit-html";
 
-import { hue, selectable } from "./parts.js";
+import { hue, selectable, watchedLook } from "./parts.js";
 
 /** @import { Chart, Context } from "./types.js" */
 
 /** @param {Context} context */
 export function plotsView(context) {
-  const plots = context.charts.map((chart) => selectable(context, { kind: "plot", name: chart.title }, { look: "pic-plot" }, chartView(chart)));
+  const plots = context.charts.map((chart) =>
+    selectable(context, { kind: "plot", name: chart.title }, { look: `pic-plot ${watchedLook(context, `plot ${chart.title}`)}` }, chartView(chart)));
   return plots.length > 0 ? html`<div class="pic-plots">${plots}</div>` : nothing;
 }
 

@@ -103,6 +103,7 @@
  * @property {Picture} picture
  * @property {Record<string, any>} board
  * @property {PictureUi} ui
+ * @property {string[]} watched What the text points at, such as `node worker2`.
  * @property {(patch: PictureUi) => void} setUi
  * @property {(message: any) => void} send
  * @property {(node: string, line: string) => void} offerCommand

@@ -7,7 +7,7 @@ import { repeat } from "lit-html/directives/repeat.js";
 import { detailsView } from "./details.js";
 import { onKeyDown } from "./keyboard.js";
 import { networkTag, serviceLane, storeLane } from "./lanes.js";
-import { lanesOf, nodeWords, rowOf, selectable } from "./parts.js";
+import { lanesOf, nodeWords, rowOf, selectable, watchedLook } from "./parts.js";
 import { plotsView } from "./plots.js";
 import { requestArrow, requestLane, requestResult } from "./requests.js";
 
@@ -39,7 +39,7 @@ export function pictureView(props) {
     <div class="pic-root" @keydown=${(/** @type {KeyboardEvent} */ event) => onKeyDown(event, context)}>
       <div class="pic-main" role="toolbar" aria-label="Nodes, services and tasks. Use the arrow keys to move.">
         <div class="pic-grid ${context.isDense ? "pic-dense" : ""}" style=${style}>
-          <div class="pic-corner">${quorumView(picture)}</div>
+          <div class="pic-corner ${watchedLook(context, "quorum")}">${quorumView(picture)}</div>
           ${repeat(nodes, (node) => node.name, (node, index) => nodeColumn(context, node, index))}
           ${requestLane(context)} ${requestArrow(context)}
           ${repeat(lanes, ({ kind, name }) => `${kind} ${name}`, (item, index) =>
@@ -61,7 +61,7 @@ function nodeColumn(context, node, index) {
   const style = `grid-column: ${index + 2}`;
   const isBroken = ["off", "frozen", "down", "unreachable"].includes(node.state ?? "");
   const isOutside = isOutsideSwarm(context.picture, node);
-  const look = `pic-role-${node.role ?? (isOutside ? "outside" : "none")} ${isBroken ? "pic-broken" : ""}`;
+  const look = `pic-role-${node.role ?? (isOutside ? "outside" : "none")} ${isBroken ? "pic-broken" : ""} ${watchedLook(context, `node ${node.name}`)}`;
   const isClosed = node.availability || ["off", "frozen", "hidden"].includes(node.state ?? "");
   const startsSide = index > 0 && context.picture.nodes[index - 1].side !== node.side;
 

@@ -3,9 +3,14 @@
 import { Terminal } from "@xterm/xterm";
 import { send, sendKeys } from "../connection.js";
 import { state } from "../state.js";
+import { correctKeys } from "./keys.js";
+import { overflowSign } from "./overflow.js";
+import { scrollByTouch } from "./touch.js";
 
 /** Docker doesn't fit its tables to the terminal. A terminal this wide scrolls sideways instead of wrapping their rows. */
 export const WIDE_COLUMNS = 220;
+/** The escape sequence with which `edit` names a file, as a JSON string. See editor.rs in `lab-cluster`. */
+const EDIT_SEQUENCE = 7771;
 const SCROLLBAR_WIDTH = 14;
 const FONT = '"Source Code Pro", monospace';
 /** The terminal is dark in every theme. workbench.css has the same background. */
@@ -32,8 +37,9 @@ export class Screen {
   /**
    * @param {number} number The server's number for this terminal.
    * @param {() => void} onEnter
+   * @param {(path: string) => void} [onEdit] Called when the reader runs `edit FILE`.
    */
-  constructor(number, onEnter) {
+  constructor(number, onEnter, onEdit) {
     this.#number = number;
     this.element.className = "wb-screen";
     this.#observer.observe(this.element);
@@ -49,7 +55,17 @@ export class Screen {
     });
     terminal.onCursorMove(() => this.#followCursor());
     terminal.buffer.onBufferChange(() => this.fit());
+    terminal.parser.registerOscHandler(EDIT_SEQUENCE, (path) => {
+      if (!this.#replaysInProgress && !document.hidden && /^"([^"\\\p{Cc}]|\\["\\])*"$/u.test(path)) {
+        onEdit?.(JSON.parse(path));
+      }
+      return true;
+    });
+    /** Goes beside `element`. */
+    this.sign = overflowSign(terminal, this.element, () => this.#cellWidth);
 
+    correctKeys(terminal, this.element);
+    scrollByTouch(terminal, this.element, () => this.#cellHeight);
     this.element.addEventListener("wheel", leaveSidewaysScrolling, { capture: true, passive: true });
     // Another tab may have resized the terminal.
     this.element.addEventListener("focusin", () => {
@@ -105,6 +121,7 @@ export class Screen {
   dispose() {
     this.#observer.disconnect();
     this.element.remove();
+    this.sign.remove();
     this.terminal.dispose();
   }
 

@@ -1,6 +1,7 @@
 // Decides which terminals are shown, opens their shells, and keeps a screen for each.
 
 import { send } from "../connection.js";
+import { openInEditor } from "../editor/view.js";
 import { isReady } from "../lab.js";
 import { onUpdate, state } from "../state.js";
 import { findAll } from "../widgets.js";
@@ -74,6 +75,19 @@ export function selectTerminal(place, name, text = "") {
 }
 
 /**
+ * Brings the end of a node's terminal into view, without moving the focus. The lab needn't have started yet.
+ * @param {string} node
+ * @returns {[number, number]} The rows and columns for its shell, if it has none.
+ */
+export function revealTerminal(node) {
+  if (!shownNames().includes(node)) {
+    setLayout({ firstTerminal: node });
+  }
+  screens.get(listed.find(({ name }) => name === node)?.number ?? 0)?.terminal.scrollToBottom();
+  return [24, WIDE_COLUMNS];
+}
+
+/**
  * Types a command at a node's prompt, and leaves it to the reader to press Enter.
  * @param {string} node
  * @param {string} line
@@ -135,7 +149,7 @@ function discardUnlisted() {
  * @returns {Screen}
  */
 function screenOf(number) {
-  const screen = screens.get(number) ?? new Screen(number, () => reopenIfEnded(number));
+  const screen = screens.get(number) ?? new Screen(number, () => reopenIfEnded(number), (path) => edit(number, path));
   screens.set(number, screen);
   return screen;
 }
@@ -154,7 +168,7 @@ function attach(name, holder) {
 
   const screen = screenOf(terminal.number);
   if (screen.element.parentNode !== holder) {
-    holder.replaceChildren(screen.element);
+    holder.replaceChildren(screen.element, screen.sign);
   }
   screen.fit();
 }
@@ -164,6 +178,17 @@ function openShell(name) {
   if (isReady() && !requested.has(name) && shellNames().includes(name)) {
     requested.add(name);
     send({ do: "terminal", name, rows: 24, columns: WIDE_COLUMNS });
+  }
+}
+
+/**
+ * @param {number} number The terminal in which the reader has run `edit`.
+ * @param {string} path
+ */
+function edit(number, path) {
+  const node = listed.find((terminal) => terminal.number === number)?.name;
+  if (node && state.board.lab?.nodes?.includes(node)) {
+    openInEditor(node, path);
   }
 }
 

@@ -1,12 +1,15 @@
-// A command in the text: its Run button, and its output, with the book's recording folded below it.
+// A command in the text: its buttons, how it ended, and the book's recording folded below that.
 
 import { html, nothing, render } from "lit-html";
 import { perform, send } from "../connection.js";
-import { isReady } from "../lab.js";
-import { state, update } from "../state.js";
-import { button, findAll, iconButton, markPlace, slot } from "../widgets.js";
+import { openInEditor } from "../editor/view.js";
+import { refresh } from "../editor/files.js";
+import { isReady, startLab } from "../lab.js";
+import { ask, state, update } from "../state.js";
+import { revealTerminal } from "../terminal/shells.js";
+import { button, findAll, slot } from "../widgets.js";
 import { labStatus } from "../workbench/bar.js";
-import { mode } from "../workbench/layout.js";
+import { mode, setLayout } from "../workbench/layout.js";
 
 /** @import { Run } from "../protocol.js" */
 /** @import { View } from "../widgets.js" */
@@ -14,15 +17,16 @@ import { mode } from "../workbench/layout.js";
 /**
  * @typedef {object} Command
  * @property {{ chapter: string, step: string, command: number }} address
+ * @property {string} node
  * @property {string} line With its prompt.
+ * @property {string | undefined} file The absolute path of the file that it asks the reader to change.
  * @property {Element | undefined} recording
  * @property {HTMLElement} buttonSlot
  * @property {HTMLElement} outputSlot
  */
 
-/** The width of a character of output and the padding beside a line, in pixels. See text.css. */
-const CHARACTER_WIDTH = 7.2;
-const PADDING = 32;
+/** Whether a step has opened the editor in place of the picture. The next command brings the picture back. */
+let hasCoveredPicture = false;
 
 /**
  * @param {HTMLElement} element The book's markup for the command.
@@ -30,14 +34,18 @@ const PADDING = 32;
  * @returns {Command}
  */
 export function mountCommand(element, address) {
-  const parts = findAll(".lab-cmd, .lab-out", element.parentElement ?? element);
-  const recording = [parts[parts.indexOf(element) + 1]].find((next) => next?.matches(".lab-out"));
+  const { node = "", edit } = element.dataset;
+  const parts = findAll(".lab-cmd, .lab-out, .lab-diff", element.parentElement ?? element);
+  const below = [parts[parts.indexOf(element) + 1]].find((next) => next?.matches(":not(.lab-cmd)"));
+  const outputSlot = slot(below ?? element, "afterend");
   return {
     address,
-    recording,
+    node,
+    file: edit?.replace(/^(?!\/)/, "/root/"),
+    recording: edit ? undefined : below,
     line: element.querySelector(".lab-line")?.textContent ?? "",
-    buttonSlot: slot(element.querySelector(".lab-copy"), "beforebegin"),
-    outputSlot: slot(recording ?? element, "afterend"),
+    buttonSlot: slot(edit ? outputSlot : element.querySelector(".lab-copy"), "beforebegin"),
+    outputSlot,
   };
 }
 
@@ -49,130 +57,119 @@ export function runOf({ address: { chapter, step, command } }) {
   return state.board[`run:${chapter}/${step}/${command}`];
 }
 
+/** @param {Command} command */
+export function renderCommand(command) {
+  const run = runOf(command);
+  command.recording?.classList.toggle("wb-replaced", Boolean(run));
+  render(buttonsView(command, run), command.buttonSlot);
+  render(run ? html`${resultView(command, run)}${recordingView(command)}` : nothing, command.outputSlot);
+}
+
 /**
  * @param {Command} command
- * @param {number} width The width of the text's column, in pixels.
+ * @param {Run | undefined} run
+ * @returns {View}
  */
-export function renderCommand(command, width) {
-  const run = runOf(command);
-  const label = run?.runs ? "Stop" : "Run";
-  command.recording?.classList.toggle("wb-replaced", Boolean(run));
-
-  render(html`<button type="button" class="wb-button wb-run ${run ? "" : "wb-primary"}"
-    aria-label="${label}: ${command.line.split("\n")[0]}" @click=${toggle.bind(null, command)}>${label}</button>`, command.buttonSlot);
-  render(run ? resultView(command, run, width) : nothing, command.outputSlot);
-}
-
-/** @returns {number} The width of the text's column, in pixels. */
-export function columnWidth() {
-  return document.querySelector("main")?.clientWidth ?? 0;
-}
-
-/** @returns {View} The latest output, above the terminal, if it's too wide for the text's column. */
-export function wideOutputView() {
-  const command = state.wideOutput;
-  const run = command && runOf(command);
-  if (!run || !needsRoom(run, columnWidth())) {
-    return nothing;
+function buttonsView(command, run) {
+  const { file, line } = command;
+  const action = file ? "Do it for me" : "Run";
+  const label = run?.runs ? "Stop" : action;
+  const runButton = html`<button type="button" class="wb-button wb-run ${run || file ? "" : "wb-primary"}" ?data-ended=${run?.runs === false}
+    aria-label="${label}: ${line.split("\n")[0]}" @click=${toggle.bind(null, command)}>${label}</button>`;
+  if (!file) {
+    return runButton;
   }
+  return html`<div class="wb-actions wb-change">${button("Open in editor", () => edit(command, file), { primary: !run })}${runButton}</div>`;
+}
 
-  return html`<div class="wb-pane wb-wide-output">
-    <div class="wb-head">
-      <span class="wb-tabs" title=${command.line}>${command.line}</span>
-      ${iconButton("close", "Move the output back to the text", () => update({ wideOutput: null }))}
-    </div>
-    ${outputView(run)}
-  </div>`;
+/**
+ * @param {Command} command
+ * @param {string} file
+ */
+async function edit({ address: { chapter }, node }, file) {
+  if (await startLab({ chapter })) {
+    hasCoveredPicture = true;
+    openInEditor(node, file);
+  }
 }
 
 /**
  * @param {Command} command
  * @param {MouseEvent} event
  */
-function toggle(command, event) {
+async function toggle(command, event) {
+  const { address, node, file } = command;
   // The second click of a double click would stop the command, or run it twice.
   if (event.detail > 1) {
     return;
   }
 
   if (runOf(command)?.runs) {
-    send({ do: "halt", ...command.address });
+    send({ do: "halt", ...address });
     return;
   }
 
-  perform({ do: "run", ...command.address });
-  update({ reading: command.address.step });
-  moveOutput(state.layout.screenReader ? null : command, command);
+  const draft = unsavedFile(command);
+  if (draft && !(await ask(`You haven't saved \`${draft}\`, so this command won't see your changes. Ctrl+S in the editor saves it.`, "Run it anyway"))) {
+    return;
+  }
+  if (hasCoveredPicture && !file) {
+    hasCoveredPicture = false;
+    setLayout({ upperPane: "cluster" });
+  }
+
+  // The `lab` shell has the reader's own privileges, so a book never types into it.
+  const usesTerminal = mode() === "beside" && !state.layout.screenReader && !file && node !== "lab";
+  update({ reading: address.step });
+  await perform({ do: "run", ...address, terminal: usesTerminal ? revealTerminal(node) : undefined });
+  if (state.editor.file) {
+    refresh();
+  }
 }
 
 /**
- * Chooses the output above the terminal. The previous one returns to the text, which mustn't move under the pointer.
- * @param {Command | null} wideOutput
- * @param {Command} clicked
+ * @param {Command} command
+ * @returns {string | undefined} A file that the command names, and that has unsaved changes.
  */
-async function moveOutput(wideOutput, clicked) {
-  const restorePlace = markPlace(clicked.buttonSlot.children[0]);
-  await update({ wideOutput });
-  restorePlace();
-}
-
-/**
- * @param {Run} run
- * @param {number} width
- * @returns {boolean} Whether the output is a table that fits better above the terminal. Other output can wrap.
- */
-function needsRoom(run, width) {
-  const isCutOff = run.text.split("\n").some((line) => line.length * CHARACTER_WIDTH > width - PADDING);
-  return mode() === "beside" && hasColumns(run) && isCutOff;
-}
-
-/**
- * @param {Run} run
- * @returns {boolean}
- */
-function hasColumns({ text }) {
-  return /\S( {3}|\t)/.test(text);
+function unsavedFile({ address, node, line }) {
+  const drafts = Object.values(state.drafts).filter((draft) => draft.chapter === address.chapter && draft.node === node);
+  return drafts.map(({ path }) => path.replace(/^\/root\//, "")).find((path) => line.split(/\s/).includes(path));
 }
 
 /**
  * @param {Command} command
  * @param {Run} run
- * @param {number} width
  * @returns {View}
  */
-function resultView(command, run, width) {
-  const isWide = needsRoom(run, width);
-  const hasMoved = isWide && state.wideOutput === command;
-  const move = button(hasMoved ? "Show here" : "Show in full width", () => moveOutput(hasMoved ? null : command, command));
-
-  return html`<div class="wb-result ${run.runs || run.expected ? "" : "wb-failed"}">
-    <div class="wb-result-head">
-      <span role="status">${summary(run, hasMoved)}</span>${isWide ? move : nothing}
-    </div>
-    ${run.text && !hasMoved ? outputView(run) : nothing}
-  </div>
-  ${recordingView(command)}`;
+function resultView(command, run) {
+  const hasFailed = !run.runs && !run.expected;
+  const output = run.text ? outputView(run) : nothing;
+  return html`<div class="wb-result ${hasFailed ? "wb-failed" : ""}">
+    <div class="wb-result-head"><span role="status">${summary(command, run)}</span></div>
+    ${run.typed && run.text && !hasFailed ? html`<details class="wb-recording"><summary>Show it here</summary>${output}</details>` : output}
+    ${run.diverted ? html`<div class="wb-result-head">Your terminal wasn't at a new prompt in /root, so this ran in a shell of its own.</div>` : nothing}
+  </div>`;
 }
 
 /**
+ * @param {Command} command
  * @param {Run} run
- * @param {boolean} hasMoved
  * @returns {string}
  */
-function summary({ runs, expected, stopped, code, text }, hasMoved) {
+function summary({ file }, { runs, expected, stopped, code, text, typed }) {
   if (runs) {
-    return isReady() ? "Running…" : labStatus().text;
+    return isReady() ? `Running${typed ? " in the terminal" : ""}…` : labStatus().text;
   }
   if (!expected) {
     return code ? `Failed with exit code ${code}.` : "This succeeded, but it fails in the book.";
   }
-  if (hasMoved) {
-    return "Your output is on the right →";
-  }
   if (stopped) {
     return "You stopped this command.";
   }
-  return text ? "Your output" : "Done, with no output.";
+  if (!text) {
+    return file ? "The file has the change." : "Done, with no output.";
+  }
+  return typed ? "Your output is in the terminal →" : "Your output";
 }
 
 /**
@@ -194,8 +191,9 @@ function recordingView({ recording }) {
  * @param {Run} run
  * @returns {View}
  */
-function outputView(run) {
-  return html`<div class="wb-output ${run.runs ? "wb-following" : ""}" tabindex="0" role="group" aria-label="Your output">
-    <pre class=${hasColumns(run) ? "" : "wb-wrapped"}>${run.cut ? "…\n" : ""}${run.text}</pre>
+function outputView({ runs, cut, text }) {
+  const hasColumns = /\S( {3}|\t)/.test(text);
+  return html`<div class="wb-output ${runs ? "wb-following" : ""}" tabindex="0" role="group" aria-label="Your output">
+    <pre class=${hasColumns ? "" : "wb-wrapped"}>${cut ? "…\n" : ""}${text}</pre>
   </div>`;
 }

@@ -86,7 +86,6 @@ export function unavailableView(address, headline, { explanation, images }, canP
 export async function runInTerminal(command, address) {
   setVerdict(address, undefined);
   if ((await perform({ do: command, ...address })) !== undefined) {
-    update({ wideOutput: null });
     setLayout({ firstTerminal: command });
     showPane("terminal");
   }

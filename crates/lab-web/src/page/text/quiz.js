@@ -3,7 +3,7 @@
 import { html, nothing, render } from "lit-html";
 import { CHAPTER } from "../lab.js";
 import { onUpdate, state, update } from "../state.js";
-import { onStored, recall, remember } from "../storage.js";
+import { remember } from "../storage.js";
 import { button, findAll, slot } from "../widgets.js";
 
 /**
@@ -17,7 +17,6 @@ import { button, findAll, slot } from "../widgets.js";
 let choices = [];
 
 export function mountQuiz() {
-  onStored("quizzes", () => update({ quizzes: recall("quizzes", {}) }));
   choices = findAll("main .lab-choice").filter((choice) => choice instanceof HTMLDetailsElement);
   if (!choices.length) {
     return;

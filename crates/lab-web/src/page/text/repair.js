@@ -4,7 +4,7 @@ import { html, nothing } from "lit-html";
 import { perform } from "../connection.js";
 import { isOpen, isReady } from "../lab.js";
 import { ask, state, update } from "../state.js";
-import { button, message } from "../widgets.js";
+import { button, findAll, message } from "../widgets.js";
 
 /** @import { Latest, Target } from "../protocol.js" */
 /** @import { View } from "../widgets.js" */
@@ -62,7 +62,7 @@ function offerView(address, { mismatch: { headline, differences }, isTooEarly })
  * Puts the lab at a step, and runs a demo that has failed again.
  * @param {StepAddress} address
  */
-async function prepare(address) {
+export async function prepare(address) {
   const wasRun = Boolean(latestOf(address) && state.board[`run:${address.chapter}/${address.step}/0`]);
   if ((await perform({ do: "prepare", ...address })) === undefined) {
     return;
@@ -70,6 +70,6 @@ async function prepare(address) {
 
   update({ verdicts: {}, notice: "The lab is at the start of this step." });
   if (wasRun) {
-    perform({ do: "run", ...address, command: 0 });
+    findAll(`#step-${address.step} .lab-term .wb-button`)[0]?.click();
   }
 }

@@ -12,7 +12,7 @@ import { workButton } from "../work/dialog.js";
 const NO_CLASS = "A live class needs a connection to your teacher's computer, which a lab in a browser doesn't have. To join one, see “Installing swarmlab”.";
 
 export function mountSidebar() {
-  const links = findAll(".sidebar .chapter a").filter((link) => link instanceof HTMLAnchorElement);
+  const links = findAll(".sidebar .chapter a:not(.lab-sittings a)").filter((link) => link instanceof HTMLAnchorElement);
   const chapters = links.map((link) => ({
     id: link.pathname.replace(/^.*\/|\.html$/g, ""),
     slot: slot(link, "afterend"),
@@ -25,7 +25,15 @@ export function mountSidebar() {
   onUpdate(() => {
     render(courseView(), top);
     chapters.forEach(({ id, slot }) => render(chapterView(id), slot));
+    findAll(".lab-sittings a").forEach(markSitting);
   });
+}
+
+/** @param {HTMLElement} link A sitting, which is done when its exercises are solved. */
+function markSitting(link) {
+  const { chapter = "", exercises = "" } = link.dataset;
+  const solved = state.board.course?.chapters[chapter]?.solved ?? [];
+  link.classList.toggle("wb-done", exercises.split(" ").every((id) => solved.includes(id)));
 }
 
 /** @returns {View} */
@@ -67,9 +75,9 @@ function chapterView(id) {
   const isDone = score && score.finished >= score.required;
 
   const parts = [
-    score && (isDone ? "✓ done" : `${score.finished}/${score.required}`),
+    score && (isDone ? "✓ done" : `${score.finished}/${score.total ?? score.required}`),
     quiz && `quiz ${quiz.right}/${quiz.questions}`,
   ].filter(Boolean);
-  const title = score && `${score.finished} of ${score.required} steps, ${score.earned} of ${score.points} points`;
+  const title = score && `${score.finished} of ${score.total ?? score.required} steps, ${score.earned} of ${score.points} points`;
   return parts.length ? html`<span class="wb-chapter-score" title=${title ?? nothing}>${parts.join(" · ")}</span>` : nothing;
 }

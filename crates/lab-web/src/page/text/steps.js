@@ -6,7 +6,7 @@ import { CHAPTER } from "../lab.js";
 import { ROOT } from "../site.js";
 import { ask, onUpdate, state, update } from "../state.js";
 import { button, findAll, message, slot } from "../widgets.js";
-import { columnWidth, mountCommand, renderCommand, runOf } from "./command.js";
+import { mountCommand, renderCommand, runOf } from "./command.js";
 import { checkButton, checkResult, dropStaleVerdict, failsNow, resetButton, runInTerminal, unavailableView, verdictView } from "./exercise.js";
 import { repairView, startHereButton } from "./repair.js";
 
@@ -22,10 +22,7 @@ export function mountSteps() {
   }
 
   const steps = findAll("main .lab-step").map((section) => mountStep(section, chapter));
-  onUpdate(() => {
-    const width = columnWidth();
-    steps.forEach((step) => renderStep(step, width));
-  });
+  onUpdate(() => steps.forEach(renderStep));
 
   // The reader is at the step that they last used or scrolled to. An exercise counts as soon as it can be read.
   const demos = new IntersectionObserver(onScrolledTo, { rootMargin: "-45% 0px" });
@@ -73,11 +70,8 @@ function mountStep(section, chapter) {
   };
 }
 
-/**
- * @param {Step} step
- * @param {number} width
- */
-function renderStep(step, width) {
+/** @param {Step} step */
+function renderStep(step) {
   const { section, address } = step;
   const { progress } = state;
   const isOptional = progress !== null && Object.hasOwn(progress.optional, address.step);
@@ -86,21 +80,21 @@ function renderStep(step, width) {
   const isInCluster = wasFinished && !progress?.undone.includes(address.step);
 
   // A tick describes the latest run. The points stay.
-  const hasFailed = step.commands.map(runOf).some((run) => run && !run.runs && !run.expected);
+  const hasFailed = step.commands.filter(({ file }) => !file).map(runOf).some((run) => run && !run.runs && !run.expected);
   const isFinished = isInCluster && !hasFailed && !failsNow(address);
   const history = recorded === "done" ? "earlier" : "open";
   const current = wasFinished && !isFinished ? history : recorded;
   const standing = isOptional ? "optional" : current;
 
   section.dataset.state = standing;
-  if (recorded === "done" || step.commands.every((command) => runOf(command)?.runs === false)) {
-    section.classList.add("lab-revealed");
+  if (wasFinished || step.commands.slice(-1).every((command) => runOf(command)?.runs === false)) {
+    section.classList.toggle("lab-revealed", true);
   }
   render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>${isOptional ? nothing : startHereButton(address)}`, step.badgeSlot);
   render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], progress.canPull) : nothing, step.noticeSlot);
   render(html`${step.actionsSlot ? nothing : repairView(address)}${endingView(address.step)}`, step.endingSlot);
 
-  step.commands.forEach((command) => renderCommand(command, width));
+  step.commands.forEach(renderCommand);
   step.checks.forEach(({ item, slot }, index) => {
     const { mark, view } = checkResult(address, index, isFinished);
     item.dataset.mark = mark;

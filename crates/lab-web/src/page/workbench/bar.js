@@ -55,9 +55,9 @@ function scoreView() {
     return nothing;
   }
 
-  const { finished, required, earned, points } = state.progress;
+  const { finished, required, total, earned, points } = state.progress;
   return html`<progress aria-label="Steps finished" max=${required} value=${finished}></progress>
-    <span class="wb-score" title="Optional steps aren't counted">${finished} of ${required} steps, ${earned} of ${points} points</span>`;
+    <span class="wb-score">${finished} of ${total} steps${required < total ? ` (${total - required} optional)` : ""}, ${earned} of ${points} points</span>`;
 }
 
 async function hide() {

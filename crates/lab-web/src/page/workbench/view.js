@@ -9,7 +9,6 @@ import { pictureView } from "../picture/view.js";
 import { onUpdate, state, update } from "../state.js";
 import { offerCommand, showTerminal } from "../terminal/shells.js";
 import { terminalsView } from "../terminal/view.js";
-import { wideOutputView } from "../text/command.js";
 import { button, findAll, iconButton, markPlace, message, slot, tabs } from "../widgets.js";
 import { workDialog } from "../work/dialog.js";
 import { barView, labStatus } from "./bar.js";
@@ -52,7 +51,7 @@ function makeRoom() {
   page.toggleAttribute("data-covered", mode() in TITLES);
   document.getElementById("mdbook-body-container")?.toggleAttribute("inert", mode() in TITLES);
 
-  // Beside the workbench, the sidebar would cover the text. Its own button would store that the reader closed it.
+  // Beside the workbench, the sidebar takes room from the panes. Its own button would store that the reader closed it.
   const sidebarToggle = document.getElementById("mdbook-sidebar-toggle-anchor");
   if (mode() === "beside" && sidebarToggle instanceof HTMLInputElement) {
     sidebarToggle.checked = false;
@@ -116,7 +115,7 @@ function workbenchView() {
           <div class="wb-editor" role="tabpanel" aria-label="Editor" ?hidden=${upper !== "editor"}>${editorView()}</div>
         </div>
         ${splitter(height, `Height of the ${upper}`)}
-        <div class="wb-lower" ?hidden=${!isVisible("terminal")}>${wideOutputView()} ${terminalsView()}</div>
+        <div class="wb-lower" ?hidden=${!isVisible("terminal")}>${terminalsView()}</div>
       </div>
     </aside>
     ${launcherView()}
@@ -136,7 +135,7 @@ function clusterView() {
 
   /** @param {typeof state.picture} changes */
   const setUi = (changes) => update({ picture: { ...state.picture, ...changes } });
-  return pictureView({ picture: board.picture, board, ui: state.picture, setUi, send, offerCommand });
+  return pictureView({ picture: board.picture, board, ui: state.picture, watched: state.watched, setUi, send, offerCommand });
 }
 
 /** @returns {View} The way to the workbench where it isn't beside the text. */

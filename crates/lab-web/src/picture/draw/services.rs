@@ -67,8 +67,13 @@ fn is_reported(seen: &Observation, node: &str) -> bool {
 fn service(seen: &Observation, swarm: &Swarm, service: &docker::Service) -> Service {
     let template = &service.spec.task_template;
     let current = current_tasks(swarm.tasks.iter().filter(|task| task.service == service.id));
-    let tasks: Vec<Task> = current.into_iter().filter_map(|found| task(seen, swarm, found, template)).collect();
+    let mut tasks: Vec<Task> = current.into_iter().filter_map(|found| task(seen, swarm, found, template)).collect();
     let (kind, actual, desired) = kind_and_counts(service, &tasks);
+
+    // Only a job succeeds by exiting. A server that is stopped for failing its health check may exit with 0 too.
+    for task in tasks.iter_mut().filter(|task| task.state == "complete" && kind != Kind::Job) {
+        task.state = "exited".to_owned();
+    }
 
     let mesh_ports = service.endpoint.ports.iter().filter(|port| port.publish_mode != "host");
     let ports = mesh_ports.map(|port| Port {

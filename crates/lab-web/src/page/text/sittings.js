@@ -1,0 +1,43 @@
+// Lets the reader begin at any sitting.
+
+import { html, render } from "lit-html";
+import { CHAPTER, isOpen, isReady, startLab } from "../lab.js";
+import { ask, onUpdate, state, update } from "../state.js";
+import { button, findAll, slot } from "../widgets.js";
+import { prepare } from "./repair.js";
+
+export function mountSittings() {
+  const chapter = CHAPTER;
+  if (!chapter) {
+    return;
+  }
+
+  for (const opener of findAll("main .lab-sitting")) {
+    const place = slot(opener, "beforeend");
+    opener.querySelector(".lab-try")?.classList.add("wb-replaced");
+    onUpdate(() => render(beginView({ chapter, step: opener.dataset.first ?? "" }), place));
+  }
+}
+
+/**
+ * @param {import("./repair.js").StepAddress} address The sitting's first step.
+ * @returns {import("../widgets.js").View}
+ */
+function beginView(address) {
+  const isNext = state.progress?.upcoming === address.step;
+  const isPrepared = isNext && isOpen(address) && isReady();
+  const action = () => (isNext ? startLab({ chapter: address.chapter }) : begin(address));
+  return html`<div class="wb-begin">
+    ${button("Begin here", action, { primary: !isPrepared, busy: isPrepared || state.board.lab?.state === "preparing" })}
+    <span role="status">${isPrepared ? "The lab is ready for this sitting." : "Sets up the lab for this sitting."}</span>
+  </div>`;
+}
+
+/** @param {import("./repair.js").StepAddress} address */
+async function begin(address) {
+  const warning = "This puts a new cluster at the start of this sitting. You keep your points and your files in /root.";
+  if (!state.board.course?.chapters[address.chapter] || (await ask(warning, "Prepare the lab"))) {
+    await prepare(address);
+    update({ notice: null });
+  }
+}

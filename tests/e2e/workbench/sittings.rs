@@ -1,0 +1,147 @@
+//! An evening with the book: beginning at a sitting, running and varying its commands, editing files, and coming back.
+
+use super::Reader;
+use crate::serve::Book;
+use crate::support::{Account, Browser, Terminal, eventually, has_web_libraries, users};
+
+#[test]
+fn run_types_in_an_idle_terminal_and_leaves_any_other_alone() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_web_libraries() {
+        return;
+    }
+    let mut reader = Reader::at("chapter-3.html");
+    let browser = &mut reader.browser;
+    browser.resize(1366, 768);
+
+    browser.click_text("#sitting-3-2 button", "Begin here");
+    browser.until_text("#sitting-3-2", "The lab is ready");
+    browser.run("step-scale", 0);
+    browser.until_printed("web scaled to 10");
+    browser.choose_shell("manager1");
+    browser.press("ArrowUp");
+    browser.enter_line(" | tr a-z A-Z");
+    browser.until_printed("WEB SCALED TO 10");
+
+    // A line that the reader has begun, and then a program that reads the terminal.
+    browser.inserts("echo reading$?; read tea; echo \"<$tea>\"");
+    for (step, input, printed) in [("step-spread", "\n", "reading0"), ("step-ls", "oolong\n", "<oolong>")] {
+        browser.run(step, 0);
+        browser.until_text(&format!("#{step} .wb-result"), "a shell of its own");
+        browser.choose_shell("manager1");
+        browser.types(input);
+        browser.until_printed(printed);
+    }
+
+    a_hidden_column_is_named(browser);
+    the_picture_replaces_a_figure(browser);
+    the_sidebar_leaves_the_text_visible(browser);
+}
+
+fn a_hidden_column_is_named(browser: &mut Browser) {
+    browser.enter_line(r"clear; printf '%-150s%s\n' ID ERROR 1 unhealthy");
+    browser.click_text(".wb-overflow", "ERROR →");
+    browser.until_text(".wb-overflow", "Back");
+}
+
+fn the_picture_replaces_a_figure(browser: &mut Browser) {
+    browser.value("document.querySelector('[data-step=create]').scrollIntoView({ block: 'center' })");
+    browser.until_text(".pic-watched + .pic-heading", "web");
+    browser.until("!document.querySelector('[data-step=create] svg').getClientRects().length");
+}
+
+fn the_sidebar_leaves_the_text_visible(browser: &mut Browser) {
+    browser.click("#mdbook-sidebar-toggle");
+    browser.until(
+        "(({ left, right }) => left > 200 && document.elementFromPoint(right - 5, 400).closest('main'))
+            (document.querySelector('main').getBoundingClientRect())",
+    );
+    browser.until_text(".lab-sittings .lab-core[href$='chapter-3.html#sitting-3-2']", "3.2");
+}
+
+#[test]
+fn a_change_from_the_book_counts_when_it_is_made_in_the_editor() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_web_libraries() {
+        return;
+    }
+    let account = Account::new(users().pop().unwrap());
+    account.expect("start 10 --at again", 0, &["manager1$ edit shop.yml\n", "+      replicas: 5"]);
+    let changed =
+        include_str!("../../../labs/chapter-10/fixtures/shop.yml").replace("replicas: 3", "replicas: 5 # mine");
+    let mut reader = Reader::of(account, "chapter-10.html");
+    let browser = &mut reader.browser;
+
+    browser.click_text("#step-again button", "Open in editor");
+    browser.until("document.activeElement.matches('.cm-content')");
+    browser.press("Control+a");
+    browser.inserts(&changed);
+    browser.click_text("#step-again .wb-run", "Run");
+    browser.until_text("dialog[open]", "You haven't saved shop.yml");
+    browser.agree("Cancel");
+
+    browser.save();
+    browser.run("step-again", 1);
+    browser.until_text("#step-again .wb-badge", "✓ done");
+    browser.until_text(".pic-grid", "5/5");
+}
+
+#[test]
+fn drafts_and_quiz_results_follow_the_reader_to_another_port() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_web_libraries() {
+        return;
+    }
+    let mut reader = Reader::at("chapter-1.html");
+    let file = reader.account.home.join(".local/state/swarmlab/page.json");
+    let until_stored = |has_draft: bool| {
+        eventually("the server has the page's drafts", || {
+            let stored = std::fs::read_to_string(&file).unwrap_or_default();
+            if stored.contains("oolong") == has_draft { Ok(()) } else { Err(stored) }
+        });
+    };
+
+    reader.browser.click(".lab-right summary");
+    reader.browser.click_text(".wb-bar button", "Start lab");
+    reader.browser.choose_shell("worker1");
+    reader.browser.enter_line("cd /tmp; edit 'my tea'");
+    reader.browser.until_text(".wb-file-name", "worker1:/tmp/my tea");
+    reader.browser.until("document.activeElement.matches('.cm-content')");
+    reader.browser.types("oolong");
+    until_stored(true);
+
+    let mut other = Book::of(reader.account.command(&["serve", "--port", "0"]));
+    std::mem::swap(&mut reader.book, &mut other);
+    reader.go("chapter-1.html");
+    reader.browser.until_text(".wb-quiz-score", "1 of 1 right");
+    reader.browser.choose_shell("worker1");
+    reader.browser.enter_line("edit /tmp/my\\ tea");
+    reader.browser.until_text(".cm-content", "oolong");
+    reader.browser.save();
+    until_stored(false);
+
+    // The first port's storage still has the draft, and must not bring it back.
+    reader.book = other;
+    reader.go("chapter-1.html");
+    reader.browser.until_text(".wb-file-name", "my tea, saved");
+}
+
+#[test]
+fn a_sitting_is_begun_once_and_its_exercise_is_readable_in_a_small_terminal() {
+    needs!(Namespaces);
+    let account = Account::new(users().pop().unwrap());
+    account.expect("list", 0, &["The core path", "  3.2 ", "Going deeper"]);
+    account.expect("start 3.9", 2, &["no sitting 3.9"]);
+    account.expect("start 3.2", 0, &["docker service scale"]);
+    account.expect("start 3.2", 0, &["nothing in it was changed"]);
+
+    account.expect("goto restart-never", 0, &[]);
+    let mut command = account.command(&["learn"]);
+    command.env("TERM", "xterm");
+    let mut terminal = Terminal::open(command, (24, 80));
+    terminal.until_shown("3.1, core path");
+    terminal.until_shown("Create a service called");
+    terminal.types("\x1b");
+    terminal.until_shown("worker4");
+    terminal.until_shown("Create a service called");
+}
