@@ -22,10 +22,10 @@ impl LabsDir {
     }
 }
 
-/// Arguments of `record` and `verify`.
+/// Arguments of `verify`.
 #[derive(Debug, clap::Args)]
 pub struct ChapterArgs {
-    /// Chapter id, number or name (`chapter-3`, `3`); `verify` also accepts `all`
+    /// Chapter id, number or name (`chapter-3`, `3`), or `all`
     pub chapter: String,
     /// Engine that runs the cluster: embedded, docker or dockerd
     #[arg(long, default_value = "embedded")]

@@ -30,6 +30,7 @@ enum Action {
     ///
     /// Each chapter and handout in the file replaces yours. The next `swarmlab start` of such a chapter rebuilds its
     /// cluster from the finished steps, and puts the files back.
+    #[command(mut_arg("yes", |yes| yes.help("Don't ask before replacing your work in the file's chapters and handouts")))]
     Import {
         /// Exported file
         file: PathBuf,

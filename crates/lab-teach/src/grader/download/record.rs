@@ -64,7 +64,8 @@ pub(super) fn all(store: &Store, class: &Class) -> Result<Vec<Record>, CliError>
         records.iter().filter_map(|record| record.assignment.as_ref()).find(|id| **id != class.assignment.id)
     {
         return Err(CliError::usage(format!(
-            "{} belongs to the assignment `{}`. If you copied that assignment's folder, delete the copy's gradebook and grades",
+            "{} belongs to the assignment `{}`. If you changed `id` in assignment.toml, change it back. \
+             If you copied that assignment's folder, delete the copy's gradebook and grades",
             store.path().display(),
             other.escape_debug()
         )));
