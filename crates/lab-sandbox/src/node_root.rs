@@ -262,9 +262,10 @@ const EXIT_HOOK: &str = r#"_note_exit() {
 "#;
 
 /// The part of a node's `.bashrc` that tells a page where each prompt ends and each command's output begins. The module
-/// `prompt` in `lab-web` reads these marks. Homework has no commands for a page to type.
+/// `prompt` in `lab-web` reads these marks, and the colour sets commands apart for the reader. Homework has no
+/// commands for a page to type.
 const PAGE_MARKS: &str = r#"if [[ -n $SWARMLAB_PAGE && ! -d /root/.swarmlab ]]; then
-  PS1+='\[\e]7770;$$.$((++_prompts));$?;\w\a\]' PS0+='\e]7770;\a'
+  PS1='\[\e[32m\]'$PS1'\[\e[m\e]7770;$$.$((++_prompts));$?;\w\a\]' PS0+='\e]7770;\a'
 fi
 "#;
 

@@ -116,11 +116,13 @@ impl Prompt {
 
 /// Returns whether a command does the same in an interactive shell as in its own, and leaves that shell as it was.
 pub fn suits_shell(line: &str) -> bool {
+    let has_keys = line.contains(|c: char| c.is_control() && c != '\n' && c != '\t');
+    // What is in single quotes is for another program, such as a container's shell.
+    let line: String = line.split('\'').step_by(2).collect();
     let mut commands = line
         .split([';', '&', '|', '\n', '{'])
         .filter_map(|part| part.split_whitespace().find(|word| !["if", "then", "else", "do"].contains(word)));
-    let expands_history = line.split('!').skip(1).any(|after| !after.starts_with([' ', '=', '\n', '"', '\'']));
-    let has_keys = line.contains(|c: char| c.is_control() && c != '\n' && c != '\t');
+    let expands_history = line.split('!').skip(1).any(|after| !after.starts_with([' ', '=', '\n', '"']));
     !(commands.any(|command| CHANGES_SHELL.contains(&command)) || expands_history || has_keys)
 }
 
@@ -165,10 +167,14 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_needs_its_own_shell_is_not_typed() {
+    fn only_a_command_that_needs_its_own_shell_is_not_typed() {
         for line in ["cd /lab && ls", "true || exit 1", "if true; then exit; fi", "echo \"a!b\"", "echo \x1b[201~"] {
             assert!(!suits_shell(line), "{line}");
         }
-        assert!(suits_shell("docker exec a env | grep -c node.role!=manager"));
+
+        let book = lab_runner::content::Content::Folder(concat!(env!("CARGO_MANIFEST_DIR"), "/../..").into());
+        for command in book.all().unwrap().iter().flat_map(|(_, lab)| &lab.steps).flat_map(|step| &step.commands) {
+            assert!(command.file_change().is_some() || suits_shell(&command.line), "{}", command.line);
+        }
     }
 }

@@ -111,7 +111,7 @@ impl Sheet<'_> {
         );
         facts.extend((service.kind != Kind::Replicated).then(|| word(service.kind)));
         facts.extend(service.ports.iter().map(|port| format!(":{}", port.published)));
-        facts.extend(service.networks.iter().map(|network| format!("network {network}")));
+        facts.extend((!service.networks.is_empty()).then(|| format!("network {}", service.networks.join(", "))));
         facts.extend(service.update.as_deref().map(|state| match state {
             "paused" => "update paused".to_owned(),
             "rollback_completed" => "rolled back".to_owned(),

@@ -4,6 +4,7 @@
 
 /** The first line of one of Docker's tables. */
 const HEADER = /^(?=.* {3})[A-Z][A-Z /%]*$/;
+const PROMPT_LINE = /^(?:manager|worker|lab)\d*\$.*$/m;
 
 /**
  * @param {Terminal} terminal
@@ -18,7 +19,7 @@ export function overflowSign(terminal, scroller, cellWidth) {
   function describe() {
     const { scrollLeft, clientWidth, scrollWidth } = scroller;
     const edge = Math.ceil((scrollLeft + clientWidth) / cellWidth());
-    const lines = scrollWidth > clientWidth ? linesOnScreen(terminal) : [];
+    const lines = scrollWidth > clientWidth ? latestOutput(terminal) : [];
 
     // A column that has only its heading isn't worth scrolling to.
     const rows = lines.filter((line) => !HEADER.test(line));
@@ -42,10 +43,12 @@ export function overflowSign(terminal, scroller, cellWidth) {
 
 /**
  * @param {Terminal} terminal
- * @returns {string[]}
+ * @returns {string[]} The lines of the last command on the screen that printed any.
  */
-function linesOnScreen({ buffer: { active }, rows }) {
-  return Array.from({ length: rows }, (_, row) => active.getLine(active.viewportY + row)?.translateToString().trimEnd() ?? "");
+function latestOutput({ buffer: { active }, rows }) {
+  const lines = Array.from({ length: rows }, (_, row) => active.getLine(active.viewportY + row)?.translateToString().trimEnd() ?? "");
+  const outputs = lines.join("\n").split(PROMPT_LINE).filter((output) => output.trim());
+  return outputs.at(-1)?.split("\n") ?? [];
 }
 
 /**

@@ -18,6 +18,7 @@ import { mode, setLayout } from "../workbench/layout.js";
  * @typedef {object} Command
  * @property {{ chapter: string, step: string, command: number }} address
  * @property {string} node
+ * @property {boolean} changesTabs Whether its step uses several nodes, whose terminals can't all be in view.
  * @property {string} line With its prompt.
  * @property {string | undefined} file The absolute path of the file that it asks the reader to change.
  * @property {Element | undefined} recording
@@ -41,6 +42,7 @@ export function mountCommand(element, address) {
   return {
     address,
     node,
+    changesTabs: parts.some(({ dataset }) => (dataset.node ?? node) !== node),
     file: edit?.replace(/^(?!\/)/, "/root/"),
     recording: edit ? undefined : below,
     line: element.querySelector(".lab-line")?.textContent ?? "",
@@ -146,7 +148,8 @@ function resultView(command, run) {
   const output = run.text ? outputView(run) : nothing;
   return html`<div class="wb-result ${hasFailed ? "wb-failed" : ""}">
     <div class="wb-result-head"><span role="status">${summary(command, run)}</span></div>
-    ${run.typed && run.text && !hasFailed ? html`<details class="wb-recording"><summary>Show it here</summary>${output}</details>` : output}
+    ${run.typed && run.text && !hasFailed ? html`<details class="wb-recording" ?open=${command.changesTabs}>
+      <summary>Show it here</summary>${output}</details>` : output}
     ${run.diverted ? html`<div class="wb-result-head">Your terminal wasn't at a new prompt in /root, so this ran in a shell of its own.</div>` : nothing}
   </div>`;
 }
