@@ -158,27 +158,11 @@ fn connect_time(user: &User) -> Duration {
     (0..3).map(|_| once()).min().unwrap()
 }
 
-/// Returns whether this machine can delay packets, with netem or with a relay between two tap devices.
-fn can_delay(user: &User) -> bool {
-    let output: Value = serde_json::from_str(&user.ok(&["doctor", "--format", "json"])).unwrap();
-    let found = output["findings"].as_array().unwrap();
-    ["netem", "tap"].iter().any(|way| found.iter().any(|one| one["id"] == *way && one["severity"] == "ok"))
-}
-
 #[test]
 fn delay_applies_until_healed_with_or_without_netem() {
     needs!(Namespaces);
-    // Root gets a device for the ordinary user this way. With netem, the test works without one.
-    test_skip::Capability::Tun.probe();
     for user in users() {
         up(&user);
-        if !can_delay(&user) {
-            refused(&user, "delay node1 400", "Enable one of the two. For netem, run: ");
-            assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
-            test_skip::skip("netem-or-tap");
-            user.ok(&["cluster", "down", "c"]);
-            continue;
-        }
 
         assert_eq!(fault(&user, "delay node1 400"), "node1: outgoing packets are delayed by 400 ms\n");
         assert!(connect_time(&user) >= Duration::from_millis(400));

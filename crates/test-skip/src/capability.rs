@@ -73,7 +73,7 @@ pub(crate) fn remedy(name: &str) -> String {
         "namespaces" => return crate::kernel::sandbox_remedy(),
         "root" => "run the tests as root",
         #[cfg(target_os = "linux")]
-        "tun" | "netem-or-tap" => machine_check::Platform::detect()
+        "tun" => machine_check::Platform::detect()
             .add_tun_device()
             .unwrap_or("run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`"),
         #[cfg(target_os = "linux")]

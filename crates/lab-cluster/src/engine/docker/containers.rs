@@ -38,7 +38,7 @@ const BIND_ROOT: &str = "/shown";
 const CAPABILITIES: [&str; 2] = ["SYS_ADMIN", "NET_ADMIN"];
 /// The security options that disable Docker's default profiles, which forbid creating namespaces and mounting `/proc`.
 const UNCONFINED: [&str; 3] = ["seccomp=unconfined", "apparmor=unconfined", "label=disable"];
-/// The device that is used to delay packets if the kernel has no netem.
+/// The device that encrypted overlay networks need.
 const TAP: &str = "/dev/net/tun";
 
 /// The entry point of `swarmlab docker-containers DIR`.
