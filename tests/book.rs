@@ -167,6 +167,8 @@ fn an_unknown_step_or_damaged_samples_fail_the_build() {
     for (page, samples, expected) in [
         ("{{#step shop lok}}", "format_version = 1", "Page: no step `lok` in shop"),
         ("{{#step shop}}", "format_version = 1", "write `{{#step CHAPTER STEP}}`"),
+        ("```console {from=shop/look}\nmanager1$ ls\n```", "format_version = 1", "has no line `manager1$ ls`"),
+        ("```console {from=shop}\n```", "format_version = 1", "write `{from=CHAPTER/STEP}`"),
         ("", "format_version = 2", "upgrade swarmlab"),
         ("", "look =", "labs/shop/samples.toml"),
     ] {
@@ -198,6 +200,80 @@ fn a_sample_that_names_a_riddles_fault_is_hidden() {
             let mut lines = source.chapter[step.block.clone()].lines();
             let elides_fault = lines.any(|line| line.starts_with("healed: ") && line.contains("[..]"));
             assert!(!elides_fault || step.is_prediction(&source.chapter), "{}/{}", lab.id, step.id);
+        }
+    }
+}
+
+#[test]
+fn every_chapter_is_divided_into_sittings_that_the_timetable_lists() {
+    let timetable = include_str!("../book/src/timetable.md");
+    let mut core_minutes = 0;
+    for (source, lab) in Content::Folder(env!("CARGO_MANIFEST_DIR").into()).all().unwrap() {
+        let sittings = lab.sittings(&source.chapter_path, &source.chapter).unwrap();
+        assert!(sittings[0].contains(&lab.steps[0]), "{}", lab.id);
+        let minutes: u32 = sittings.iter().map(|sitting| sitting.minutes).sum();
+        assert!(source.chapter.contains(&format!("**Time** {minutes} minutes")), "{}", lab.id);
+
+        for (position, sitting) in (1..).zip(&sittings) {
+            let lab::Sitting { number, minutes, question, .. } = sitting;
+            assert_eq!(format!("chapter-{number}"), format!("{}.{position}", lab.id));
+            assert!((20..=30).contains(minutes) && question.ends_with('?'), "{number}");
+            assert!(
+                lab.steps.iter().any(|step| step.kind == lab::StepKind::Exercise && sitting.contains(step)),
+                "{number}"
+            );
+            let last = lab.step(sitting.steps.last().unwrap()).unwrap();
+            assert!(
+                sitting.stop.as_ref().is_some_and(|stop| stop.start > last.block.start),
+                "{number} has no place to stop"
+            );
+
+            let row = timetable.lines().find(|line| line.starts_with(&format!("| [{}](", lab.title))).unwrap();
+            let cell = row.split('|').nth(if sitting.core { 2 } else { 3 }).unwrap();
+            assert!(cell.contains(&format!("{number} ({minutes})")), "the timetable lacks {number}");
+            core_minutes += if sitting.core { *minutes } else { 0 };
+        }
+    }
+    assert!((330..=390).contains(&core_minutes), "the core path should take about six hours");
+}
+
+#[test]
+fn a_malformed_sitting_is_reported_with_its_line() {
+    let opener = "> **Sitting 1.1** · core path · 20 minutes\n>\n> Why?\n\n";
+    let sittings = |start: &str| {
+        let text = format!("\n{start}\n\n{CHAPTER}");
+        parse(&text).sittings("c.md", &text)
+    };
+
+    assert_eq!(sittings(&opener.replace('\n', "\r\n")).unwrap()[0].question, "Why?");
+    for wrong in
+        [opener.replace("core", "main"), opener.replace("20", "-1"), opener.replace("Why?", ""), opener.repeat(2)]
+    {
+        assert_eq!(sittings(&wrong).unwrap_err().line, 2, "{wrong}");
+    }
+    for (end, _) in opener.char_indices() {
+        assert!(
+            sittings(&opener[..end]).unwrap_or_default().iter().all(|sitting| "Why?".starts_with(&sitting.question))
+        );
+    }
+}
+
+#[test]
+fn chapters_read_on_a_git_host_and_show_their_figures() {
+    let content = Content::Folder(env!("CARGO_MANIFEST_DIR").into());
+    assert!(!content.text("book/src/first-lab.md").unwrap().contains("{{#"));
+
+    for (source, lab) in content.all().unwrap() {
+        assert!(!source.chapter.contains("<svg") && !source.chapter.contains("{{#"), "{}", lab.id);
+        let picture = content.picture(&lab.id).unwrap().unwrap();
+        let steps: Vec<&str> =
+            picture.lines().filter_map(|line| line.strip_prefix("step = \"")?.strip_suffix('"')).collect();
+        assert!(!steps.is_empty() && steps.len() == source.chapter.matches("](figures/").count(), "{}", lab.id);
+
+        for step in steps {
+            let path = format!("figures/{}/{step}.svg", lab.id);
+            assert!(source.chapter[lab.step(step).unwrap().block.end..].contains(&path), "{path}");
+            assert!(content.text(&format!("book/src/{path}")).is_ok(), "run `swarmlab record {} --figures`", lab.id);
         }
     }
 }

@@ -16,7 +16,7 @@ const USES: [(&str, &str); 4] = [
     ("--user ", "user-ids"),
 ];
 /// The outside images that stay root. All others switch to a user of their own.
-const ROOT_IMAGES: [&str; 1] = ["traefik:v3.7"];
+const ROOT_IMAGES: [&str; 1] = ["traefik:v3"];
 
 fn labs() -> Vec<Lab> {
     Content::Folder(ROOT.into()).all().unwrap().into_iter().map(|(_, lab)| lab).collect()

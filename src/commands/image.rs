@@ -24,7 +24,7 @@ pub struct Args {
 enum Action {
     /// Download images, using the credentials of your own `docker login`
     Pull {
-        /// Image names, such as nginx:1.27
+        /// Image names, such as nginx:1.30
         #[arg(required = true, value_parser = ImageReference::tagged)]
         images: Vec<ImageReference>,
     },

@@ -178,7 +178,7 @@ fn own_software() {
 
     // A registry on loopback stands in for Docker Hub.
     let hub = crate::support::Hub::start();
-    for name in ["library/nginx:latest", "library/nginx:1.27", "library/redis:7"] {
+    for name in ["library/nginx:latest", "library/nginx:1.30", "library/redis:8"] {
         hub.publish(name, "amd64", &[&crate::image::layer(&crate::image::program(WAIT))]);
     }
     let mut reader = Reader::new();
