@@ -74,6 +74,7 @@ mod server;
 mod service;
 mod support;
 mod swarm;
+mod tablets;
 mod terminal;
 mod tutorials;
 mod two_machines;

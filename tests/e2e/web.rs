@@ -295,6 +295,49 @@ fn move_a_busy_machine_between_tabs(browser: &mut Browser) {
 
 #[test]
 #[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn a_suspended_tab_loses_the_lab_and_overwrites_nothing() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-7.html");
+    browser.click_text(".wb-bar button", "Start lab");
+    shell(&mut browser, "tea=oolong; echo set:$?", "set:0");
+    std::thread::sleep(CRASH_WINDOW);
+
+    browser.switch_tab();
+    browser.until_text(".wb-status", "open in another tab");
+    browser.with_other_tab_suspended(|browser| {
+        browser.click_text(".wb-bar button", "Continue here");
+        browser.agree("Move it here");
+        browser.expect_error("continues from its last save");
+        shell(browser, "echo first:$tea; tea=sencha", "first:oolong");
+        browser.go(&publisher.url("glossary.html"));
+        std::thread::sleep(CRASH_WINDOW);
+    });
+
+    // The first tab wakes up with the older machine, and with a request to save it.
+    browser.switch_tab();
+    browser.click_text(".wb-bar button", "Continue here");
+    shell(&mut browser, "echo second:$tea", "second:sencha");
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn a_tab_that_cannot_save_keeps_the_lab() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-7.html");
+    browser.value("IDBFactory.prototype.open = () => { throw new DOMException('', 'SecurityError'); }; null");
+    browser.click_text(".wb-bar button", "Start lab");
+    shell(&mut browser, "tea=oolong; echo set:$?", "set:0");
+
+    browser.switch_tab();
+    browser.click_text(".wb-bar button", "Start lab");
+    browser.agree("Move it here");
+    browser.expect_error("it wasn't moved");
+    browser.switch_tab();
+    shell(&mut browser, "echo still:$tea", "still:oolong");
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-7.html");

@@ -1,8 +1,10 @@
-//! A WebSocket client, and a headless browser that is controlled through it: Chromium with the Chrome DevTools
-//! Protocol, or, if `SWARMLAB_BROWSER` is `firefox`, Firefox with WebDriver BiDi.
+//! A WebSocket client, and a headless browser. `SWARMLAB_BROWSER` chooses `chromium` (the default) with the Chrome DevTools
+//! Protocol, `firefox` with WebDriver BiDi, or `webkit` with classic WebDriver.
 #![allow(clippy::disallowed_methods)]
 
 mod keyboard;
+mod tablet;
+mod webkit;
 mod workbench;
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -24,6 +26,8 @@ pub use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
+use webkit::WebDriver;
+
 /// The timeout for one message or condition.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -41,7 +45,7 @@ const AIM_AT: &str = "(target) => {
     }, { capture: true, once: true });
 
     /* Firefox refuses to point outside the window, where a sidebar is while it slides in. */
-    const within = (at, size) => Math.max(0, Math.min(at, size - 1));
+    const within = (at, size) => Math.max(0, Math.min(Math.round(at), size - 1));
     const box = target.getBoundingClientRect();
     return [within(box.x + box.width / 2, innerWidth), within(box.y + box.height / 2, innerHeight)];
 }";
@@ -91,12 +95,52 @@ impl Socket {
     }
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Engine {
+    Chromium,
+    Firefox,
+    WebKit,
+}
+
+impl Engine {
+    fn from_env() -> Self {
+        match std::env::var("SWARMLAB_BROWSER").as_deref() {
+            Ok("chromium") | Err(_) => Self::Chromium,
+            Ok("firefox") => Self::Firefox,
+            Ok("webkit") => Self::WebKit,
+            Ok(other) => panic!("SWARMLAB_BROWSER must be chromium, firefox or webkit, not {other}"),
+        }
+    }
+
+    fn start(self, profile: &Path) -> (Child, Control) {
+        let (command, path) = match self {
+            Self::Chromium => (chromium(profile), ""),
+            Self::Firefox => (firefox(profile), "/session"),
+            Self::WebKit => {
+                let (process, driver) = WebDriver::launch(profile);
+                return (process, Control::WebDriver(driver));
+            }
+        };
+
+        let mut process = spawn(command);
+        let endpoint = read_control_address(&mut process);
+        let socket = Socket::connect(&format!("ws://{endpoint}{path}"), None).unwrap();
+        (process, Control::Socket(Box::new(socket)))
+    }
+}
+
+/// How commands reach a browser.
+enum Control {
+    Socket(Box<Socket>),
+    WebDriver(WebDriver),
+}
+
 /// A browser with up to two tabs. An uncaught error or an unhandled rejection in a page fails the test.
 pub struct Browser {
     process: Child,
-    socket: Socket,
-    is_firefox: bool,
-    /// The ID of the DevTools session, or of the BiDi browsing context.
+    control: Control,
+    engine: Engine,
+    /// The ID of the DevTools session, the BiDi browsing context or the WebDriver window.
     session: String,
     /// The same for the tab in the background.
     other_session: Option<String>,
@@ -128,7 +172,7 @@ impl Browser {
         std::fs::write(profile.path().join("user.js"), setting).unwrap();
 
         let mut browser = Self::launch(Arc::new(profile), "about:blank");
-        if !browser.is_firefox {
+        if browser.engine != Engine::Firefox {
             browser.call("Storage.overrideQuotaForOrigin", json!({ "origin": address, "quotaSize": 10 << 20 }));
         }
         browser.go(address);
@@ -137,18 +181,12 @@ impl Browser {
 
     fn launch(profile: Arc<tempfile::TempDir>, address: &str) -> Self {
         let permit = BROWSERS.acquire();
-        let is_firefox = std::env::var("SWARMLAB_BROWSER").is_ok_and(|name| name == "firefox");
-        let mut command = if is_firefox { firefox(profile.path()) } else { chromium(profile.path()) };
-        command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut process = command.spawn().expect("the browser is installed");
-
-        let endpoint = read_control_address(&mut process);
-        let path = if is_firefox { "/session" } else { "" };
-        let socket = Socket::connect(&format!("ws://{endpoint}{path}"), None).unwrap();
+        let engine = Engine::from_env();
+        let (process, control) = engine.start(profile.path());
         let mut browser = Self {
             process,
-            socket,
-            is_firefox,
+            control,
+            engine,
             session: String::new(),
             other_session: None,
             last_request_id: 0,
@@ -159,10 +197,10 @@ impl Browser {
 
         let downloads = browser.profile.path().join("Downloads");
         std::fs::create_dir_all(&downloads).unwrap();
-        if is_firefox {
+        if engine == Engine::Firefox {
             browser.call("session.new", json!({ "capabilities": { "alwaysMatch": { "acceptInsecureCerts": true } } }));
             browser.call("session.subscribe", json!({ "events": ["log.entryAdded"] }));
-        } else {
+        } else if engine == Engine::Chromium {
             browser.call("Browser.setDownloadBehavior", json!({ "behavior": "allow", "downloadPath": downloads }));
         }
 
@@ -171,9 +209,13 @@ impl Browser {
     }
 
     fn open_tab(&mut self, address: &str) {
-        if self.is_firefox {
+        if self.engine == Engine::Firefox {
             let tab = self.call("browsingContext.create", json!({ "type": "tab" }));
             self.session = tab["context"].as_str().unwrap().to_owned();
+        } else if self.engine == Engine::WebKit {
+            let window = self.call("/window/new", json!({ "type": "window" }));
+            self.session = window["handle"].as_str().unwrap().to_owned();
+            self.call("/window", json!({ "handle": self.session }));
         } else {
             let target = self.call("Target.createTarget", json!({ "url": "about:blank" }));
             let attach = json!({ "targetId": target["targetId"], "flatten": true });
@@ -194,34 +236,40 @@ impl Browser {
         };
 
         self.session = other;
-        if self.is_firefox {
-            self.call("browsingContext.activate", json!({ "context": self.session }));
-        } else {
-            self.call("Page.bringToFront", json!({}));
-        }
+        match self.engine {
+            Engine::Chromium => self.call("Page.bringToFront", json!({})),
+            Engine::Firefox => self.call("browsingContext.activate", json!({ "context": self.session })),
+            Engine::WebKit => self.call("/window", json!({ "handle": self.session })),
+        };
     }
 
-    /// Sets the page's size, in CSS pixels.
+    /// Sets the page's size, in CSS pixels. WebKitGTK's window is at least about 450 pixels wide.
     pub fn resize(&mut self, width: u32, height: u32) {
-        if self.is_firefox {
-            let viewport = json!({ "width": width, "height": height });
-            self.call("browsingContext.setViewport", json!({ "context": self.session, "viewport": viewport }));
-        } else {
-            let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
-            self.call("Emulation.setDeviceMetricsOverride", metrics);
+        match self.engine {
+            Engine::Chromium => {
+                let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+                self.call("Emulation.setDeviceMetricsOverride", metrics);
+            }
+            Engine::Firefox => {
+                let viewport = json!({ "width": width, "height": height });
+                self.call("browsingContext.setViewport", json!({ "context": self.session, "viewport": viewport }));
+            }
+            Engine::WebKit => {
+                self.call("/window/rect", json!({ "width": width, "height": height + webkit::TOOLBAR_HEIGHT }));
+            }
         }
     }
 
     /// Navigates to another page.
     pub fn go(&mut self, address: &str) {
-        if self.is_firefox {
-            self.call(
+        match self.engine {
+            Engine::Chromium => self.call("Page.navigate", json!({ "url": address })),
+            Engine::Firefox => self.call(
                 "browsingContext.navigate",
                 json!({ "context": self.session, "url": address, "wait": "complete" }),
-            );
-        } else {
-            self.call("Page.navigate", json!({ "url": address }));
-        }
+            ),
+            Engine::WebKit => self.call("/url", json!({ "url": address })),
+        };
     }
 
     /// Reloads the page.
@@ -240,10 +288,11 @@ impl Browser {
         std::fs::read(path).unwrap()
     }
 
-    /// Performs BiDi actions with the mouse (`pointer`) or the keyboard (`key`).
+    /// Performs WebDriver actions with the mouse (`pointer`) or the keyboard (`key`).
     fn perform(&mut self, device: &str, actions: Value) {
         let source = json!({ "type": device, "id": device, "actions": actions });
-        self.call("input.performActions", json!({ "context": self.session, "actions": [source] }));
+        let method = if self.engine == Engine::WebKit { "/actions" } else { "input.performActions" };
+        self.call(method, json!({ "context": self.session, "actions": [source] }));
     }
 
     fn call(&mut self, method: &str, parameters: Value) -> Value {
@@ -253,13 +302,18 @@ impl Browser {
     /// Sends a command and waits for its response. Panics if the page reports an uncaught error in the meantime.
     fn try_call(&mut self, method: &str, parameters: Value) -> Result<Value, Value> {
         self.last_request_id += 1;
+        let socket = match &mut self.control {
+            Control::Socket(socket) => socket,
+            Control::WebDriver(driver) => return driver.post(method, &parameters),
+        };
+
         let mut request = json!({ "id": self.last_request_id, "method": method, "params": parameters });
-        if !self.is_firefox && !self.session.is_empty() {
+        if self.engine == Engine::Chromium && !self.session.is_empty() {
             request["sessionId"] = self.session.clone().into();
         }
-        self.socket.send(Message::text(request.to_string()));
+        socket.send(Message::text(request.to_string()));
         loop {
-            let Message::Text(text) = self.socket.next() else { continue };
+            let Message::Text(text) = socket.next() else { continue };
             let mut message: Value = serde_json::from_str(&text).unwrap();
             assert!(!is_uncaught_error(&message), "uncaught error in the page: {message:#}");
 
@@ -276,7 +330,11 @@ impl Browser {
 
     /// Returns an error if there is no page to ask, as during a navigation.
     fn evaluate(&mut self, expression: &str) -> Result<Value, Value> {
-        if self.is_firefox {
+        if let Control::WebDriver(driver) = &self.control {
+            self.last_request_id += 1;
+            return driver.evaluate(expression);
+        }
+        if self.engine == Engine::Firefox {
             // BiDi has its own encoding of values, so ask for JSON.
             let source = Value::from(expression);
             let script =
@@ -295,8 +353,13 @@ impl Browser {
 
     /// Waits until an expression in the page is true.
     pub fn until(&mut self, expression: &str) {
+        self.until_resolved(&format!("Boolean({expression})"));
+    }
+
+    /// Waits until an expression yields `true`, or a promise of it.
+    pub fn until_resolved(&mut self, expression: &str) {
         let began = Instant::now();
-        while self.evaluate(&format!("Boolean({expression})")) != Ok(true.into()) {
+        while self.evaluate(expression) != Ok(true.into()) {
             assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}\n{}", self.value(SHOWN));
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -326,10 +389,13 @@ impl Browser {
     }
 
     fn click_at(&mut self, x: &Value, y: &Value) {
-        if self.is_firefox {
+        if self.engine != Engine::Chromium {
             let button = |kind| json!({ "type": kind, "button": 0 });
             let to = json!({ "type": "pointerMove", "x": x, "y": y });
             self.perform("pointer", json!([to, button("pointerDown"), button("pointerUp")]));
+            if self.engine == Engine::WebKit {
+                std::thread::sleep(webkit::DOUBLE_CLICK_TIME);
+            }
         } else {
             for kind in ["mousePressed", "mouseReleased"] {
                 let event = json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": 1 });
@@ -357,6 +423,11 @@ impl Browser {
     pub fn until_text(&mut self, selector: &str, text: &str) {
         self.until(&format!("document.querySelector({selector:?})?.textContent.includes({text:?})"));
     }
+}
+
+fn spawn(mut command: Command) -> Child {
+    command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command.spawn().expect("the browser is installed")
 }
 
 fn chromium(profile: &Path) -> Command {

@@ -15,6 +15,12 @@ pub struct Site {
     pub is_offline: AtomicBool,
     /// Whether the next download of a machine's image is cut off halfway.
     pub cuts_image: AtomicBool,
+    /// Whether a request for a machine's image is never answered.
+    pub stalls_image: AtomicBool,
+    /// Whether every answer has status 503.
+    pub is_failing: AtomicBool,
+    /// Whether `/x.html` redirects to `/x`, and `/index.html` to `/`.
+    pub hides_html: AtomicBool,
     sent: AtomicUsize,
     root: PathBuf,
 }
@@ -52,9 +58,18 @@ impl Site {
         head.take_while(|line| line.as_ref().is_ok_and(|line| !line.is_empty())).for_each(drop);
 
         let url_path = request_line.split([' ', '?']).nth(1)?;
+        if self.stalls_image.load(SeqCst) && url_path.contains("/machine/image-") {
+            return std::io::copy(&mut client, &mut std::io::sink()).ok().map(drop);
+        }
+        if let Some(head) = self.failure_or_redirect(url_path) {
+            return write!(client, "HTTP/1.1 {head}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").ok();
+        }
+
         let mut path = self.root.join(url_path.trim_start_matches('/'));
         if path.is_dir() {
             path.push("index.html");
+        } else if self.hides_html.load(SeqCst) && path.extension().is_none() {
+            path.set_extension("html");
         }
         let (status, body) = std::fs::read(&path).map_or(("404 Not Found", Vec::new()), |body| ("200 OK", body));
         let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
@@ -70,6 +85,15 @@ impl Site {
         )
         .ok()?;
         client.write_all(&body[..bytes_to_send]).ok()
+    }
+
+    /// Returns the status and headers of an answer that has no file.
+    fn failure_or_redirect(&self, url_path: &str) -> Option<String> {
+        if self.is_failing.load(SeqCst) {
+            return Some("503 Service Unavailable".to_owned());
+        }
+        let page = url_path.strip_suffix(".html").filter(|_| self.hides_html.load(SeqCst))?;
+        Some(format!("308 Permanent Redirect\r\nLocation: {}", page.trim_end_matches("index")))
     }
 }
 

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::Browser;
+use super::{Browser, Engine};
 
 /// More tab stops than the longest chapter has.
 const MAX_PRESSES: usize = 1500;
 /// Each key's name, its code in WebDriver and its virtual key code.
-const NAMED_KEYS: [(&str, char, u32); 10] = [
+const NAMED_KEYS: [(&str, char, u32); 11] = [
     ("Tab", '\u{e004}', 9),
     ("Enter", '\u{e006}', 13),
     ("Shift", '\u{e008}', 16),
@@ -16,6 +16,7 @@ const NAMED_KEYS: [(&str, char, u32); 10] = [
     ("Escape", '\u{e00c}', 27),
     ("End", '\u{e010}', 35),
     ("ArrowLeft", '\u{e012}', 37),
+    ("ArrowUp", '\u{e013}', 38),
     ("ArrowRight", '\u{e014}', 39),
     ("Backspace", '\u{e003}', 8),
 ];
@@ -39,10 +40,10 @@ impl Browser {
     /// Presses a key with its modifiers, such as `Shift+Tab`.
     pub fn press(&mut self, chord: &str) {
         let keys: Vec<&str> = if chord == "+" { vec![chord] } else { chord.split('+').collect() };
-        if self.is_firefox { self.press_in_firefox(&keys) } else { self.press_in_chromium(&keys) }
+        if self.engine == Engine::Chromium { self.press_in_chromium(&keys) } else { self.press_with_webdriver(&keys) }
     }
 
-    fn press_in_firefox(&mut self, keys: &[&str]) {
+    fn press_with_webdriver(&mut self, keys: &[&str]) {
         let values = keys.iter().map(|key| match named_key(key) {
             Some((_, webdriver_code, _)) => webdriver_code.to_string(),
             None => (*key).to_owned(),
@@ -77,7 +78,7 @@ impl Browser {
 
     /// Inserts text into the focused element. In Chromium this is one event, which is much faster than typing.
     pub fn inserts(&mut self, text: &str) {
-        if self.is_firefox {
+        if self.engine != Engine::Chromium {
             return self.types(text);
         }
         self.call("Input.insertText", json!({ "text": text }));
