@@ -11,8 +11,6 @@ not_in_webkit=(
   # An automated WebKitGTK has no downloads, no profile that outlives it, and no setting for the storage quota.
   workbench::homework::homework_is_done web::homework_from_a_browser web::work_survives_new_editions
   web::a_chapter_is_finished_offline web::work_that_cannot_be_stored web::a_file_that_does_not_fit
-  # It expects a link to a name below .localhost, which the page doesn't give to Safari.
-  picture::the_picture_works
 )
 
 # Chapters and homework by mouse and by keyboard, a random walk, and axe-core.

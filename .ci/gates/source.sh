@@ -18,7 +18,7 @@ scripts() { .ci/check-scripts; }
 # Our workflows, and the templates of those that `class ci` generates.
 workflows() {
   local templates=crates/lab-teach/src/grader/ci
-  actionlint .github/workflows/*.yml book/online/pages.yml "$templates/github.yml"
+  actionlint .github/workflows/*.yml "$templates/github.yml"
   sed 's/@NUMBERS@/1, 2/' "$templates/github-shards.yml" | actionlint -
 }
 

@@ -411,11 +411,11 @@ fn the_picture_works_in_a_browser() {
     browser.click(".pic-command");
     browser.until_text(".xterm-rows", "docker service ps web");
 
-    // The port opens under its own `.localhost` name. Under the book's host, its page is sandboxed and has no origin.
+    // The port opens under its own `.localhost` name, except in Safari. Under the book's host, its page is sandboxed and has no origin.
     let link = browser.value("document.querySelector('a.pic-port').href");
     let token = page.at("/picture:token").as_str().unwrap();
     browser.go(link.as_str().unwrap());
-    browser.until("document.body?.textContent.includes('hostname') && location.hostname.endsWith('.localhost')");
+    browser.until("document.body?.textContent.includes('hostname') && location.hostname.endsWith('.localhost') !== navigator.vendor.includes('Apple')");
     browser.go(&format!("http://{}/port/{port}-mesh-{token}/", page.book.host()));
     browser.until("document.body?.textContent.includes('hostname') && window.origin === 'null'");
 }

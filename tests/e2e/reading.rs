@@ -35,7 +35,7 @@ fn yaml_is_highlighted_in_commands_and_output() {
     needs!(Program("chromium"));
     let (_account, mut browser) = open("chapter-10.html");
     browser.until_text(".lab-out .hljs-attr", "services");
-    browser.until_text(".lab-line .hljs-attr", "services");
+    browser.until_text("#step-write .lab-line .hljs-attr", "services");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Uses the workbench in a real browser, as a learner does. The gate `workbench_in_browsers` also runs the ignored tests, and all in Firefox.
+//! Uses the workbench in a real browser, as a learner does. The gate `workbench_in_browsers` also runs the ignored tests, and all in other browsers.
 #![allow(clippy::unwrap_used)]
 
 pub mod homework;
