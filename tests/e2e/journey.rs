@@ -82,16 +82,16 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
 
     // Leave the line `before: 0` in the `lab` shell, to recognize that shell on the next page.
     succeeds(&mut browser, "lab", "true", "before");
-    browser.click_text("#step-init button", quoted("Start here"));
-    browser.agree("Prepare the lab");
-    browser.until_text("#step-scale-web .wb-badge", "done earlier");
-    account.expect("status", 0, &["1 of 4 points"]);
 
     // The next page remembers the shell called `lab`.
     let next = browser.value("document.querySelector('main > p:last-of-type a').href");
     browser.go(next.as_str().unwrap());
     browser.until_text("main h1", "Why orchestration");
     browser.sees("before: 0");
+    browser.click_text("#sitting-1-1 button", quoted("Begin here"));
+    browser.agree("Prepare the lab");
+    browser.until_text("#step-scale-web .wb-badge", "done earlier");
+    account.expect("status", 0, &["1 of 4 points"]);
     browser.work_through(5);
     browser.choose("manager1");
     browser.enter("docker node ls");
@@ -196,16 +196,21 @@ fn quoted(text: &str) -> &str {
 /// Runs the page's steps and commands up to its last section, and does what the text between them asks for.
 fn follow_page(shells: &mut impl Shells, account: &Account) {
     let (tour, _) = PAGE.split_once("## Back to the start").unwrap();
+    let mut is_typed = false;
     for (number, line) in tour.lines().enumerate() {
+        if line.starts_with("```") {
+            is_typed = line == "```text";
+        }
+
         match line.trim_end_matches('}').split_once(' ') {
-            Some(("{{#step", "chapter-1 scale-web")) => {
+            Some(("```exercise", "{from=chapter-1/scale-web")) => {
                 succeeds(shells, "manager1", "swarmlab hint scale-web", "hint");
                 shells.sees("Hint 1 of");
                 succeeds(shells, "manager1", "docker service scale web=8", "scale");
                 succeeds(shells, "manager1", quoted("swarmlab check scale-web"), "check");
             }
-            Some(("{{#step", step)) => shells.run_demo(step.strip_prefix("chapter-1 ").unwrap()),
-            Some((prompt @ ("manager1$" | "lab$"), command)) => {
+            Some(("```console", step)) => shells.run_demo(step.strip_prefix("{from=chapter-1/").unwrap()),
+            Some((prompt @ ("manager1$" | "lab$"), command)) if is_typed => {
                 succeeds(shells, prompt.trim_end_matches('$'), command, &format!("line {number}"));
             }
             _ => {}

@@ -191,7 +191,7 @@ fn the_page_ends_a_chapter_without_its_optional_steps_and_pulls_their_image() {
     for part in ENDING {
         browser.until_text(".wb-ending", part);
     }
-    browser.until_text(".wb-score", "2 of 2 steps");
+    browser.until_text(".wb-score", "2 of 5 steps (3 optional)");
     assert_eq!(status(&account)["steps"][1]["state"], "open");
 
     browser.click("#step-real .wb-optional button");

@@ -205,7 +205,8 @@ pub fn split_frame(frame: &[u8]) -> (u32, u64, &[u8]) {
 
 /// Returns whether the shell has printed `42` and then its prompt.
 fn has_finished_command(page: &Page) -> bool {
-    page.printed.ends_with("manager1$ ") && page.printed.contains("\r\n42\r\n")
+    // The prompt ends with its mark.
+    page.printed.ends_with(";0;~\x07") && page.printed.contains("\r\n42\r\n")
 }
 
 fn learners() -> impl Iterator<Item = Learner> {
@@ -238,6 +239,8 @@ fn a_page_runs_its_steps_and_has_terminals() {
         other.at = page.at - SCROLLBACK_BYTES;
         other.until(has_finished_command);
 
+        halt_interrupts_a_command_in_the_terminal(&mut page, &learner);
+
         book.close();
         assert!(learner.says("status", 0).contains("3 of 3 steps finished"), "the lab keeps running");
         learner.says("stop --discard", 0);
@@ -268,6 +271,25 @@ fn halt_works_on_a_paused_node(page: &mut Page, learner: &Learner) {
     page.awaits("run:chapter-7/long/0", "/text", "begun");
     learner.says("fault pause manager1", 0);
     page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
+    page.awaits("run:chapter-7/long/0", "/stopped", true);
+    learner.says("fault start manager1", 0);
+}
+
+fn halt_interrupts_a_command_in_the_terminal(page: &mut Page, learner: &Learner) {
+    let run = json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0, "terminal": [24, 80] });
+    let halt = json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 });
+    page.say(run.clone());
+    learner.sh("manager1", "until ps -e -o args | grep -q '^[s]leep 600'; do sleep 0.1; done");
+    page.say(halt.clone());
+    page.until(|page| page.printed.ends_with(";130;~\x07"));
+    page.awaits("run:chapter-7/long/0", "/stopped", true);
+
+    // A frozen shell prints no prompt to wait for.
+    page.say(run);
+    page.awaits("run:chapter-7/long/0", "/runs", true);
+    page.awaits("run:chapter-7/long/0", "/typed", true);
+    learner.says("fault pause manager1", 0);
+    page.say(halt);
     page.awaits("run:chapter-7/long/0", "/stopped", true);
     learner.says("fault start manager1", 0);
 }

@@ -236,7 +236,7 @@ fn finish_chapters(keyboard_only: bool) {
 
         reader
             .browser
-            .until(r"/^(\d+) of \1 steps, (\d+) of \2 points/.test(document.querySelector('.wb-score').textContent)");
+            .until(r"document.querySelector('.wb-bar progress').position === 1 && / (\d+) of \1 points/.test(document.querySelector('.wb-score').textContent)");
         reader.browser.until_text(".wb-ending", "The next chapter is");
         reader.browser.until_text(".wb-course", "1 of 16 chapters");
     }

@@ -14,6 +14,8 @@ const MARK: &[u8] = b"\x1b]7770;";
 const BELL: u8 = 0x07;
 const MAX_MARK_BYTES: usize = 5000;
 pub const CTRL_C: u8 = 0x03;
+/// The exit code after Ctrl-C.
+const INTERRUPTED: i32 = 130;
 
 /// The commands that would change or end the reader's shell. A chapter's author expects each command to get a new one.
 const CHANGES_SHELL: [&str; 12] =
@@ -68,6 +70,14 @@ impl Prompt {
         if let Some((command, _)) = &mut self.command {
             command.stopped |= keys.contains(&CTRL_C);
         }
+    }
+
+    /// Ends the wait for the command, which may ignore Ctrl-C or be on a frozen node. Returns whether it was still running.
+    pub fn abandon(&mut self) -> bool {
+        let Some((command, sender)) = self.command.take() else { return false };
+        // The request may have ended.
+        let _ = sender.send(Finished { code: INTERRUPTED, stopped: true, ..command });
+        true
     }
 
     /// Takes note of the terminal's output, which may be split anywhere.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::prompt::{Finished, Prompt};
+use crate::prompt::{CTRL_C, Finished, Prompt};
 use crate::scrollback::Scrollback;
 use lab_learner::terminal::tab::Ended;
 use lab_learner::terminal::{OpenError, Opened, Terminal};
@@ -205,6 +205,15 @@ impl Terminals {
 
             let left = PROMPT_WAIT.checked_sub(entry.opened.elapsed())?;
             all = self.output.wait_timeout(all, left).unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
+    /// Presses Ctrl-C, unless the command from [`Self::enter`] has ended.
+    pub fn interrupt(&self, number: u32) {
+        if let Some(Entry { terminal: Some(terminal), prompt, .. }) = self.lock().entries.get_mut(&number)
+            && prompt.abandon()
+        {
+            terminal.send_input(vec![CTRL_C]);
         }
     }
 

@@ -10,7 +10,7 @@ use super::error::{RequestError, Result};
 use super::{labs, shells};
 use crate::latest::{self, Latest};
 use crate::message::CommandAddress;
-use crate::prompt::{CTRL_C, suits_shell};
+use crate::prompt::suits_shell;
 use crate::run_command::{self, Output};
 use crate::state::{AppState, lock};
 use crate::watchers::check_view;
@@ -126,7 +126,7 @@ fn execute(app: &Arc<AppState>, active: &ActiveLab, step: &Step, address: &Comma
 fn type_in_terminal(app: &AppState, entry: &str, node: &str, line: &str) -> Option<Run> {
     let (number, result) = app.terminals.enter(node, line)?;
     let terminals = Arc::clone(&app.terminals);
-    lock(&app.running).insert(entry.to_owned(), Box::new(move || terminals.send_input(number, &[CTRL_C])));
+    lock(&app.running).insert(entry.to_owned(), Box::new(move || terminals.interrupt(number)));
     app.show(entry, json!(Run { runs: true, typed: true, ..Run::default() }));
 
     let finished = result.recv();

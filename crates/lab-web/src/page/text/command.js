@@ -26,6 +26,11 @@ import { mode, setLayout } from "../workbench/layout.js";
  * @property {HTMLElement} outputSlot
  */
 
+/** Output that is aligned in columns, which wrapping would destroy. */
+const TABLE = /\S( {3}|\t)/;
+/** About what a laptop's terminal shows without scrolling. A longer message is easier to read wrapped, in the text. */
+const VISIBLE_COLUMNS = 115;
+
 /** Whether a step has opened the editor in place of the picture. The next command brings the picture back. */
 let hasCoveredPicture = false;
 
@@ -145,10 +150,11 @@ function unsavedFile({ address, node, line }) {
  */
 function resultView(command, run) {
   const hasFailed = !run.runs && !run.expected;
+  const hasLongMessage = !TABLE.test(run.text) && run.text.split("\n").some((line) => line.length > VISIBLE_COLUMNS);
   const output = run.text ? outputView(run) : nothing;
   return html`<div class="wb-result ${hasFailed ? "wb-failed" : ""}">
     <div class="wb-result-head"><span role="status">${summary(command, run)}</span></div>
-    ${run.typed && run.text && !hasFailed ? html`<details class="wb-recording" ?open=${command.changesTabs}>
+    ${run.typed && run.text && !hasFailed ? html`<details class="wb-recording" ?open=${command.changesTabs || hasLongMessage}>
       <summary>Show it here</summary>${output}</details>` : output}
     ${run.diverted ? html`<div class="wb-result-head">Your terminal wasn't at a new prompt in /root, so this ran in a shell of its own.</div>` : nothing}
   </div>`;
@@ -195,8 +201,7 @@ function recordingView({ recording }) {
  * @returns {View}
  */
 function outputView({ runs, cut, text }) {
-  const hasColumns = /\S( {3}|\t)/.test(text);
   return html`<div class="wb-output ${runs ? "wb-following" : ""}" tabindex="0" role="group" aria-label="Your output">
-    <pre class=${hasColumns ? "" : "wb-wrapped"}>${cut ? "…\n" : ""}${text}</pre>
+    <pre class=${TABLE.test(text) ? "" : "wb-wrapped"}>${cut ? "…\n" : ""}${text}</pre>
   </div>`;
 }

@@ -26,9 +26,9 @@ export function mountSittings() {
 function beginView(address) {
   const isNext = state.progress?.upcoming === address.step;
   const isPrepared = isNext && isOpen(address) && isReady();
-  const action = () => (isNext ? startLab({ chapter: address.chapter }) : begin(address));
+  const action = () => (isNext && !isPrepared ? startLab({ chapter: address.chapter }) : begin(address));
   return html`<div class="wb-begin">
-    ${button("Begin here", action, { primary: !isPrepared, busy: isPrepared || state.board.lab?.state === "preparing" })}
+    ${button("Begin here", action, { primary: !isPrepared, busy: state.board.lab?.state === "preparing" })}
     <span role="status">${isPrepared ? "The lab is ready for this sitting." : "Sets up the lab for this sitting."}</span>
   </div>`;
 }
