@@ -84,6 +84,19 @@ fn a_change_from_the_book_counts_when_it_is_made_in_the_editor() {
     browser.run("step-again", 1);
     browser.until_text("#step-again .wb-badge", "✓ done");
     browser.until_text(".pic-grid", "5/5");
+
+    // This step has no command to run.
+    reader.account.expect("goto store-stock --yes", 0, &[]);
+    let mounts = "networks: [private]\n    secrets: [db_password]\n    volumes: ['tins:/data']";
+    let changed =
+        include_str!("../../../labs/chapter-10/fixtures/store-draft.yml").replace("networks: [private]", mounts);
+    browser.click_text("#step-store-stock button", "Open in editor");
+    browser.until_text(".wb-file-name", "store.yml");
+    browser.until("document.activeElement.matches('.cm-content')");
+    browser.press("Control+a");
+    browser.inserts(&changed);
+    browser.save();
+    browser.until_text("#step-store-stock .wb-badge", "✓ done");
 }
 
 #[test]
@@ -133,6 +146,8 @@ fn a_sitting_is_begun_once_and_its_exercise_is_readable_in_a_small_terminal() {
     account.expect("list", 0, &["The core path", "  3.2 ", "Going deeper"]);
     account.expect("start 3.9", 2, &["no sitting 3.9"]);
     account.expect("start 3.2", 0, &["docker service scale"]);
+    // The sitting's first step doesn't need `stock`, but a later one removes it.
+    account.expect_on_manager("docker service ls -f name=stock --format {{.Name}}", "stock");
     account.expect("start 3.2", 0, &["nothing in it was changed"]);
 
     account.expect("goto restart-never", 0, &[]);

@@ -56,6 +56,12 @@ pub(crate) fn put_at(
 ) -> Result<(), CliError> {
     let is_completed = |step: &Step| !active.is_pending(step) && active.state(&step.id) != StepState::PassedBy;
     let steps = match at {
+        Some(step) if begins_sitting(active, step) => {
+            let needs_image = |step: &Step| step.requires.iter().any(|feature| lab::required_image(feature).is_some());
+            let needed = active.set_up(step);
+            let earlier = active.lab.steps[..step.number - 1].iter();
+            earlier.filter(|step| !needs_image(step) || needed.iter().any(|other| other.id == step.id)).collect()
+        }
         Some(step) => active.set_up(step),
         None => steps_to_replay(&active.lab, &is_completed),
     };
@@ -71,6 +77,14 @@ pub(crate) fn put_at(
 
     active.report(ProgressEvent::Prepared(at))?;
     at.map_or(Ok(()), |step| active.accept_differences(&*cluster, step, Stage::Before))
+}
+
+/// Returns whether a sitting opens with this step. Its text describes the cluster as the chapter has left it, and its later
+/// steps need more than the first one does, so all earlier steps have to run.
+fn begins_sitting(active: &ActiveLab, step: &Step) -> bool {
+    let source = active.content.source(&active.lab.id).ok().filter(|_| active.homework().is_none());
+    let sittings = source.and_then(|source| lab_runner::outline::sittings(&source, &active.lab).ok());
+    sittings.unwrap_or_default().iter().any(|sitting| sitting.steps[0] == step.id)
 }
 
 /// Returns the steps to run on a fresh cluster to get back to where the learner left off: the completed steps and their

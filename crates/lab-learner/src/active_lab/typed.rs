@@ -99,7 +99,8 @@ fn match_history(
     for command in step.commands.iter().filter(|command| command.node != LAB_NODE) {
         // The page's editor leaves no history, so only the step's checks can show that the change was made.
         if command.file_change().is_some() {
-            matches.push(if step.is_observable() || step.commands.len() > 1 { Typed::Exact } else { Typed::No });
+            let shows_change = step.checks.iter().any(|check| check.always.is_none());
+            matches.push(if shows_change || step.commands.len() > 1 { Typed::Exact } else { Typed::No });
             continue;
         }
 

@@ -87,7 +87,7 @@ function renderStep(step) {
   const standing = isOptional ? "optional" : current;
 
   section.dataset.state = standing;
-  if (wasFinished || step.commands.slice(-1).every((command) => runOf(command)?.runs === false)) {
+  if (recorded === "done" || step.commands.slice(-1).every((command) => runOf(command)?.runs === false)) {
     section.classList.toggle("lab-revealed", true);
   }
   render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>${isOptional ? nothing : startHereButton(address)}`, step.badgeSlot);
