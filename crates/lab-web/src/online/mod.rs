@@ -19,7 +19,7 @@ type Tree = BTreeMap<String, Vec<u8>>;
 
 /// Returns the files that make a built book the online book. `source` is the directory that has its `book/` and `labs/`.
 pub fn site(book: &Path, source: &Path, machine: &Machine) -> io::Result<Tree> {
-    let front_end: Tree = files::front_end().map(|(path, text)| (path, text.into())).collect();
+    let front_end: Tree = files::front_end().map(|(path, text)| (path.clone(), compact(&path, text).into())).collect();
     let live_dir = format!("live-{}", hash(&front_end));
     let mut site: Tree = front_end.into_iter().map(|(path, bytes)| (format!("{live_dir}/{path}"), bytes)).collect();
     let scripts: Vec<String> = site.keys().filter(|path| path.ends_with("js")).cloned().collect();
@@ -41,6 +41,25 @@ pub fn site(book: &Path, source: &Path, machine: &Machine) -> io::Result<Tree> {
         *bytes = files::inject_scripts(name, std::mem::take(bytes), &live_dir, Some(&id));
     }
     Ok(site)
+}
+
+/// Drops the indentation and documentation of the editor's libraries, which aren't published in minified form. That is safe
+/// while their pinned versions have no string that spans lines. Their licences are in a file of their own.
+fn compact(path: &str, text: &str) -> String {
+    if !(path.starts_with("lib/@codemirror/") || path.starts_with("lib/@lezer/")) {
+        return text.to_owned();
+    }
+
+    let mut code = String::new();
+    let mut lines = text.lines().map(str::trim_start);
+    while let Some(line) = lines.next() {
+        if line == "/**" {
+            lines.find(|line| *line == "*/");
+        } else {
+            code.extend([line, "\n"]);
+        }
+    }
+    code
 }
 
 fn hash(tree: &Tree) -> String {
