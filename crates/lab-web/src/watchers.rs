@@ -96,6 +96,11 @@ impl Watchers {
 
         let mut exercises: BTreeSet<usize> = self.seen.iter().rev().take(MAX_SEEN).copied().collect();
         exercises.extend(next_exercise(active).map(index_of));
+
+        // The reader may be at the next exercise before a fault's effect shows.
+        let progress = active.progress();
+        let awaited = progress.upcoming(lab).filter(|step| progress.step(step).struck);
+        let on_screen = on_screen.filter(|step| !exercises.contains(&index_of(step))).or(awaited);
         (on_screen.map(index_of), exercises)
     }
 }
