@@ -10,11 +10,14 @@ fn run_types_in_an_idle_terminal_and_leaves_any_other_alone() {
     if !has_web_libraries() {
         return;
     }
-    let mut reader = Reader::at("chapter-3.html");
+    let account = Account::new(users().pop().unwrap());
+    account.expect("start 3.2", 0, &[]);
+    let mut reader = Reader::of(account, "chapter-3.html");
     let browser = &mut reader.browser;
     browser.resize(1366, 768);
 
-    browser.click_text("#sitting-3-2 button", "Begin here");
+    // A service's task that has ended with code 0 gets no tick.
+    browser.until_text(".pic-task.pic-grey", "exited");
     browser.until_text("#sitting-3-2", "The lab is ready");
     browser.run("step-scale", 0);
     browser.until_printed("web scaled to 10");
