@@ -6,6 +6,7 @@ use super::Browser;
 
 /// The rows of the first terminal.
 const ROWS: &str = ".wb-terminal .xterm-rows";
+const MAX_REPEATS: usize = 20;
 /// mdBook's own markup.
 const NOT_OURS: &str = "['#mdbook-menu-bar', '#mdbook-help-container', '.nav-wrapper', '.nav-wide-wrapper', '.on-this-page', '.chapter a']";
 
@@ -47,10 +48,25 @@ impl Browser {
                 solve(self, id);
             } else {
                 (0..run_buttons).for_each(|command| self.run(id, command));
+                self.repeat_if_too_early(id, run_buttons - 1);
             }
 
             self.until(&format!("/done|skipped/.test(document.querySelector('#{id}').dataset.state)"));
             self.until_text(".wb-status", "Running:");
+        }
+    }
+
+    /// Runs a failed command again, as a reader would, but only if the page says that the swarm may need a moment.
+    fn repeat_if_too_early(&mut self, step: &str, command: u64) {
+        for _ in 0..MAX_REPEATS {
+            if self.value(&format!("!document.querySelector('#{step} .wb-failed')")) == true {
+                return;
+            }
+            self.until_text(&format!("#{step} .wb-repair"), "may need a moment");
+            self.value(&format!(
+                "document.querySelectorAll('#{step} .wb-run')[{command}].removeAttribute('data-ended')"
+            ));
+            self.run(step, command);
         }
     }
 
