@@ -6,7 +6,6 @@ use super::Browser;
 
 /// The rows of the first terminal.
 const ROWS: &str = ".wb-terminal .xterm-rows";
-const MAX_REPEATS: usize = 20;
 /// mdBook's own markup.
 const NOT_OURS: &str = "['#mdbook-menu-bar', '#mdbook-help-container', '.nav-wrapper', '.nav-wide-wrapper', '.on-this-page', '.chapter a']";
 
@@ -56,18 +55,16 @@ impl Browser {
         }
     }
 
-    /// Runs a failed command again, as a reader would, but only if the page says that the swarm may need a moment.
+    /// Waits for a demo's tick. Like a reader, it runs a failed command again if the page says that the swarm may need a moment.
     fn repeat_if_too_early(&mut self, step: &str, command: u64) {
-        for _ in 0..MAX_REPEATS {
-            if self.value(&format!("!document.querySelector('#{step} .wb-failed')")) == true {
-                return;
-            }
-            self.until_text(&format!("#{step} .wb-repair"), "may need a moment");
-            self.value(&format!(
-                "document.querySelectorAll('#{step} .wb-run')[{command}].removeAttribute('data-ended')"
-            ));
-            self.run(step, command);
-        }
+        self.until(&format!(
+            "((step) => {{
+                const isTooEarly = step.querySelector('.wb-failed') && step.textContent.includes('may need a moment');
+                const button = step.querySelectorAll('.wb-run')[{command}];
+                if (isTooEarly && button.matches('[data-ended]')) button.click();
+                return /done|skipped/.test(step.dataset.state);
+            }})(document.getElementById('{step}'))"
+        ));
     }
 
     /// Answers the page's question with this button.
