@@ -317,14 +317,22 @@ impl Socket {
 
     /// Passes each received message to `take`, until `take` returns `Break`.
     fn receive(&self, mut take: impl FnMut(Part<'_>) -> ControlFlow<()>) -> Result<(), Error> {
-        let mut buffer = vec![0; RECEIVE_BUFFER_SIZE];
+        // Most replies are tiny, so zeroing the buffer would cost more than receiving them.
+        let mut buffer = Vec::<u8>::with_capacity(RECEIVE_BUFFER_SIZE);
         loop {
-            let size = match nix::sys::socket::recv(self.file.as_raw_fd(), &mut buffer, MsgFlags::MSG_TRUNC) {
-                Ok(size) => size,
+            // SAFETY: The buffer has room for the given number of bytes.
+            let received = unsafe {
+                libc::recv(self.file.as_raw_fd(), buffer.as_mut_ptr().cast(), RECEIVE_BUFFER_SIZE, libc::MSG_TRUNC)
+            };
+            match Errno::result(received).map(isize::cast_unsigned) {
+                // SAFETY: The kernel has written `size` bytes, which fit in the buffer.
+                Ok(size @ ..=RECEIVE_BUFFER_SIZE) => unsafe { buffer.set_len(size) },
+                Ok(_) => return Err(Errno::EMSGSIZE.into()),
                 Err(Errno::EINTR) => continue,
                 Err(errno) => return Err(errno.into()),
-            };
-            for part in parts(buffer.get(..size).ok_or(Errno::EMSGSIZE)?) {
+            }
+
+            for part in parts(&buffer) {
                 if take(part).is_break() {
                     return Ok(());
                 }
