@@ -1,8 +1,9 @@
 //! Lists the nftables tables, sets, elements, chains and rules in the kernel.
 
+use nix::errno::Errno;
 use nix::libc;
 
-use super::{Expression, SUBSYSTEM, Type, Verdict, head};
+use super::{Expression, INET, SUBSYSTEM, Type, Verdict, head, request};
 use crate::attributes::{self, Attributes};
 use crate::{Error, Message, Request, Socket};
 
@@ -187,6 +188,19 @@ impl Socket {
         let of_table = Attributes::new().text(1, &table.name);
         let found = self.ask(&list(libc::NFT_MSG_GETRULE, table.family, of_table))?;
         Ok(found.iter().filter_map(Rule::read).filter(|rule| rule.table == table.name).collect())
+    }
+
+    /// Returns the numbers that identify the rules of one chain in an `inet` table.
+    pub fn rule_handles(&self, table: &str, chain: &str) -> Result<Vec<u64>, Error> {
+        let found = self.ask(&list(libc::NFT_MSG_GETRULE, INET, Attributes::new().text(1, table).text(2, chain)))?;
+        let handles = found.iter().filter_map(|rule| attributes::find(list_of(rule)?.1, 3)?.try_into().ok());
+        Ok(handles.map(u64::from_be_bytes).collect())
+    }
+
+    /// Returns the generation of the namespace's ruleset. Each transaction that changes any table adds one to it.
+    pub fn filter_generation(&self) -> Result<u32, Error> {
+        let found = self.ask(&request(libc::NFT_MSG_GETGEN, 0, Attributes::new()))?;
+        found.iter().find_map(|reply| number(list_of(reply)?.1, 1)).ok_or_else(|| Errno::EBADMSG.into())
     }
 }
 

@@ -1,5 +1,5 @@
-//! The nftables protocol (`linux/netfilter/nf_tables.h`). Creates tables, sets, chains and rules in transactions, and
-//! lists them.
+//! The nftables protocol (`linux/netfilter/nf_tables.h`). Creates and deletes tables, sets, chains and rules in
+//! transactions, and lists them.
 //!
 //! A rule is a list of [`Expression`]s. This module only encodes and decodes; callers decide which rules to create.
 
@@ -154,6 +154,15 @@ pub fn create_set(set: &NewSet<'_>) -> Request {
     request(libc::NFT_MSG_NEWSET, CREATE | EXCLUSIVE, list)
 }
 
+/// Deletes a set that no rule uses.
+pub fn delete_set(table: &str, name: &str) -> Request {
+    request(
+        libc::NFT_MSG_DELSET,
+        0,
+        Attributes::new().text(set_attribute::TABLE, table).text(set_attribute::NAME, name),
+    )
+}
+
 /// Encodes the byte order of a set's keys and values as user data, as libnftnl does. Without this data, `nft` lists
 /// interface names as empty strings.
 fn byte_orders(set: &NewSet<'_>) -> Vec<u8> {
@@ -200,6 +209,12 @@ pub fn add_members(set: &NewSet<'_>, members: &[(Vec<u8>, Target)]) -> Request {
     request(libc::NFT_MSG_NEWSETELEM, CREATE, list)
 }
 
+/// Deletes elements from a set. The encoded keys must fit in 65,531 bytes.
+pub fn delete_members(table: &str, set: &str, keys: &[Vec<u8>]) -> Request {
+    let encoded = keys.iter().fold(Attributes::new(), |list, key| list.list(1, Attributes::new().list(1, value(key))));
+    request(libc::NFT_MSG_DELSETELEM, 0, Attributes::new().text(1, table).text(2, set).list(3, encoded))
+}
+
 /// Wraps `bytes` in an `NFTA_DATA_VALUE` attribute.
 fn value(bytes: &[u8]) -> Attributes {
     Attributes::new().with(1, bytes)
@@ -214,6 +229,21 @@ pub fn create_chain(table: &str, name: &str, hook: Option<&Hook>) -> Request {
         list = list.list(4, point).network_number(5, accept).text(7, &hook.kind);
     }
     request(libc::NFT_MSG_NEWCHAIN, CREATE, list)
+}
+
+/// Deletes a chain that no rule or element refers to.
+pub fn delete_chain(table: &str, name: &str) -> Request {
+    request(libc::NFT_MSG_DELCHAIN, 0, Attributes::new().text(1, table).text(3, name))
+}
+
+/// Deletes all rules of a chain.
+pub fn flush_chain(table: &str, chain: &str) -> Request {
+    request(libc::NFT_MSG_DELRULE, 0, Attributes::new().text(1, table).text(2, chain))
+}
+
+/// Deletes one rule. [`Socket::rule_handles`] returns the handles.
+pub fn delete_rule(table: &str, chain: &str, handle: u64) -> Request {
+    request(libc::NFT_MSG_DELRULE, 0, Attributes::new().text(1, table).text(2, chain).with(3, &handle.to_be_bytes()))
 }
 
 /// Appends a rule to a chain.
@@ -282,7 +312,20 @@ fn append_rule(table: &str, chain: &str, expressions: impl Iterator<Item = Attri
 impl Socket {
     /// Applies the requests atomically, as one transaction.
     pub fn change_filter(&self, requests: &[Request]) -> Result<(), Error> {
-        let frame = |kind: i32| Request::new(kind as u16, 0, [0, 0, 0, SUBSYSTEM as u8], Attributes::new());
-        self.execute_batch(&frame(libc::NFNL_MSG_BATCH_BEGIN), requests, &frame(libc::NFNL_MSG_BATCH_END))
+        self.transact(Attributes::new(), requests)
+    }
+
+    /// Like [`Self::change_filter`], but fails with `ERESTART` unless the ruleset is still at this
+    /// [generation](Self::filter_generation).
+    pub fn change_filter_at(&self, generation: u32, requests: &[Request]) -> Result<(), Error> {
+        /// `NFNL_BATCH_GENID`
+        const GENERATION: u16 = 1;
+        self.transact(Attributes::new().network_number(GENERATION, generation), requests)
+    }
+
+    fn transact(&self, conditions: Attributes, requests: &[Request]) -> Result<(), Error> {
+        let frame = |kind: i32, attributes| Request::new(kind as u16, 0, [0, 0, 0, SUBSYSTEM as u8], attributes);
+        let begin = frame(libc::NFNL_MSG_BATCH_BEGIN, conditions);
+        self.execute_batch(&begin, requests, &frame(libc::NFNL_MSG_BATCH_END, Attributes::new()))
     }
 }
