@@ -7,7 +7,7 @@ use std::fs::File;
 use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use netlink::{Family, Socket, route};
@@ -29,6 +29,8 @@ pub use delay_line::{DelayLine, LineNames};
 pub(crate) use program::try_tap;
 
 use crate::plan::{NetPlan, Step, diff};
+use crate::rules::conntrack::Listing;
+use crate::rules::kernel::LoadedTable;
 
 /// The timeout of [`wait_until`]. The kernel processes link state changes at least once a second
 /// (`linkwatch_schedule_work`).
@@ -88,13 +90,17 @@ pub struct NetNamespace {
     file: Option<File>,
     /// The netfilter socket, opened on first use.
     filter: OnceLock<Socket>,
+    /// The nftables tables that this handle has loaded.
+    pub(crate) loaded_tables: Mutex<Vec<LoadedTable>>,
+    /// The latest conntrack listing of each address family.
+    pub(crate) conntrack_listings: Mutex<Vec<Listing>>,
 }
 
 impl NetNamespace {
     /// Opens the caller's own namespace.
     pub fn current() -> Result<Self, NetError> {
         let socket = Socket::open(Family::Route).map_err(netlink("open netlink socket"))?;
-        Ok(Self { socket: Arc::new(socket), file: None, filter: OnceLock::new() })
+        Ok(Self::new(socket, None))
     }
 
     /// Opens the namespace of a process.
@@ -110,7 +116,17 @@ impl NetNamespace {
 
     fn of_file(file: File, what: String) -> Result<Self, NetError> {
         let socket = within(&file, || Socket::open(Family::Route))?.map_err(netlink(what))?;
-        Ok(Self { socket: Arc::new(socket), file: Some(file), filter: OnceLock::new() })
+        Ok(Self::new(socket, Some(file)))
+    }
+
+    fn new(socket: Socket, file: Option<File>) -> Self {
+        Self {
+            socket: Arc::new(socket),
+            file,
+            filter: OnceLock::new(),
+            loaded_tables: Mutex::default(),
+            conntrack_listings: Mutex::default(),
+        }
     }
 
     /// Returns the socket for nftables and conntrack. The socket is kept open, because closing it blocks until all

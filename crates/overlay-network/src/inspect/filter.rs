@@ -15,6 +15,11 @@ use crate::rules::OVERLAY_TABLE;
 use crate::rules::raise::{self, ANONYMOUS, AnonymousSets};
 use crate::rules::table::{Action, Rule};
 
+/// The order in which the base chains of a node's or an overlay's table are shown, ahead of its other chains. The kernel
+/// lists chains in the order of their creation, which depends on the table's history.
+const BASE_CHAINS: [&str; 7] =
+    ["raw-prerouting", "raw-output", "forward", "prerouting", "input", "output", "postrouting"];
+
 impl NetNamespace {
     pub(super) fn inspect_tables(&self) -> Result<Vec<Table>, NetError> {
         let socket = self.filter()?;
@@ -51,6 +56,9 @@ fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
         });
     }
 
+    if found.name == OVERLAY_TABLE {
+        chains.sort_by_key(|chain| BASE_CHAINS.iter().position(|name| *name == chain.name).unwrap_or(usize::MAX));
+    }
     Ok(Table { family: family(found.family), name: found.name.clone(), sets, chains })
 }
 

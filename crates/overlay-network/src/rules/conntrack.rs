@@ -5,10 +5,13 @@
 //! that is gone.
 //!
 //! To list one namespace's entries, the kernel locks every bucket of the machine-wide table in turn. That takes tens of
-//! milliseconds even if there are few entries, so this module lists the entries as rarely as possible.
+//! milliseconds even if there are few entries, so this module lists the entries as rarely as possible. A filter
+//! in the request wouldn't shorten that walk. Conntrack events could replace it, but the kernel has one flag for the
+//! listeners of all namespaces, so closing our socket could stop another program's events.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::PoisonError;
 
 use netlink::conntrack::{self, Connection};
 use nix::libc;
@@ -17,6 +20,36 @@ use super::lower::expressions::protocol_number;
 use super::table::Family;
 use super::{NodeRules, OverlayRules, Protocol};
 use crate::apply::{NetError, NetNamespace, netlink};
+
+/// The most connections that a [`Listing`] may have to be kept. Each takes about 250 bytes.
+const MAX_KEPT_CONNECTIONS: usize = 128;
+
+/// The open connections of one address family. Only a packet can open a connection, so the list stays complete until
+/// the namespace's packet counters change. It may include entries that have since expired or been deleted.
+pub(crate) struct Listing {
+    family: Family,
+    /// The result of [`packet_counters`] just before the connections were listed.
+    counters: Vec<u64>,
+    open: Vec<Connection>,
+}
+
+/// Returns the IP statistics of the calling thread's namespace. Like conntrack, they ignore bridged packets.
+fn packet_counters(family: Family) -> Option<Vec<u64>> {
+    let path = match family {
+        Family::V4 => "/proc/thread-self/net/snmp",
+        Family::V6 => "/proc/thread-self/net/snmp6",
+    };
+    let text = std::fs::read_to_string(path).ok()?;
+
+    let words = text.lines().filter(|line| line.starts_with("Ip")).flat_map(str::split_ascii_whitespace);
+    let counters: Vec<u64> = words.filter_map(|word| word.parse().ok()).collect();
+    (!counters.is_empty()).then_some(counters)
+}
+
+/// Returns whether the calling thread's namespace is known to have no conntrack entries.
+fn conntrack_is_empty() -> bool {
+    std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_count").is_ok_and(|count| count.trim() == "0")
+}
 
 /// A flow's destination before and after NAT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,12 +165,6 @@ impl NetNamespace {
         self.forget(&open, &[Protocol::Udp], |flow| flow.is_stale_on_node(rules))
     }
 
-    /// Returns the number of conntrack entries in this namespace, or `u64::MAX` if it is unknown.
-    fn conntrack_count(&self) -> Result<u64, NetError> {
-        let count = self.within(|| std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_count"))?;
-        Ok(count.ok().and_then(|count| count.trim().parse().ok()).unwrap_or(u64::MAX))
-    }
-
     /// Lists the open connections in the address families of `addresses`.
     ///
     /// Closed connections are skipped, because deleting their entries isn't safe. If the client reused its port in the
@@ -145,19 +172,39 @@ impl NetNamespace {
     fn open_connections(&self, addresses: impl Iterator<Item = IpAddr>) -> Result<Vec<Connection>, NetError> {
         let families: BTreeSet<Family> = addresses.map(Family::of).collect();
         let mut open = Vec::new();
-        if families.is_empty() || self.conntrack_count()? == 0 {
-            return Ok(open);
-        }
-
         for family in families {
-            let family = match family {
-                Family::V4 => libc::AF_INET,
-                Family::V6 => libc::AF_INET6,
-            };
-            let found = self.filter()?.ask(&conntrack::list(family)).map_err(netlink("list conntrack entries"))?;
-            open.extend(found.iter().filter_map(Connection::read).filter(|one| !one.ended));
+            open.extend(self.open_connections_in(family)?);
         }
         Ok(open)
+    }
+
+    fn open_connections_in(&self, family: Family) -> Result<Vec<Connection>, NetError> {
+        let mut listings = self.conntrack_listings.lock().unwrap_or_else(PoisonError::into_inner);
+        let previous = listings.extract_if(.., |listing| listing.family == family).next();
+        let Some(counters) = self.within(|| (!conntrack_is_empty()).then(|| packet_counters(family)))? else {
+            return Ok(Vec::new());
+        };
+
+        let open = match previous {
+            Some(previous) if Some(&previous.counters) == counters.as_ref() => previous.open,
+            _ => self.list_open_connections(family)?,
+        };
+
+        if let Some(counters) = counters
+            && open.len() <= MAX_KEPT_CONNECTIONS
+        {
+            listings.push(Listing { family, counters, open: open.clone() });
+        }
+        Ok(open)
+    }
+
+    fn list_open_connections(&self, family: Family) -> Result<Vec<Connection>, NetError> {
+        let family = match family {
+            Family::V4 => libc::AF_INET,
+            Family::V6 => libc::AF_INET6,
+        };
+        let found = self.filter()?.ask(&conntrack::list(family)).map_err(netlink("list conntrack entries"))?;
+        Ok(found.iter().filter_map(Connection::read).filter(|one| !one.ended).collect())
     }
 
     fn forget(
@@ -172,7 +219,7 @@ impl NetNamespace {
         for connection in chosen.filter(|connection| is_stale(&Flow::of(connection))) {
             match self.filter()?.execute(&connection.forget()) {
                 Ok(()) => deleted += 1,
-                // The entry expired in the meantime.
+                // The entry expired or was deleted in the meantime.
                 Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(netlink("delete conntrack entry")(error)),
             }

@@ -1,7 +1,11 @@
 //! Loads nftables tables into the kernel over netlink.
 //!
-//! Tables are created, deleted and replaced as a whole, in transactions. A table's comment holds a digest of its
-//! contents, so a restarted daemon can tell whether the table is up to date.
+//! A [`NetNamespace`] remembers the tables that it loads, and then sends only the [`difference`]. The kernel refuses the
+//! difference if anyone else has changed the namespace's ruleset since. After that or any other failure, the table is
+//! replaced as a whole.
+//!
+//! The first table that a handle loads has a digest of its contents in its comment, so another process can tell whether
+//! it is up to date. Comments can't be edited, so the first change replaces that table with one that has no digest.
 //!
 //! # Why a replacement takes three transactions
 //!
@@ -15,11 +19,12 @@
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::PoisonError;
 
 use netlink::filter::{self, INET};
 use netlink::route;
 
-use super::lower::Balancer;
+use super::lower::{Balancer, difference};
 use super::support::Missing;
 use super::table::Table;
 use super::{
@@ -38,6 +43,18 @@ const TEMPORARY_SUFFIX: &str = "-next";
 /// The maximum number of attempts to replace a table. An attempt fails if another process changes the tables after we
 /// list them and before our transaction runs.
 const MAX_ATTEMPTS: usize = 3;
+
+/// A table as this process left it in the kernel.
+pub(crate) struct LoadedTable {
+    table: Table,
+    comment: String,
+    /// The note at the end of the comment.
+    note: &'static str,
+    /// Whether the comment has no digest, so that the contents may change.
+    editable: bool,
+    /// The generation of the namespace's ruleset, unless someone else has changed it.
+    generation: u32,
+}
 
 impl NetNamespace {
     /// Replaces the rules of an overlay's namespace. Returns whether they changed.
@@ -133,7 +150,7 @@ impl NetNamespace {
         &self,
         name: &str,
         table: Option<&Table>,
-        note: &str,
+        note: &'static str,
     ) -> Result<Option<String>, NetError> {
         let assumed = Missing::known();
         self.replace_without(assumed, name, table, note).or_else(|error| match self.detect_missing() {
@@ -148,7 +165,7 @@ impl NetNamespace {
         missing: Missing,
         name: &str,
         table: Option<&Table>,
-        note: &str,
+        note: &'static str,
     ) -> Result<Option<String>, NetError> {
         let balancer = missing.balancer();
         self.load_modules(balancer)?;
@@ -160,11 +177,63 @@ impl NetNamespace {
         };
         let wanted = adapted.as_ref().or(table);
 
-        let comment = match wanted {
-            Some(table) => format!("{COMMENT_PREFIX} {:032x}{note}", digest(&table.to_string())),
-            None => String::new(),
+        // The table is forgotten unless this call succeeds.
+        let mut loaded_tables = self.loaded_tables.lock().unwrap_or_else(PoisonError::into_inner);
+        let previous = loaded_tables.extract_if(.., |loaded| loaded.table.name == name).next();
+        let Some(wanted) = wanted else {
+            return Ok(self.commit(name, None, "", balancer)?.map(|commit| commit.previous_comment));
         };
-        self.commit(name, wanted, &comment, balancer)
+
+        let editable = previous.is_some();
+        if let Some(mut loaded) = previous.filter(|loaded| loaded.note == note) {
+            match self.update_in_place(&mut loaded, wanted, balancer) {
+                Ok(changed) => {
+                    let previous_comment = changed.then(|| loaded.comment.clone());
+                    loaded_tables.push(loaded);
+                    return Ok(previous_comment);
+                }
+                Err(reason) => tracing::debug!(name, %reason, "replacing a whole nftables table"),
+            }
+        }
+
+        // The generation tells an editable table apart from all earlier and later ones.
+        let generation = self.filter()?.filter_generation().map_err(netlink("list nftables tables"))?;
+        let comment = if editable {
+            format!("{COMMENT_PREFIX} generation {generation}{note}")
+        } else {
+            format!("{COMMENT_PREFIX} {:032x}{note}", digest(&wanted.to_string()))
+        };
+        let commit = self.commit(name, Some(wanted), &comment, balancer)?;
+
+        let generation = generation.wrapping_add(commit.as_ref().map_or(0, |commit| commit.transactions));
+        loaded_tables.push(LoadedTable { table: wanted.clone(), comment, note, editable, generation });
+        Ok(commit.map(|commit| commit.previous_comment))
+    }
+
+    /// Turns a loaded table into `wanted`, and returns whether they differed. After an error, it must be replaced.
+    fn update_in_place(&self, loaded: &mut LoadedTable, wanted: &Table, balancer: Balancer) -> Result<bool, NetError> {
+        let socket = self.filter()?;
+        if loaded.table == *wanted {
+            let tables = socket.tables().map_err(netlink("list nftables tables"))?;
+            if !plan_replacement(&tables, &wanted.name, Some(wanted), &loaded.comment).is_empty() {
+                return Err(NetError::Invalid("another program has deleted or replaced the table".into()));
+            }
+            return Ok(false);
+        }
+        if !loaded.editable {
+            return Err(NetError::Invalid("the table's comment has a digest of its contents".into()));
+        }
+
+        let rule_handles =
+            |chain: &str| socket.rule_handles(&wanted.name, chain).map_err(netlink("list nftables rules"));
+        let transactions = difference::transactions(&loaded.table, wanted, balancer, rule_handles)?;
+        for requests in transactions.iter().filter(|requests| !requests.is_empty()) {
+            socket.change_filter_at(loaded.generation, requests).map_err(netlink("edit nftables table"))?;
+            loaded.generation = loaded.generation.wrapping_add(1);
+        }
+
+        loaded.table = wanted.clone();
+        Ok(true)
     }
 
     fn local_addresses(&self) -> Result<Vec<IpAddr>, NetError> {
@@ -172,14 +241,14 @@ impl NetNamespace {
         Ok(addresses.iter().map(|address| address.ip).collect())
     }
 
-    /// Replaces or deletes the kernel's table. Returns its previous comment, or `None` if it was already up to date.
+    /// Replaces or deletes the kernel's table. Returns `None` if it was already up to date.
     fn commit(
         &self,
         name: &str,
         table: Option<&Table>,
         comment: &str,
         balancer: Balancer,
-    ) -> Result<Option<String>, NetError> {
+    ) -> Result<Option<Commit>, NetError> {
         let socket = self.filter()?;
         let mut attempt = 1;
         loop {
@@ -188,7 +257,8 @@ impl NetNamespace {
             if transactions.is_empty() {
                 return Ok(None);
             }
-            let previous_comment = find_table(&tables, name).and_then(|existing| existing.comment.clone());
+            let previous_comment =
+                find_table(&tables, name).and_then(|existing| existing.comment.clone()).unwrap_or_default();
 
             // Compile all transactions before running the first.
             let mut batches = Vec::new();
@@ -197,7 +267,7 @@ impl NetNamespace {
             }
 
             match batches.iter().try_for_each(|requests| socket.change_filter(requests)) {
-                Ok(()) => return Ok(Some(previous_comment.unwrap_or_default())),
+                Ok(()) => return Ok(Some(Commit { previous_comment, transactions: batches.len() as u32 })),
                 // Another process created or deleted a table in the meantime, so list the tables again.
                 Err(error) if attempt < MAX_ATTEMPTS && (error.is_not_found() || error.is_already_exists()) => {
                     attempt += 1
@@ -206,6 +276,14 @@ impl NetNamespace {
             }
         }
     }
+}
+
+/// A finished replacement or deletion of a table.
+struct Commit {
+    /// The comment of the previous table, which is empty if there was none.
+    previous_comment: String,
+    /// The number of transactions that it took.
+    transactions: u32,
 }
 
 /// Returns the transactions that replace the table `name` among the kernel's `tables` with `wanted`, or delete it.
@@ -218,7 +296,7 @@ fn plan_replacement(tables: &[filter::Table], name: &str, wanted: Option<&Table>
     }
 
     match (find_table(tables, name), wanted) {
-        // The kernel is up to date. A table's comment contains a digest of its contents.
+        // The kernel is up to date. A table's comment identifies its contents.
         (None, None) if leftovers.is_empty() => Vec::new(),
         (Some(existing), Some(_)) if leftovers.is_empty() && existing.comment.as_deref() == Some(comment) => Vec::new(),
 

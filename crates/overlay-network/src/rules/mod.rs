@@ -1,9 +1,8 @@
 //! Load balancing, published ports, network isolation and fault injection, implemented with nftables.
 //!
 //! We own three tables and never touch any others: `swarmlab` in an overlay's namespace ([`OverlayRules`]), `swarmlab`
-//! in the node's namespace ([`NodeRules`]), and `swarmlab-fault` in the node's namespace ([`FaultRule`]). Each is
-//! replaced as a whole. During a replacement, a temporary table whose name ends in `-next` ensures that no packet
-//! bypasses the rules. The DNS server adds a table of its own to each container.
+//! in the node's namespace ([`NodeRules`]), and `swarmlab-fault` in the node's namespace ([`FaultRule`]). The DNS
+//! server adds a table of its own to each container.
 //!
 //! In our measurements, load balancing costs 2 microseconds of CPU time per packet. Half of that time goes to conntrack
 //! and NAT, and half to routing the packet through the namespace instead of bridging it. The rules themselves only see
@@ -13,7 +12,7 @@
 //! `network-plan` defines the rules and their tables. This module loads the tables into the kernel and reads them back.
 
 pub(crate) mod conntrack;
-mod kernel;
+pub(crate) mod kernel;
 pub(crate) mod lower;
 pub(crate) mod raise;
 pub(crate) mod support;

@@ -200,11 +200,21 @@ fn no_connection_fails_while_the_rules_are_replaced() {
                 let backends: &[usize] = if round % 2 == 0 { &[1, 2] } else { &[1, 2, 3] };
                 assert!(net.balancer.overlay(&rules(vec![service(0, backends)])));
             }
+
+            // A handle that is kept edits the table instead. Another service comes and goes meanwhile.
+            net.balancer.with(async |namespace| {
+                for round in 0..60 {
+                    let backends: &[usize] = if round % 2 == 0 { &[1, 2] } else { &[1, 2, 3] };
+                    let other: &[usize] = if round % 3 == 0 { &[] } else { &[1] };
+                    let rules = rules(vec![service(0, backends), service(1, other)]);
+                    assert!(namespace.apply_overlay_rules(&rules).await.unwrap());
+                }
+            });
             done.store(true, Ordering::Relaxed);
             connecting.join().unwrap()
         });
 
-        println!("note: {made} connections during 200 replacements");
+        println!("note: {made} connections during the changes");
         assert!(made >= 100, "only {made} connections were made meanwhile");
     });
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod balancing;
+mod differences;
 mod faults;
 mod isolation;
 mod listing;

@@ -129,6 +129,32 @@ fn replacing_the_rules_of_many_services() {
     });
 }
 
+#[test]
+#[ignore = "a measurement"]
+fn changing_one_backend() {
+    const ROUNDS: u32 = 100;
+    in_namespaces(|| {
+        for services in [5, 100] {
+            let net = Overlay::new(1);
+            let fewer = many(services, 3, 0);
+            let mut more = fewer.clone();
+            more.services[0].backends.push(IpAddr::from([10, 2, 0, 1]));
+
+            // A closed connection leaves a conntrack entry behind.
+            net.balancer.overlay(&overlay::rules(vec![overlay::service(0, &[0])]));
+            net.containers[0].connect(overlay::target(true, 0)).unwrap().close().unwrap();
+
+            let mut cpu = Vec::new();
+            net.balancer.with(async |namespace| {
+                for round in 0..ROUNDS {
+                    cpu.push(time_rules(&namespace, if round % 2 == 0 { &more } else { &fewer }, true).await.1);
+                }
+            });
+            println!("note: {services} services: {:.2} ms of CPU time", median(cpu));
+        }
+    });
+}
+
 /// Pins the calling thread to one CPU. The client and the server each get their own CPU, as they would on an idle
 /// machine.
 fn pin_to_cpu(number: usize) {

@@ -3,6 +3,7 @@
 //! A set or map that is written inline in a rule (`numgen inc mod 2 map { ... }`) has to be created as a separate,
 //! anonymous set. The rule refers to that set by an ID that is valid within the transaction.
 
+pub mod difference;
 pub mod expressions;
 
 use std::num::NonZeroU32;
@@ -50,20 +51,31 @@ pub fn create(table: &Table, comment: &str, balancer: Balancer) -> Result<Vec<Re
 
     // Fill the sets.
     for (set, lowered) in table.sets.iter().zip(&sets) {
-        let members: Vec<_> = set.elements.iter().map(|(key, target)| (values(key), mapping(target))).collect();
-        requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|chunk| filter::add_members(lowered, chunk)));
+        requests.extend(add_elements(lowered, &set.elements));
     }
 
-    requests.extend(add_rules(table, balancer)?);
+    requests.extend(add_rules(&table.name, &table.chains, balancer)?);
     Ok(requests)
 }
 
-/// Returns the requests that add the table's rules. Each rule comes after the anonymous sets that it uses.
-fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError> {
-    let mut requests = Vec::new();
-    let mut anonymous = Anonymous { table: &table.name, requests: Vec::new(), next: FIRST_ANONYMOUS };
+fn add_elements<'e>(
+    set: &NewSet<'_>,
+    elements: impl IntoIterator<Item = (&'e Vec<Datum>, &'e Target)>,
+) -> Vec<Request> {
+    let members: Vec<_> = elements.into_iter().map(|(key, target)| (values(key), mapping(target))).collect();
+    members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|chunk| filter::add_members(set, chunk)).collect()
+}
 
-    for chain in &table.chains {
+/// Returns the requests that append the chains' rules. Each rule comes after the anonymous sets that it uses.
+fn add_rules<'c>(
+    table: &str,
+    chains: impl IntoIterator<Item = &'c Chain>,
+    balancer: Balancer,
+) -> Result<Vec<Request>, NetError> {
+    let mut requests = Vec::new();
+    let mut anonymous = Anonymous { table, requests: Vec::new(), next: FIRST_ANONYMOUS };
+
+    for chain in chains {
         for rule in &chain.rules {
             if balancer == Balancer::Statistic
                 && let Action::Balance(backends, port) = &rule.action
@@ -74,12 +86,12 @@ fn add_rules(table: &Table, balancer: Balancer) -> Result<Vec<Request>, NetError
                     let conditions = Lowering::conditions(&rule.matches, &mut anonymous);
                     let action = expressions::to_backend(*backend, *port);
                     requests.append(&mut anonymous.requests);
-                    requests.push(filter::add_periodic_rule(&table.name, &chain.name, &conditions, period, &action));
+                    requests.push(filter::add_periodic_rule(table, &chain.name, &conditions, period, &action));
                 }
             } else {
                 let expressions = Lowering::of(rule, &mut anonymous)?;
                 requests.append(&mut anonymous.requests);
-                requests.push(filter::add_rule(&table.name, &chain.name, &expressions));
+                requests.push(filter::add_rule(table, &chain.name, &expressions));
             }
         }
     }
