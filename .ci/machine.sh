@@ -13,7 +13,7 @@ tools=/opt/swarmlab-ci/$(echo "${pinned[*]} ${pinned_29[*]}" | sha256sum | cut -
 export PATH=$tools:$PATH
 
 machine() {
-  install_programs chromium curl dockerd:docker.io git ip:iproute2 iptables jq nft:nftables openssl ping:iputils-ping slirp4netns
+  install_programs chromium curl dockerd:docker.io git ip:iproute2 iptables jq nft:nftables openssl ping:iputils-ping ps:procps slirp4netns
   if [ ! -x "$tools/shellcheck" ]; then
     conda_environment "tools-${tools##*/}" "${pinned[@]}"
     conda_environment "docker-${tools##*/}" "${pinned_29[@]}"
@@ -40,6 +40,9 @@ install_programs() {
   apt-get update -qq
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 }
+
+# Installs Debian packages as the scripts in packaging/ do, so that those find nothing left to install.
+preinstall() { bash -ec '. packaging/common.sh; install_packages "$@"' -- "$@"; }
 
 # Creates the conda-forge environment NAME with these packages, unless it exists.
 conda_environment() {

@@ -2,7 +2,7 @@
 # Gates for `serve`, `console` and the online book.
 
 # Set by .ci/run.
-: "${scratch:?}"
+: "${cache:?}"
 
 # Only Chromium can suspend a tab.
 not_in_firefox=(web::a_suspended_tab)
@@ -13,32 +13,56 @@ not_in_webkit=(
   web::a_chapter_is_finished_offline web::work_that_cannot_be_stored web::a_file_that_does_not_fit
 )
 
+# These open no browser, and the gate `tests` runs them.
+without_browser=(console::pages_receive_updates serve::a_command_that_may_fail serve::a_page_runs_its_steps
+  serve::commands_reach_a_published_port serve::only_pages_of_the_book)
+
 # Chapters and homework by mouse and by keyboard, a random walk, and axe-core.
-workbench_in_browsers() {
+workbench_in_browsers() { in_browser "$1" serve:: console:: workbench:: picture::the_picture_works reading:: tablets::; }
+
+prepare_workbench_in_browsers() {
   npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
-  in_browsers serve:: console:: workbench:: picture::the_picture_works reading:: tablets::
+  install_browsers
+  build_tests
 }
 
-# A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.
-online_book_in_browsers() {
-  local machine
-  machine=$(book/online/make)
+# A swarm inside a web page: readers' clicks work on it.
+online_book_in_browsers() { SWARMLAB_MACHINE=$cache/online-machine in_browser "$1" web::; }
+
+prepare_online_book_in_browsers() {
+  make_online_machine
   node --test tests/online/*.test.mjs
-  SWARMLAB_MACHINE=$machine in_browsers web::
+  install_browsers
+  build_tests
 }
 
 # Every chapter of the online book passes in the emulator.
-labs_in_the_emulator() {
-  local machine
-  machine=$(book/online/make)
-  cargo run --quiet -- book build --dest "$scratch/online" --online "$machine"
-  chapters | xargs -n 1 -P "$(nproc)" node tests/online/run.mjs "$scratch/online"
+labs_in_the_emulator() { node tests/online/run.mjs "$cache/online-book" "$1"; }
+
+prepare_labs_in_the_emulator() {
+  make_online_machine
+  rm -rf "$cache/online-book"
+  cargo run --quiet -- book build --dest "$cache/online-book" --online "$cache/online-machine"
 }
 
-# Runs these end-to-end tests in Chromium, Firefox and WebKitGTK. The gate `tests` has run the quick ones in Chromium.
-in_browsers() {
-  install_programs chromium firefox:firefox-esr nginx:nginx-light WebKitWebDriver:webkit2gtk-driver Xvfb:xvfb
-  SWARMLAB_BROWSER=chromium cargo test --test e2e -- --ignored --test-threads="$(nproc)" "$@"
-  SWARMLAB_BROWSER=firefox cargo test --test e2e -- --include-ignored --test-threads="$(nproc)" "${not_in_firefox[@]/#/--skip=}" "$@"
-  SWARMLAB_BROWSER=webkit cargo test --test e2e -- --include-ignored --test-threads="$(nproc)" "${not_in_webkit[@]/#/--skip=}" "$@"
+# The gates use a copy, because every run of `make` replaces its output.
+make_online_machine() {
+  local machine
+  machine=$(book/online/make)
+  rm -rf "$cache/online-machine"
+  cp -r "$machine" "$cache/online-machine"
+}
+
+install_browsers() { install_programs chromium firefox:firefox-esr nginx:nginx-light WebKitWebDriver:webkit2gtk-driver Xvfb:xvfb; }
+
+# Runs end-to-end tests: BROWSER FILTER... The gate `tests` has run the quick ones in Chromium.
+in_browser() {
+  local selection
+  case $1 in
+    chromium) selection=(--ignored) ;;
+    firefox) selection=(--include-ignored "${not_in_firefox[@]/#/--skip=}") ;;
+    webkit) selection=(--include-ignored "${not_in_webkit[@]/#/--skip=}") ;;
+  esac
+  prefer_release
+  SWARMLAB_BROWSER=$1 some_tests --test e2e -- "${selection[@]}" "${without_browser[@]/#/--skip=}" --test-threads="$(nproc)" "${@:2}"
 }

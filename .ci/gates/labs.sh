@@ -18,21 +18,25 @@ book() {
 }
 
 # Every chapter as root, as on the kernels of WSL 2 and Docker Desktop.
-labs_without_fib_and_numgen() { SWARMLAB_NFT_WITHOUT=fib,numgen each_chapter "$release" run --format plain; }
+labs_without_fib_and_numgen() { SWARMLAB_NFT_WITHOUT=fib,numgen "$release" run --format plain "$1"; }
 
 # Every check fails before its step and passes after it.
-checks_fail_then_pass() { each_chapter "$release" verify --checks; }
+checks_fail_then_pass() { "$release" verify --checks "$1"; }
 
 # Every step works after a pause, after a restart and out of order, if necessary with the repair that the lab offers.
-labs_at_a_persons_pace() {
-  "$release" verify all --wait && "$release" verify all --resume && "$release" verify all --walk
-}
+labs_at_a_persons_pace() { "$release" verify all "--$1"; }
 
 # Every exercise's wrong answers and alternatives, side by side, which keeps all CPUs busy.
-answers_get_their_verdicts() { each_changed_chapter 1 "$release" verify --answers; }
+answers_get_their_verdicts() { "$release" verify --answers "$1"; }
 
 # Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
-labs_on_docker_engine() { each_changed_chapter "$(nproc)" tests/oracle/run "$release"; }
+labs_on_docker_engine() {
+  local chapter=${1#emulated-} part=--emulated
+  [ "$1" != "$chapter" ] || part=--native
+  tests/oracle/run "$release" "$chapter" $part "$cache/gates/docker-$chapter-$(chapter_inputs "$chapter").json"
+}
+
+prepare_labs_on_docker_engine() { tests/oracle/emulate --prepare; }
 
 # The last first: they take longest.
 chapters() { for lab in labs/*/lab.toml; do basename "$(dirname "$lab")"; done | sort -rV; }
@@ -52,20 +56,11 @@ each_chapter() {
 # Prints a checksum of what a chapter's result depends on: the source that the release was built from, and the chapter's files.
 chapter_inputs() {
   local built unused=$'\tcrates/([^/]*/tests|lab-tui|lab-web|swarm-sim)/'
-  built=$("$release" --version | sed 's/.*(\(.*\))$/\1/')
+  built=$(release_commit)
   {
     git ls-tree -r "$built" -- Cargo.toml Cargo.lock build.rs src crates | grep -vE "$unused" &&
       git ls-files -z -co --exclude-standard -- "labs/$1/" labs/checks/ "book/src/$1.md" tests/oracle/ | xargs -0 sha256sum
   } | sha256sum | cut -c 1-16
 }
 
-# Runs `COMMAND CHAPTER` for every chapter that hasn't passed this gate with the same inputs: JOBS COMMAND...
-each_changed_chapter() {
-  local jobs=$1 chapter record
-  shift
-  # shellcheck disable=SC2016 # The inner shell expands these.
-  for chapter in $(chapters); do
-    record=$cache/gates/${gate:?}.$chapter.$(chapter_inputs "$chapter")
-    if [ -e "$record" ]; then echo "$chapter has already passed" >&2; else printf '%s\0' "$chapter" "$record"; fi
-  done | xargs -0 -r -n 2 -P "$jobs" bash -c '"${@:1:$#-1}" && touch "${@: -1}"' -- "$@"
-}
+release_commit() { [ -x "$release" ] && "$release" --version | sed 's/.*(\(.*\))$/\1/'; }

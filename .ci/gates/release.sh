@@ -9,7 +9,11 @@ release() { packaging/build; }
 
 packages_install() { packaging/tests/install; }
 
-packages_on_stock_kernels() { packaging/tests/machines; }
+prepare_packages_install() { preinstall busybox-static man-db xz-utils; }
+
+packages_on_stock_kernels() { packaging/tests/machines "$1"; }
+
+prepare_packages_on_stock_kernels() { packaging/tests/machines --prepare; }
 
 # Every crate builds from its own package, and `cargo install` works from a Git address.
 source_installs() {
@@ -17,7 +21,7 @@ source_installs() {
   CARGO_TARGET_DIR=$scratch/packages CARGO_PROFILE_DEV_DEBUG=0 cargo package --quiet --locked --workspace
   (cd "$scratch" && packages/debug/swarmlab list | grep chapter-16)
   rm -rf "$scratch/packages"
-  cargo install --quiet --locked --debug --git "file://$PWD" --root "$scratch/installed" swarmlab
+  CARGO_TARGET_DIR=$scratch/git cargo install --quiet --locked --debug --git "file://$PWD" --root "$scratch/installed" swarmlab
   (cd "$scratch" && installed/bin/swarmlab --version | grep -F "($(git -C "$OLDPWD" rev-parse --short=8 HEAD))")
   (cd "$scratch" && installed/bin/swarmlab run chapter-1 --format plain)
 }

@@ -38,7 +38,7 @@ oldest_rust() {
   local version
   version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
   conda_environment "rust-$version" "rust=$version"
-  PATH=$cache/rust-$version/bin:$PATH CARGO_TARGET_DIR=$CARGO_TARGET_DIR/rust-$version \
+  PATH=$cache/rust-$version/bin:$PATH CARGO_TARGET_DIR=$scratch/rust-$version \
     CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=cc cargo check --locked --quiet --workspace
 }
 

@@ -27,35 +27,79 @@ tests_without_namespaces() {
   grep -q remedy: "$scratch/refusal"
 }
 
-# All tests as an ordinary user on an unprepared machine, and the end-to-end tests on the prepared one.
+# All tests as an ordinary user on an unprepared machine, and the end-to-end tests on the prepared one. Both run under load.
 tests_as_user() {
   local runner="target.'cfg(unix)'.runner = ['$PWD/.ci/as-user', '$user']"
-  .ci/unprepared cargo --config "$runner" test --tests --no-fail-fast
-  SWARMLAB_ALLOWED_SKIPS=$SWARMLAB_ALLOWED_SKIPS,root cargo --config "$runner" test --test e2e
+  case $1 in
+    unprepared) under_load .ci/unprepared cargo --config "$runner" test --tests --no-fail-fast ;;
+    prepared) SWARMLAB_ALLOWED_SKIPS=$SWARMLAB_ALLOWED_SKIPS,root under_load cargo --config "$runner" test --test e2e ;;
+  esac
 }
 
-# All tests, three times, while a busy loop competes for every CPU, as when a class is being graded. Races show up here.
-tests_under_load() (
-  cargo test --quiet --no-run
-  for _ in $(seq "$(nproc)"); do timeout 2h sh -c 'while :; do :; done' & done
-  trap 'kill $(jobs -p)' EXIT
-  for _ in 1 2 3; do cargo test --no-fail-fast; done
-)
+prepare_tests_as_user() { build_tests; }
+
+# All tests as root on the prepared machine. With `tests_as_user`, that makes three runs under load.
+tests_under_load() { under_load cargo test --no-fail-fast; }
+
+prepare_tests_under_load() { build_tests; }
 
 # A made-up class of forty, hostile ones among them, graded as root and as an ordinary user.
-class_of_forty_is_graded() { cargo test --test e2e -- --ignored classroom::; }
+class_of_forty_is_graded() {
+  prefer_release
+  some_tests --test e2e -- --ignored classroom::
+}
+
+prepare_class_of_forty_is_graded() { build_tests; }
 
 # Every exercise of the book, answered by an untidy student, alone and in whole assignments, submitted and graded.
 # SWARMLAB_CHAPTERS=2,10 and SWARMLAB_SEEDS=1,2 choose a part.
-grades_match_the_lab() { SWARMLAB_BIN=$(realpath "${release:?}") cargo test --test e2e -- --ignored --nocapture --test-threads 1 homework::untidy::; }
+grades_match_the_lab() {
+  local selection
+  case $1 in
+    exercises) selection=(homework::untidy:: --skip homework::untidy::assignments::) ;;
+    assignments) selection=(homework::untidy::assignments::) ;;
+  esac
+  SWARMLAB_BIN=$(realpath "${release:?}") some_tests --test e2e -- --ignored --nocapture --test-threads 1 "${selection[@]}"
+}
+
+prepare_grades_match_the_lab() { build_tests; }
 
 # Managers that die and are cut off, again and again.
-writes_survive_crashes() { cargo test --test e2e -- --ignored crashes::; }
+writes_survive_crashes() { some_tests --test e2e -- --ignored crashes::; }
+
+prepare_writes_survive_crashes() { build_tests; }
 
 # Both clients read many more generated stack files than `tests` has time for.
-stack_files_match_docker() { STACK_FILES=6000 cargo test -p docker-cli --test stack_files; }
+stack_files_match_docker() { STACK_FILES=6000 some_tests -p docker-cli --test stack_files; }
+
+prepare_stack_files_match_docker() { cargo test --quiet --no-run -p docker-cli --test stack_files; }
 
 invariants_in_simulation() {
-  cargo test -p swarm-sim -- --ignored
-  cargo sim -- --hours 240
+  case $1 in
+    seeds) some_tests -p swarm-sim -- --ignored ;;
+    hours) cargo sim -- --hours 240 ;;
+  esac
 }
+
+prepare_invariants_in_simulation() {
+  cargo test --quiet --no-run -p swarm-sim
+  cargo build --quiet --profile sim -p swarm-sim
+}
+
+build_tests() { cargo test --quiet --no-run; }
+
+# Like `cargo test`, but fails if no test ran, as after a module is renamed.
+some_tests() {
+  cargo test "$@" 2>&1 | tee "$scratch/tests"
+  grep -aq '^test result: ok\. [1-9]' "$scratch/tests" || { echo "no test matches: cargo test $*" >&2; return 1; }
+}
+
+# Gives the end-to-end tests the release's binary, which needs less CPU time, if the gate `release` is part of this run.
+prefer_release() { [ -z "${SWARMLAB_CI_BINARY:-}" ] || export SWARMLAB_BIN=$SWARMLAB_CI_BINARY; }
+
+# Runs a command while a busy loop competes for every CPU, as when a class is being graded. Races show up here.
+under_load() (
+  for _ in $(seq "$(nproc)"); do timeout --foreground 2h sh -c 'while :; do :; done' & done
+  trap 'kill $(jobs -p)' EXIT
+  "$@"
+)
