@@ -13,11 +13,11 @@ mod call;
 mod compat;
 pub mod convert;
 mod handlers;
+mod json_cache;
 pub mod metrics;
 mod reply;
 mod route;
 mod swarm_side;
-mod task_cache;
 #[cfg(test)]
 mod tests;
 mod upload;
@@ -29,6 +29,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use container_engine::Engine;
 use container_runtime::Input;
 use tokio::sync::mpsc::{Sender, WeakSender};
+
+use json_cache::JsonCache;
 
 #[allow(deprecated)]
 pub use compat::Asked;
@@ -51,7 +53,7 @@ pub struct Api {
     data_root: PathBuf,
     /// The input channels of running `docker exec` processes, used to resize their terminals.
     exec_inputs: Mutex<BTreeMap<String, WeakSender<Input>>>,
-    task_cache: Mutex<task_cache::TaskCache>,
+    json_cache: Mutex<JsonCache>,
 }
 
 impl Api {
@@ -70,8 +72,14 @@ impl Api {
             hostname: hostname.into(),
             data_root: data_root.into(),
             exec_inputs: Mutex::default(),
-            task_cache: Mutex::default(),
+            json_cache: Mutex::default(),
         })
+    }
+
+    /// Returns a response with a list of objects.
+    fn list(&self, format: impl FnOnce(&mut JsonCache) -> String) -> Answer {
+        let mut cache = self.json_cache.lock().unwrap_or_else(PoisonError::into_inner);
+        reply::formatted_json(http::StatusCode::OK, format(&mut cache))
     }
 
     fn remember_exec(&self, id: &str, input: &Sender<Input>) {

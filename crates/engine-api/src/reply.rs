@@ -140,7 +140,8 @@ pub(crate) fn json(value: impl Into<Value>) -> Answer {
 
 /// Returns a JSON response with the given status.
 pub(crate) fn json_with(status: StatusCode, value: impl Into<Value>) -> Answer {
-    formatted_json(status, value.into().to_string())
+    // This can't fail for a `Value`, and takes half the time of its `Display`.
+    formatted_json(status, serde_json::to_string(&value.into()).unwrap_or_default())
 }
 
 /// Returns a response with JSON that is already formatted.

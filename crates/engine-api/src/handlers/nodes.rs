@@ -1,11 +1,12 @@
 //! Handlers for `docker node`.
 
+use std::sync::Arc;
+
 use docker_api::Filters;
 use docker_api::query::{Forced, ListFiltered, UpdateVersioned};
 use http::StatusCode;
-use serde_json::Value;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, NodeFilters};
-use swarm_types::{NodeMembership, NodeRole, Object};
+use swarm_types::{Node, NodeMembership, NodeRole, Object};
 
 use crate::call::{Call, required_version, unexpected};
 use crate::convert;
@@ -15,13 +16,14 @@ use crate::reply::{self, ApiError, Result};
 pub(crate) async fn list(call: &Call) -> Result {
     let ListFiltered { filters } = call.query()?;
     let objects = call.objects(ControlRequest::ListNodes(node_filters(&filters)?)).await?;
-    Ok(reply::json(objects.iter().map(node).collect::<Result<Vec<Value>>>()?))
+    let nodes: Vec<_> = objects.into_iter().map(into_node).collect::<Result<_>>()?;
+    Ok(call.api.list(|cache| cache.nodes(&nodes)))
 }
 
-fn node(object: &Object) -> Result<Value> {
+fn into_node(object: Object) -> Result<Arc<Node>> {
     match object {
-        Object::Node(node) => Ok(convert::node::node(node)),
-        other => Err(unexpected(&ControlResponse::Object(other.clone()))),
+        Object::Node(node) => Ok(node),
+        other => Err(unexpected(&ControlResponse::Object(other))),
     }
 }
 
@@ -53,7 +55,7 @@ fn membership_filter(text: &str) -> Result<NodeMembership> {
 /// `GET /nodes/{id}`
 pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
     let object = call.object(ControlRequest::GetNode(resolve_self(call, id).await)).await?;
-    Ok(reply::json(node(&object)?))
+    Ok(reply::json(convert::node::node(&*into_node(object)?)))
 }
 
 /// Resolves `self` to this node's ID.

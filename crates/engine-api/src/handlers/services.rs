@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use docker_api::query::{InspectService, ListServices, UpdateService};
 use http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::json;
 use swarm_manager::component::service_share;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ServiceFilters, TaskFilters};
 use swarm_types::{DesiredState, Object, SecretString, Service, ServiceId, ServiceMode, ServiceSpec, Task, TaskState};
@@ -37,9 +37,9 @@ pub(crate) async fn list(call: &Call) -> Result {
     let services = services(call.objects(ControlRequest::ListServices(request)).await?)?;
 
     let statuses = if status { statuses(call, &services).await? } else { BTreeMap::new() };
-    let shown =
-        services.iter().map(|service| convert::service::service(service, statuses.get(&service.id).copied(), false));
-    Ok(reply::json(shown.collect::<Vec<Value>>()))
+    let counted: Vec<_> =
+        services.iter().map(|service| (service.clone(), statuses.get(&service.id).copied())).collect();
+    Ok(call.api.list(|cache| cache.services(&counted)))
 }
 
 fn services(objects: Vec<Object>) -> Result<Vec<Arc<Service>>> {

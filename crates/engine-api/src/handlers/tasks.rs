@@ -1,16 +1,15 @@
 //! Handlers for tasks, as listed by `docker service ps` and `docker node ps`.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use docker_api::query::ListFiltered;
-use http::StatusCode;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters, TaskFilters};
 use swarm_types::{Object, Task};
 
 use crate::call::{Call, unexpected};
 use crate::convert;
+use crate::json_cache::Networks;
 use crate::reply::{self, ApiError, Result};
-use crate::task_cache::Networks;
 
 /// `GET /tasks`
 pub(crate) async fn list(call: &Call) -> Result {
@@ -52,9 +51,7 @@ pub(crate) async fn list(call: &Call) -> Result {
     let objects = call.objects(ControlRequest::ListTasks(request)).await?;
     let tasks: Vec<_> = objects.into_iter().map(into_task).collect::<Result<_>>()?;
     let networks = networks(call).await?;
-
-    let mut cache = call.api.task_cache.lock().unwrap_or_else(PoisonError::into_inner);
-    Ok(reply::formatted_json(StatusCode::OK, cache.format(&tasks, networks)))
+    Ok(call.api.list(|cache| cache.tasks(&tasks, networks)))
 }
 
 /// `GET /tasks/{id}`

@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-use serde_json::Value;
 use swarm_types::{DesiredState, Meta, NetworkAttachment, NetworkSpec, TaskState, TaskStatus, Version};
 
 use super::*;
@@ -28,18 +27,18 @@ fn task(id: u128, state: TaskState) -> Arc<Task> {
     })
 }
 
-fn list(cache: &mut TaskCache, tasks: &[Arc<Task>], network_name: &str) -> Vec<Value> {
+fn list(cache: &mut JsonCache, tasks: &[Arc<Task>], network_name: &str) -> Vec<Value> {
     let mut spec = NetworkSpec::default();
     spec.annotations.name = network_name.to_owned();
     let network =
         Network { id: NETWORK, meta: Meta::default(), spec, driver_state: None, ipam: None, pending_delete: false };
 
-    serde_json::from_str(&cache.format(tasks, [(NETWORK, Arc::new(network))].into())).unwrap()
+    serde_json::from_str(&cache.tasks(tasks, [(NETWORK, Arc::new(network))].into())).unwrap()
 }
 
 #[test]
 fn a_change_to_a_task_or_its_network_shows_at_once() {
-    let mut cache = TaskCache::default();
+    let mut cache = JsonCache::default();
     for (state, network) in [(TaskState::New, "front"), (TaskState::Running, "front"), (TaskState::Running, "back")] {
         let listed = list(&mut cache, &[task(1, state)], network);
         assert_eq!(listed[0]["Status"]["State"], state.as_str());
@@ -51,9 +50,9 @@ fn a_change_to_a_task_or_its_network_shows_at_once() {
 
 #[test]
 fn a_list_that_exceeds_the_cache_is_complete() {
-    let mut cache = TaskCache::default();
+    let mut cache = JsonCache::default();
     let tasks: Vec<_> = (0..3000).map(|id| task(id, TaskState::Running)).collect();
 
     assert_eq!(list(&mut cache, &tasks, "front").len(), tasks.len());
-    assert!(cache.tasks.len() < tasks.len());
+    assert!(cache.tasks.entries.len() < tasks.len());
 }
