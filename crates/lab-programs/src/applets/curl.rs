@@ -14,7 +14,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::sync::mpsc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::{Argument, Arguments, reason};
 use crate::http::{self, Head, Url};
@@ -22,7 +22,7 @@ use crate::installed::{exec_installed, exec_or_explain};
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: curl [-sSfiI46] [-m SECONDS] [--connect-timeout SECONDS] [--unix-socket PATH] \
-                     [-H HEADER] [-o FILE] [-w FORMAT] URL...";
+                     [--rate N/UNIT] [-H HEADER] [-o FILE] [-w FORMAT] URL...";
 
 #[derive(Debug, Clone, Default)]
 struct Options {
@@ -34,6 +34,8 @@ struct Options {
     only: Option<Kind>,
     max_time: Option<Duration>,
     connect_timeout: Option<Duration>,
+    /// The least time from the start of one transfer to the start of the next.
+    period: Duration,
     unix_socket: Option<String>,
     headers: Vec<String>,
     outputs: Vec<String>,
@@ -127,7 +129,7 @@ struct Transfer {
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args.clone()) {
+    let mut options = match read(args.clone()) {
         Ok(options) => options,
         Err(what) => {
             exec_or_explain("curl", &args, &format!("curl: {what}\n{USAGE}"));
@@ -140,7 +142,12 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
 
     // The last transfer decides the exit code.
     let mut exit = 0;
-    for (at, url) in options.urls.iter().enumerate() {
+    let mut next_start = Instant::now();
+    let urls = std::mem::take(&mut options.urls);
+    for (at, url) in urls.iter().enumerate() {
+        std::thread::sleep(next_start.saturating_duration_since(Instant::now()));
+        next_start = Instant::now() + options.period;
+
         let (transfer, result) = run(&options, url, options.outputs.get(at).cloned());
         if let Err(error) = &result {
             exit = error.exit_code();
@@ -188,6 +195,7 @@ fn read(args: Vec<String>) -> Result<Options, UsageError> {
             "-6" | "--ipv6" => options.only = Some(Kind::Aaaa),
             "-m" | "--max-time" => options.max_time = time_limit(&name, &mut args)?,
             "--connect-timeout" => options.connect_timeout = time_limit(&name, &mut args)?,
+            "--rate" => options.period = period(&value(&mut args)?).ok_or(UsageError::NotANumber(name))?,
             "--unix-socket" => options.unix_socket = Some(value(&mut args)?),
             "-H" | "--header" => options.headers.push(value(&mut args)?),
             "-o" | "--output" => options.outputs.push(value(&mut args)?),
@@ -210,6 +218,13 @@ fn read(args: Vec<String>) -> Result<Options, UsageError> {
 fn time_limit(name: &str, args: &mut Arguments) -> Result<Option<Duration>, UsageError> {
     let limit = args.seconds().ok_or_else(|| UsageError::NotANumber(name.to_owned()))?;
     Ok(if limit.is_zero() { None } else { Some(limit) })
+}
+
+/// Converts a rate such as `10/s` to the time between two transfers. As in curl, the default unit is an hour.
+fn period(rate: &str) -> Option<Duration> {
+    let (count, unit) = rate.split_once('/').unwrap_or((rate, "h"));
+    let (_, seconds) = [("s", 1), ("m", 60), ("h", 3600), ("d", 86_400)].into_iter().find(|(name, _)| *name == unit)?;
+    Duration::from_secs(seconds).checked_div(count.parse().ok()?)
 }
 
 /// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.

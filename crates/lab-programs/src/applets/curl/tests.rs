@@ -185,3 +185,10 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_rate_is_a_count_per_unit() {
+    let millis = |rate| period(rate).map(|time| time.as_millis());
+    assert_eq!(["10/s", "200/m", "2"].map(millis), [Some(100), Some(300), Some(1_800_000)]);
+    assert_eq!(["0/s", "-1/s", "3/w", ""].map(millis), [None; 4]);
+}
