@@ -59,7 +59,7 @@ pub fn list() -> Result<Vec<Item>, CliError> {
         "progress",
         Kind::Work,
         "your points, and files waiting for a lab",
-        find(&own, &["progress.json", "imported"]),
+        find(&own, &["progress.json", "page.json", "imported"]),
         is_running,
     );
     add("handouts", Kind::Work, "homework that you opened in the page", find(&own, &["handouts"]), is_running);
@@ -73,7 +73,7 @@ pub fn list() -> Result<Vec<Item>, CliError> {
     let support = [
         find(&cache, &["node-*", "lab-images-*", "previews"]),
         entries(&cache).into_iter().filter(|(name, _)| is_program_link(name)).map(|(_, path)| path).collect(),
-        find(&own, &["bin", "fixtures", "serve.key", "page.key", "console-view.key", "console-change.key"]),
+        find(&own, &["bin", "fixtures", "serve.key", "page.key", "mark.key", "console-view.key", "console-change.key"]),
         find(store.path(), &[".going-*", ".moving-*", ".temporary-*"]),
     ];
     add(
@@ -150,7 +150,7 @@ fn forget_cluster(progress_file: &mut ProgressFile, name: &str) {
 /// Removes the locks and the directories, once all items are gone. Returns the directories that hold something else.
 pub fn remove_directories() -> Result<Vec<PathBuf>, CliError> {
     let own = progress_file::folder()?;
-    for lock in ["open.lock", "progress.lock", "labs/.lock"] {
+    for lock in ["open.lock", "progress.lock", "page.lock", "labs/.lock"] {
         let _ = fs::remove_file(own.join(lock));
     }
 
