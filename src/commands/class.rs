@@ -36,13 +36,13 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Run your first assignment in four steps:
-  swarmlab class new week-3 --chapters 3      create a folder to edit: exercises, points, due date, roster
+  swarmlab class new week-3 --chapters 3      create the assignment's folder
   swarmlab class verify week-3                check that every exercise can be solved
   swarmlab class handout week-3               generate the handout for students
   swarmlab grade week-3/submissions           grade their submissions
 
 During a live class:
-  swarmlab class open 2                       open a page that shows each student's progress and who needs help")]
+  swarmlab class open 2                       see each student's progress and who needs help")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -150,7 +150,7 @@ enum Action {
     /// Print the JSON schema of the grades or of assignment.toml
     Schema {
         /// Schema to print
-        #[arg(value_enum, default_value_t = Schema::Grades)]
+        #[arg(value_enum, value_name = "SCHEMA", default_value_t = Schema::Grades)]
         of: Schema,
     },
 }

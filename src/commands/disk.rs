@@ -25,7 +25,7 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Delete items for good, including files that `rm -r` can't delete
+    /// Delete items permanently, including files that `rm -r` can't delete
     Rm {
         /// Names from `swarmlab disk`
         #[arg(required_unless_present = "all", value_name = "NAME")]

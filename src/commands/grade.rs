@@ -40,7 +40,8 @@ FOLDER is the download from Moodle, Canvas, Blackboard or Gradescope, packed or 
 An optional `submitted.csv` in it lists submission times, such as `ada.zip,2026-10-05T21:59:00Z`. An interrupted run resumes where it \
 stopped.
 
-A class's work is added to the assignment's gradebook, and the reports cover all of that. A single submission is only a trial. \
+A class's work is added to the assignment's gradebook, and the reports cover all of that. A single submission is only a trial, \
+unless you pass --keep. \
 `swarmlab mark` settles what needs your decision.
 
 The exit code is 1 if some work couldn't be matched to a student or a grade needs your decision, and 2 after an error.")]

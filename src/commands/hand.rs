@@ -13,7 +13,7 @@ use lab_runner::error::CliError;
 )]
 pub struct Args {
     /// Whether to raise or lower your hand
-    #[arg(value_enum, default_value_t = Direction::Up)]
+    #[arg(value_enum, value_name = "DIRECTION", default_value_t = Direction::Up)]
     way: Direction,
 }
 

@@ -17,7 +17,7 @@ pub struct Args {
     /// Chapter id, number or name (`chapter-3`, `3`), a sitting (`3.2`), or an exercise if run in an assignment folder
     /// [default: the most recent one]
     chapter: Option<String>,
-    /// Discard your progress in the chapter and start over
+    /// Discard your progress in the chapter and start over; a copy of your files is kept
     #[arg(long)]
     fresh: bool,
     /// Print plain text instead of a full-screen interface, for screen readers
@@ -39,7 +39,8 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: Args) -> Result<(), CliError> {
     if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
         return Err(CliError::usage(
-            "this shell is already running inside `swarmlab learn`; quit with Ctrl-G q before you start it again",
+            "this shell is already running inside `swarmlab learn` or the book's page; use a terminal of your own, or \
+             quit `learn` with Ctrl-G q first",
         ));
     }
 

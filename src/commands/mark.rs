@@ -56,7 +56,7 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// List what needs a person
+    /// List what needs your decision
     List(Output),
     /// Show an answer, a student or a file, with its history
     Show {

@@ -12,8 +12,8 @@ use lab_runner::folder::ASSIGNMENT;
 /// Arguments of `swarmlab submit`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Run this command in your handout folder. It fills in sheet.md with the commands that you typed and the files that you
-edited in the lab, but keeps any answers that you edited by hand. It then runs the answers in sheet.md, just as your
+Run this command in your handout folder. It fills in sheet.md with the commands that you typed and the files that you \
+edited in the lab, but keeps any answers that you edited by hand. It then runs the answers in sheet.md, just as your \
 teacher will, shows the result, and creates the .zip that you hand in.")]
 pub struct Args {
     /// Handout folder [default: the current folder, or else that of the last exercise]

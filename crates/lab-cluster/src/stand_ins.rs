@@ -60,7 +60,7 @@ fn remote_access(name: &str, args: &[OsString]) -> String {
     let node = node.unwrap_or("NODE");
     format!(
         "the lab's nodes run no SSH server. In a terminal on your own machine, use:\n  \
-         swarmlab shell {node}  (in a playground: swarmlab cluster exec NAME {node} bash)\n  \
+         swarmlab shell {node}  (in a playground, add --cluster NAME)\n  \
          swarmlab cp FILE {node}:PATH  (in a playground, add --cluster NAME)"
     )
 }

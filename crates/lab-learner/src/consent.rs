@@ -10,7 +10,7 @@ const MAX_LISTED: usize = 8;
 /// The `--yes` flag.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct Consent {
-    /// Don't ask before discarding your points or anything you created outside the steps
+    /// Don't ask before discarding what you created outside the steps, or your points if you start over
     #[arg(long)]
     yes: bool,
 }
