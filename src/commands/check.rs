@@ -12,6 +12,7 @@ use lab_learner::active_lab::homework::{Recorder, UNRECORDED, record_or_warn};
 use lab_learner::active_lab::outcome::Outcome;
 use lab_learner::active_lab::{ActiveLab, heading};
 use lab_runner::error::CliError;
+use lab_runner::report::interim::Interim;
 use lab_runner::report::{self, Format, Live, Paint};
 use lab_runner::text::wrap_to_terminal;
 
@@ -68,9 +69,14 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 
     say!("{}", heading(&step));
     let mut live = Live::new(if args.plain { Format::Plain } else { Format::Pretty }).brief();
-    let policy = if args.wait { WaitPolicy::Timeouts } else { active.wait_policy(&step) };
-    let judged = active.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
+    // The interim results take the spinner's place.
     live.end();
+    let mut interim = Interim::new(&step.checks, args.plain);
+    let policy = if args.wait { WaitPolicy::Timeouts } else { active.wait_policy(&step) };
+    let judged = active.judge(&*cluster, &step, policy, &mut |event| {
+        interim.event(&event);
+        live.event(&event);
+    });
 
     let status = judged.status();
     let down_nodes = if status == Status::Pass { Vec::new() } else { active.unexpected_down_nodes(&*cluster, &step) };

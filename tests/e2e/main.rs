@@ -12,6 +12,7 @@ extern crate test_skip;
 mod access_keys;
 mod accidents;
 mod build;
+mod check_waits;
 mod classroom;
 mod clients;
 mod confinement;

@@ -48,13 +48,12 @@ impl Ending {
             summary.push("This is the book's last chapter.".to_owned());
         }
         let next_id = ids.iter().skip_while(|id| **id != lab.id).nth(1);
-        let next_lab = next_id.and_then(|id| content.lab(id).ok());
 
         Some(Self {
             after: progress.last_step(lab).map_or(1, |step| step.number),
             summary,
             first_open: open.first().copied(),
-            next: next_lab.map(|(_, lab)| NextChapter { id: lab.id, title: lab.title }),
+            next: next_id.and_then(|id| Some(NextChapter { id: id.clone(), title: content.title(id)? })),
         })
     }
 }

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::{fs, io};
 
 use lab::{Capabilities, Lab, Progress, ProgressEvent};
@@ -222,12 +223,20 @@ impl ProgressFile {
             Err(why) => return Err(ProgressError::Io { path: path.to_owned(), why }),
         };
 
+        // Watchers read the file at every poll, and it has rarely changed.
+        static LATEST: Mutex<Option<(String, ProgressFile)>> = Mutex::new(None);
+        let mut latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, parsed)) = latest.as_ref().filter(|(before, _)| *before == text) {
+            return Ok(parsed.clone());
+        }
+
         let damaged = |why| ProgressError::Damaged { path: path.to_owned(), why };
         let Version { format_version: version } = serde_json::from_str(&text).map_err(damaged)?;
         if version > FORMAT_VERSION {
             return Err(ProgressError::Newer { path: path.to_owned(), version });
         }
-        serde_json::from_str(&text).map_err(damaged)
+        let parsed = serde_json::from_str(&text).map_err(damaged)?;
+        Ok(latest.insert((text, parsed)).1.clone())
     }
 
     /// Applies `change` to the file's current contents, under a lock because other processes write it too.

@@ -76,7 +76,12 @@ pub fn request(cluster: &dyn Cluster, node: &str, request: &Request) -> Reply {
     // JSON escapes a control character with six bytes.
     let options =
         ExecOptions { stdin: serde_json::to_vec(request).ok(), output_limit: 7 * MAX_BYTES, ..ExecOptions::default() };
-    let message = match cluster.exec(node, &command, &options) {
+    let result = cluster.exec(node, &command, &options);
+    if request.text.is_some() {
+        cluster.record_action();
+    }
+
+    let message = match result {
         Ok(result) => match serde_json::from_slice(&result.stdout) {
             Ok(reply) => return reply,
             Err(_) if result.timed_out => format!("{node} doesn't respond; check whether it's paused"),

@@ -326,6 +326,16 @@ impl Content {
         Err(ContentError::Unknown { name: name.to_owned(), help: lab::suggestion(name, &known) })
     }
 
+    /// Returns the title of the lab `id`. That is usually much quicker than parsing the lab.
+    pub fn title(&self, id: &str) -> Option<String> {
+        let from_head = || {
+            let text = self.text(&format!("labs/{id}/lab.toml")).ok()?;
+            let head: toml::Table = text.split_once("\n[")?.0.parse().ok()?;
+            Some(head.get("title")?.as_str()?.to_owned())
+        };
+        from_head().or_else(|| Some(self.lab(id).ok()?.1.title))
+    }
+
     /// Parses every lab.
     pub fn all(&self) -> Result<Vec<(Source, Lab)>, ContentError> {
         let mut labs = Vec::new();

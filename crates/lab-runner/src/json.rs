@@ -9,5 +9,7 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> + Clone {
 
 /// Returns the string at a JSON pointer, or an empty string if there is none.
 pub fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    // `Value::pointer` allocates for each segment, to replace escapes that none of our pointers has.
+    let child = |parent: &'v Value, key: &str| parent.get(key).or_else(|| parent.get(key.parse::<usize>().ok()?));
+    pointer.split('/').skip(1).try_fold(value, child).and_then(Value::as_str).unwrap_or_default()
 }

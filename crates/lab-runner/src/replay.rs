@@ -25,7 +25,7 @@ use crate::error::CliError;
 use crate::executor::{
     Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, too_slow, verify_step,
 };
-use crate::executor::{Pace, answer_shell, parts};
+use crate::executor::{Haste, Pace, answer_shell, may_outlive, parts};
 use crate::worker_pool::{self, Jobs, Semaphore};
 use crate::{digest, fixtures};
 use lab_cluster::engine::{
@@ -431,7 +431,7 @@ enum Attempt {
 fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: Pace) -> Attempt {
     let (earlier_parts, own) = parts::split(answer.exercise, answer.commands);
     let answered = executor.answer(step, own, pace).after_parts(earlier_parts);
-    let judged = executor.judge(step, wait_policy(step), &mut |_| {});
+    let judged = executor.judge_with(step, wait_policy(step), haste(answer), &mut |_| {});
 
     let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
     let has_error = judged.checks.iter().any(|check| check.status == Status::Error);
@@ -442,6 +442,17 @@ fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: 
     let replay = Replay { exercise, commands: answered.commands, checks: judged.checks, trouble: None };
     let replayed = Replayed { replay, doubt };
     if was_disturbed && !passes { Attempt::Unreliable(replayed) } else { Attempt::Reliable(replayed) }
+}
+
+/// Returns whether a wrong specification is final once the answer's commands have ended.
+fn haste(answer: &Answer<'_>) -> Haste {
+    let before = answer.exercise.before();
+    let mut commands = before.iter().flat_map(|step| step.commands_to_run()).chain(answer.commands);
+    let mut files = answer.files.iter().chain(answer.fixtures.into_iter().flat_map(|files| files.iter()));
+
+    let may_go_on = commands.any(|command| may_outlive(&command.line))
+        || files.any(|(_, content)| may_outlive(&String::from_utf8_lossy(content)));
+    if may_go_on { Haste::None } else { Haste::AllResults }
 }
 
 /// Copies the submitted files to the working directory of every node that the answer uses.

@@ -37,6 +37,11 @@ pub(crate) enum PointerError {
 }
 
 impl Pointer {
+    /// Returns whether this points into an object's `Spec`.
+    pub(crate) fn is_in_spec(&self) -> bool {
+        matches!(self.segments.first(), Some(Segment::Key(key)) if key == "Spec")
+    }
+
     pub(crate) fn from_text(text: &str) -> Result<Self, PointerError> {
         if text.is_empty() {
             return Ok(Self::default());

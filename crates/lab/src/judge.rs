@@ -111,6 +111,23 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     }
 }
 
+/// Returns whether a check fails because of what was declared: an object is missing, or has a wrong setting. Waiting for the
+/// swarm can't make such a check pass, unless the swarm rolls an update back.
+pub fn has_wrong_spec(check: &Check, observation: &Observation) -> bool {
+    match (check.probe(), observation) {
+        (Probe::Object(object), Observation::Missing(_)) => !object.is_node(),
+        (Probe::Object(_), Observation::Response { status: 200, body }) => {
+            let object = json_or_text(body);
+            let mut properties = check.expect.iter().flat_map(Predicate::properties);
+            properties.any(|(property, wanted)| property.is_declared && !wanted.test(object.get(property.key)))
+        }
+        (Probe::Api { path, select, .. }, Observation::Response { status: 200 | 404, .. }) => {
+            path.starts_with("/services/") && select.is_in_spec() && judge(check, observation).status == Status::Fail
+        }
+        _ => false,
+    }
+}
+
 fn accepts(check: &Check, value: Option<&Value>) -> bool {
     match conditions(check) {
         Some(predicate) => predicate.test(value),

@@ -67,7 +67,7 @@ pub use example::{Example, ExampleKind, Examples};
 pub use file_change::{ChangeError, FileChange};
 pub use hint::{HintParts, state_hint};
 pub use humanize::count;
-pub use judge::{CheckResult, Status, judge, judge_exit, judge_recording};
+pub use judge::{CheckResult, Status, has_wrong_spec, judge, judge_exit, judge_recording};
 pub use model::{
     ANY_MANAGER, Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT,
     NodeNeeds, Parse, RecordKind, Recording, RecordingMode, Step, StepKind, Stream,

@@ -51,14 +51,24 @@ pub(crate) struct Property {
     /// The command that shows this property, with `{}` for the object's name. `None` if the object's usual `inspect`
     /// command shows it.
     pub(crate) inspect_command: Option<&'static str>,
+    /// Whether only a request can change it, and has done so by the time it's answered.
+    pub(crate) is_declared: bool,
+}
+
+impl Property {
+    /// Marks a property that can change while the swarm works. That includes anything about nodes, which report their names
+    /// after they have joined.
+    const fn observed(self) -> Self {
+        Self { is_declared: false, ..self }
+    }
 }
 
 const fn spec(key: &'static str, label: &'static str) -> Property {
-    Property { key, label, inspect_command: None }
+    Property { key, label, inspect_command: None, is_declared: true }
 }
 
 const fn shown_by(inspect_command: &'static str, key: &'static str, label: &'static str) -> Property {
-    Property { key, label, inspect_command: Some(inspect_command) }
+    Property { key, label, inspect_command: Some(inspect_command), is_declared: true }
 }
 
 const TASKS: &str = "docker service ps --no-trunc {}";
@@ -70,16 +80,16 @@ const SERVICE: &[Property] = &[
     spec("command", "command"),
     spec("mode", "mode"),
     spec("replicas", "replicas"),
-    shown_by(TASKS, "running", "running tasks"),
-    shown_by(TASKS, "keeps_running", "tasks that keep running"),
-    shown_by(TASKS, "outdated", "running tasks that still have earlier settings"),
-    shown_by(TASKS, "nodes", "nodes with a running task"),
-    shown_by(TASKS, "running_images", "images of the running tasks"),
-    shown_by(TASKS, "running_commands", "commands of the running tasks"),
-    shown_by(TASKS, "tasks", "tasks created so far"),
-    shown_by(TASKS, "completed", "completed tasks"),
-    shown_by(TASKS, "completed_on", "nodes with a completed task"),
-    spec("allowed_nodes", "nodes that the service may run on"),
+    shown_by(TASKS, "running", "running tasks").observed(),
+    shown_by(TASKS, "keeps_running", "tasks that keep running").observed(),
+    shown_by(TASKS, "outdated", "running tasks that still have earlier settings").observed(),
+    shown_by(TASKS, "nodes", "nodes with a running task").observed(),
+    shown_by(TASKS, "running_images", "images of the running tasks").observed(),
+    shown_by(TASKS, "running_commands", "commands of the running tasks").observed(),
+    shown_by(TASKS, "tasks", "tasks created so far").observed(),
+    shown_by(TASKS, "completed", "completed tasks").observed(),
+    shown_by(TASKS, "completed_on", "nodes with a completed task").observed(),
+    spec("allowed_nodes", "nodes that the service may run on").observed(),
     spec("allows_new_worker", "may run on a newly joined worker"),
     spec("allows_new_manager", "may run on a newly joined manager"),
     spec("constraints", "constraints"),
@@ -93,7 +103,7 @@ const SERVICE: &[Property] = &[
     shown_by(FULL_SPEC, "aliases", "network aliases"),
     spec("ports", "ports in the routing mesh"),
     spec("host_ports", "ports in host mode"),
-    spec("published", "published ports"),
+    spec("published", "published ports").observed(),
     spec("endpoint_mode", "endpoint mode"),
     spec("mounts", "mounts"),
     spec("secrets", "secrets"),
@@ -115,27 +125,27 @@ const SERVICE: &[Property] = &[
     spec("update_failure_action", "action when an update fails"),
     spec("update_parallelism", "tasks updated at a time"),
     spec("update_max_failure_ratio", "maximum failure ratio"),
-    spec("health_check", "health check"),
-    spec("bad_release", "an unhealthy release"),
+    spec("health_check", "health check").observed(),
+    spec("bad_release", "an unhealthy release").observed(),
     spec("rollback_order", "rollback order"),
-    spec("update_state", "state of the last update"),
+    spec("update_state", "state of the last update").observed(),
     shown_by(FULL_SPEC, "updated", "updated since it was created"),
 ];
 
 const SWARM: &[Property] = &[
-    spec("nodes", "nodes"),
-    spec("managers", "managers"),
-    spec("workers", "workers"),
-    spec("ready_nodes", "nodes that are ready"),
-    spec("down_nodes", "nodes that are down"),
-    spec("active_nodes", "active nodes"),
-    spec("drained_nodes", "drained nodes"),
-    spec("reachable_managers", "reachable managers"),
-    spec("leader", "leader"),
-    spec("fault_tolerance", "manager failures that the swarm can tolerate"),
+    spec("nodes", "nodes").observed(),
+    spec("managers", "managers").observed(),
+    spec("workers", "workers").observed(),
+    spec("ready_nodes", "nodes that are ready").observed(),
+    spec("down_nodes", "nodes that are down").observed(),
+    spec("active_nodes", "active nodes").observed(),
+    spec("drained_nodes", "drained nodes").observed(),
+    spec("reachable_managers", "reachable managers").observed(),
+    spec("leader", "leader").observed(),
+    spec("fault_tolerance", "manager failures that the swarm can tolerate").observed(),
     shown_by(SERVICES, "services", "services"),
     shown_by("docker stack ls", "stacks", "stacks"),
-    shown_by("docker network ls", "networks", "overlay networks"),
+    shown_by("docker network ls", "networks", "overlay networks").observed(),
     shown_by("docker secret ls", "secrets", "secrets"),
     shown_by("docker config ls", "configs", "configs"),
     shown_by("docker info", "certificate_days", "certificate validity in days"),
@@ -143,14 +153,15 @@ const SWARM: &[Property] = &[
 ];
 
 const NODE: &[Property] = &[
-    shown_by("docker node ls", "role", "role"),
-    spec("state", "state"),
-    spec("availability", "availability"),
-    spec("labels", "labels"),
-    shown_by("docker node ps {}", "services", "services running on it"),
+    shown_by("docker node ls", "role", "role").observed(),
+    spec("state", "state").observed(),
+    spec("availability", "availability").observed(),
+    spec("labels", "labels").observed(),
+    shown_by("docker node ps {}", "services", "services running on it").observed(),
 ];
 
-const STACK: &[Property] = &[spec("services", "services"), shown_by("docker network ls", "networks", "networks")];
+const STACK: &[Property] =
+    &[spec("services", "services"), shown_by("docker network ls", "networks", "networks").observed()];
 
 const NETWORK: &[Property] = &[
     spec("services", "services attached to it"),

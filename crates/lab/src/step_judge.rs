@@ -6,7 +6,8 @@
 //! - for an exercise, the swarm has converged. Until then a check may be looking at tasks that are about to be replaced, or at a
 //!   dead node that the managers still list as ready.
 //!
-//! A front end chooses only a [`WaitPolicy`]: how long to keep looking at a step that doesn't pass.
+//! A front end chooses only a [`WaitPolicy`]: how long to keep looking at a step that doesn't pass. A wait for
+//! convergence ends early once the answer is known: see [`StepJudge::set_quiet_for`] and [`StepJudge::rule_out`].
 
 use core::time::Duration;
 
@@ -25,6 +26,10 @@ pub const PROPAGATION: Duration = Duration::from_secs(3);
 const LAG_FACTOR: u32 = 10;
 /// The upper bound on the assumed delay before a task's exit is reported.
 const MAX_LAG: Duration = Duration::from_secs(10);
+/// How often a probe of a quiet lab must fail to count. One failure may be chance, as when another client's requests disturb a
+/// round robin.
+const MIN_PROBES: u32 = 3;
+const REPEAT_INTERVAL: Duration = Duration::from_millis(40);
 
 /// One observation of all of a step's checks.
 #[derive(Debug, Clone)]
@@ -81,6 +86,10 @@ struct History {
     waited: Duration,
     /// The IDs of the tasks that must keep running, as last seen.
     tasks: Vec<String>,
+    /// In how many of the latest rounds the check has failed.
+    failures: u32,
+    /// Whether waiting can't make the check pass.
+    is_ruled_out: bool,
 }
 
 impl History {
@@ -119,6 +128,10 @@ pub struct StepJudge {
     slowdown: u32,
     /// How much of the policy's `limit` is used up.
     waited: Duration,
+    /// For how long nothing had happened in the lab before the first round.
+    quiet_for: Duration,
+    /// Whether one final failure ends the wait.
+    wants_only_verdict: bool,
 }
 
 fn passes(result: &CheckResult) -> bool {
@@ -143,7 +156,33 @@ impl StepJudge {
             stretch: 1,
             slowdown: 1,
             waited: Duration::ZERO,
+            quiet_for: Duration::ZERO,
+            wants_only_verdict: false,
         }
+    }
+
+    /// Counts the time for which nothing had happened in the lab before the first round towards the policy's `grace`.
+    pub fn set_quiet_for(&mut self, time: Duration) {
+        self.quiet_for = time;
+    }
+
+    /// Records whether waiting can't make the check at `index` pass, before the round is [observed](Self::observe). Such a
+    /// check gets no `grace`. See [`has_wrong_spec`](crate::has_wrong_spec).
+    pub fn rule_out(&mut self, index: usize, is_ruled_out: bool) {
+        if let Some(history) = self.history.get_mut(index) {
+            history.is_ruled_out = is_ruled_out;
+        }
+    }
+
+    /// Lets a wait for convergence end as soon as one failure is final. By default, it goes on while another check's result
+    /// may still change, because each may carry points.
+    pub fn want_only_verdict(&mut self) {
+        self.wants_only_verdict = true;
+    }
+
+    /// Returns whether the last round has shown that waiting can't make the step pass.
+    pub fn is_ruled_out(&self) -> bool {
+        self.history.iter().any(|history| history.is_ruled_out)
     }
 
     /// Multiplies the checks' timeouts and the policy's `limit` by `factor`, for a slow machine. The largest factor
@@ -175,6 +214,15 @@ impl StepJudge {
 
     /// Returns the polling interval that the checks ask for.
     pub fn interval(&self) -> Duration {
+        // In a lab that has settled, a probe is repeated only to rule out chance.
+        if let WaitPolicy::WhileConverging { grace, .. } = self.policy
+            && self.quiet_for >= grace
+            && self.last_activity.is_none()
+            && self.history.iter().any(|history| (1..MIN_PROBES).contains(&history.failures))
+        {
+            return REPEAT_INTERVAL;
+        }
+
         let intervals = self.checks.iter().filter_map(|check| Some(check.eventually?.interval));
         intervals.min().unwrap_or(Duration::from_millis(250)).min(MAX_GAP)
     }
@@ -227,6 +275,7 @@ impl StepJudge {
         self.charge_timeouts(gap / self.slowdown);
         for (history, result) in self.history.iter_mut().zip(&round.results) {
             history.record(passes(result), now, gap, self.expired);
+            history.failures = if result.status == Status::Fail { history.failures.saturating_add(1) } else { 0 };
         }
         self.results = round.results;
 
@@ -243,9 +292,26 @@ impl StepJudge {
             WaitPolicy::Timeouts => self.next_to_wait_for().is_none(),
             WaitPolicy::WhileConverging { grace, limit } => {
                 let quiet_since = self.last_activity.or(self.first).unwrap_or(now);
-                self.waited >= limit.saturating_mul(self.stretch) || now >= quiet_since + grace + self.lag
+                self.waited >= limit.saturating_mul(self.stretch)
+                    || now >= quiet_since + grace + self.lag
+                    || self.is_failure_known(now, grace)
             }
             WaitPolicy::Forever => false,
+        }
+    }
+
+    /// Returns whether the rest of the grace period can't change the result.
+    fn is_failure_known(&self, now: Duration, grace: Duration) -> bool {
+        let quiet_for = self.quiet_for + now.saturating_sub(self.first.unwrap_or(now));
+        let has_settled = self.last_activity.is_none() && quiet_for >= grace + self.lag;
+        let is_final = |(check, history): (&Check, &History)| {
+            history.is_ruled_out || (has_settled && history.failures >= if check.reads_api() { 1 } else { MIN_PROBES })
+        };
+
+        let mut failing = self.checks.iter().zip(&self.history).filter(|(_, history)| history.passing.is_none());
+        match self.wants_only_verdict {
+            true => failing.any(is_final),
+            false => self.all_since.is_none() && failing.all(is_final) && self.has_converged(now),
         }
     }
 

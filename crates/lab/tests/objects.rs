@@ -147,3 +147,19 @@ fn a_riddle_shows_advice_but_no_value() {
         assert_eq!(lab::state_hint(check, &result.concealed(check)).unwrap(), hint);
     }
 }
+
+#[test]
+fn only_a_declared_property_makes_a_spec_wrong() {
+    let is_wrong = |kind: &str, expect: &str, observation: Observation| {
+        let lab =
+            source(&format!("kind = \"{kind}\"\nname = \"worker1\"\nexpect = {{ {expect} }}\n")).parse(false).unwrap();
+        lab::has_wrong_spec(&lab.steps[0].checks[0], &observation)
+    };
+    let starting = |status| Observation::Response { status, body: json!({ "replicas": 3, "running": 1 }).to_string() };
+
+    assert!(is_wrong("service", "replicas = 5, running = 5", starting(200)));
+    assert!(!is_wrong("service", "replicas = 3, running = 3", starting(200)));
+    assert!(!is_wrong("service", "replicas = 5", starting(503)), "there may soon be a leader");
+    assert!(is_wrong("service", "running = 3", Observation::Missing(String::new())));
+    assert!(!is_wrong("node", "role = \"worker\"", Observation::Missing(String::new())), "it may be joining");
+}

@@ -171,3 +171,42 @@ fn a_wait_grows_only_while_the_machine_is_slow() {
         assert_eq!(gives_up_at(policy, u32::MAX), Some(usual_ticks * 10));
     }
 }
+
+/// Returns the tick at which two failing checks end a wait with three seconds of grace.
+fn ticks_to_fail(step: &Step, busy_ticks: u32, prepare: impl Fn(&mut StepJudge)) -> u32 {
+    let mut judge = StepJudge::new(step, WAITS[1]);
+    prepare(&mut judge);
+    (0..100)
+        .find(|tick| judge.observe(round(TICK * *tick, &[false; 2], *tick < busy_ticks)) == Standing::Failed)
+        .unwrap()
+}
+
+#[test]
+fn the_grace_period_counts_from_the_last_change() {
+    let step = exercise(&[0, 0]);
+    let after = |seconds, busy| ticks_to_fail(&step, busy, |judge| judge.set_quiet_for(Duration::from_secs(seconds)));
+    assert_eq!([0, 2, 3, 60].map(|seconds| after(seconds, 0)), [12, 4, 0, 0]);
+    assert_eq!(after(60, 1), 12, "a swarm that is at work hasn't been quiet");
+}
+
+#[test]
+fn a_probe_of_a_quiet_lab_must_fail_three_times() {
+    let mut step = exercise(&[0, 0]);
+    step.checks[1].kind = lab::CheckKind::File { source: lab::Location::Node, path: "/x".into() };
+    assert_eq!(ticks_to_fail(&step, 0, |judge| judge.set_quiet_for(Duration::from_secs(60))), 2);
+}
+
+#[test]
+fn a_wrong_spec_decides_the_verdict_but_not_the_other_checks() {
+    let ticks = |ruled_out: usize, only_verdict: bool| {
+        ticks_to_fail(&exercise(&[0, 0]), 4, |judge| {
+            (0..ruled_out).for_each(|index| judge.rule_out(index, true));
+            if only_verdict {
+                judge.want_only_verdict();
+            }
+        })
+    };
+    assert_eq!(ticks(1, true), 0);
+    assert_eq!(ticks(1, false), 3 + 12, "the other check may still earn its points");
+    assert_eq!(ticks(2, false), 4, "the swarm has converged");
+}

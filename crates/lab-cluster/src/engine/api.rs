@@ -1,7 +1,7 @@
 //! A minimal HTTP client for a node's Docker socket, with one connection per request.
 //!
 //! [`call`] and [`upload`] block. Each call creates its own runtime, so they work both inside and outside an async
-//! context. Async code can use [`get`].
+//! context. Async code can use [`get`]. Code that asks repeatedly uses the [shared view](super::view).
 
 use std::path::Path;
 use std::time::Duration;
@@ -54,12 +54,17 @@ fn send(
     body: Bytes,
     timeout: Duration,
 ) -> Result<Value, ApiError> {
-    let run = || -> Result<Value, ApiError> {
+    parse_body(&block_on(with_timeout(timeout, exchange(socket, method, path, kind, body)))?)
+}
+
+/// Waits for a request.
+pub(super) fn block_on<T: Send>(request: impl Future<Output = Result<T, ApiError>> + Send) -> Result<T, ApiError> {
+    let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|error| ApiError::Transport(error.to_string()))?;
-        runtime.block_on(with_timeout(timeout, exchange(socket, method, path, kind, body)))
+        runtime.block_on(request)
     };
 
     // Tokio runtimes can't nest, so send the request from a separate thread if a runtime is already running. Otherwise
@@ -77,6 +82,11 @@ fn send(
 
 /// Sends a GET request and returns the JSON response.
 pub async fn get(socket: &Path, path: &str, timeout: Duration) -> Result<Value, ApiError> {
+    parse_body(&get_bytes(socket, path, timeout).await?)
+}
+
+/// Sends a GET request and returns the response's body.
+pub(super) async fn get_bytes(socket: &Path, path: &str, timeout: Duration) -> Result<Bytes, ApiError> {
     with_timeout(timeout, exchange(socket, "GET", path, "application/json", Bytes::new())).await
 }
 
@@ -85,7 +95,7 @@ async fn with_timeout<T>(timeout: Duration, call: impl Future<Output = Result<T,
     tokio::time::timeout(timeout, call).await.map_err(|_| late())?
 }
 
-async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Bytes) -> Result<Value, ApiError> {
+async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Bytes) -> Result<Bytes, ApiError> {
     let transport = |error: &dyn std::fmt::Display| ApiError::Transport(error.to_string());
     let stream = tokio::net::UnixStream::connect(socket)
         .await
@@ -104,19 +114,20 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     let status = response.status();
     let bytes =
         Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| transport(&error))?.to_bytes();
-    parse_response(status, &bytes)
-}
-
-fn parse_response(status: hyper::StatusCode, body: &[u8]) -> Result<Value, ApiError> {
-    let refused = |message| ApiError::Refused { status: status.as_u16(), message };
-    let json: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
 
     // Treat status 304 as success. Docker returns it when there is nothing to do, such as when asked to start a
     // container that its restart policy has already started.
     if !status.is_success() && status != hyper::StatusCode::NOT_MODIFIED {
-        let text = String::from_utf8_lossy(body);
-        return Err(refused(json["message"].as_str().unwrap_or(text.trim()).to_owned()));
+        let json: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+        let text = String::from_utf8_lossy(&bytes);
+        let message = json["message"].as_str().unwrap_or(text.trim()).to_owned();
+        return Err(ApiError::Refused { status: status.as_u16(), message });
     }
+    Ok(bytes)
+}
+
+fn parse_body(body: &[u8]) -> Result<Value, ApiError> {
+    let json: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
 
     // A streaming response can report an error in any line, even after a success status.
     let error_in = |line: &Value| line["error"].as_str().map(str::to_owned);
@@ -125,7 +136,7 @@ fn parse_response(status: hyper::StatusCode, body: &[u8]) -> Result<Value, ApiEr
         whole => error_in(whole),
     };
     match error {
-        Some(message) => Err(refused(message)),
+        Some(message) => Err(ApiError::Refused { status: 200, message }),
         None => Ok(json),
     }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use super::actions::{self, Actions};
 use super::daemon::{self, Daemon};
 use super::formation::{self, Joiner};
 use super::local_docker;
@@ -293,6 +294,7 @@ impl SandboxCluster {
         if spec.lifetime == Lifetime::Detached {
             self.sandbox.detach()?;
         }
+        self.record_action();
         Ok(())
     }
 
@@ -377,8 +379,9 @@ impl SandboxCluster {
     }
 
     /// Writes the current faults to the lab's saved state, so that they are reapplied when the lab resumes after this
-    /// machine loses power. Does nothing for a temporary cluster, which has no saved state.
+    /// machine loses power. A temporary cluster has no saved state.
     fn save_faults(&self) -> Result<(), EngineError> {
+        self.record_action();
         let dir = self.sandbox.disk_dir()?;
         if dir.join(state::KEPT).exists() { self.state().write(&dir) } else { Ok(()) }
     }
@@ -439,6 +442,20 @@ impl Cluster for SandboxCluster {
         Ok(Some(self.sandbox.node_dir(node).join("daemon.log")).filter(|log| log.exists()))
     }
 
+    fn actions(&self) -> Option<Actions> {
+        let disks = self.sandbox.disk_dir().ok().filter(|disks| self.daemon.stores_disks_in(disks))?;
+        let [_, home_disk] = state::DISKS;
+        let home = |node: &NodePlan| (node.name.clone(), state::node_dir(&disks, &node.name).join(home_disk));
+        let homes: Vec<_> = self.record.nodes.iter().map(home).collect();
+
+        let is_visible = !self.record.strict && homes.first().is_some_and(|(_, home)| home.join(".bashrc").exists());
+        is_visible.then(|| Actions { dir: self.sandbox.dir().to_owned(), homes })
+    }
+
+    fn record_action(&self) {
+        actions::record(self.sandbox.dir());
+    }
+
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError> {
         self.node(node)?;
         super::exec::run(&self.sandbox, node, command, options)
@@ -446,7 +463,7 @@ impl Cluster for SandboxCluster {
 
     fn run(&self, node: &str, argv: &[String]) -> Result<i32, EngineError> {
         self.node(node)?;
-        super::node_shell::run(&self.sandbox, node, argv)
+        super::node_shell::run(&self.sandbox, node, argv).inspect(|_| self.record_action())
     }
 
     fn start(&self, node: &str, argv: &[String]) -> Result<(Running, std::io::PipeReader), EngineError> {

@@ -1,5 +1,5 @@
-//! Detects changes on a cluster's nodes through `GET /events`. The events' contents are ignored, because the caller
-//! queries the state afterwards. A paused node blocks no function in this module.
+//! Detects changes on a cluster's nodes through `GET /events`. [`Events`] ignores their contents, because the caller
+//! queries the state afterwards, and a paused node never blocks it.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
@@ -8,8 +8,12 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use jiff::Timestamp;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
+use serde_json::Value;
+
+use super::api::{self, ApiError};
 
 /// The maximum number of reads from one node in each poll, so that an endless stream can't stall the caller.
 const MAX_READS: usize = 64;
@@ -19,6 +23,16 @@ const MAX_READS: usize = 64;
 fn changes() -> String {
     let actions = ["connect", "create", "destroy", "die", "disconnect", "health_status", "remove", "start", "update"];
     lab::encode_query(&format!("/events?filters={}", serde_json::json!({ "event": actions })))
+}
+
+/// Returns the events that a node still remembers from this period, which must have ended. Exec events are left out.
+pub fn between(socket: &Path, since: Timestamp, until: Timestamp, timeout: Duration) -> Result<Vec<Value>, ApiError> {
+    let unix = |time: Timestamp| format!("{}.{:09}", time.as_second(), time.subsec_nanosecond());
+    let path = format!("/events?since={}&until={}", unix(since), unix(until));
+    let body = api::block_on(api::get_bytes(socket, &path, timeout))?;
+
+    let events = serde_json::Deserializer::from_slice(&body).into_iter::<Value>().map_while(Result::ok);
+    Ok(events.filter(|event| !event["Action"].as_str().is_some_and(|action| action.starts_with("exec_"))).collect())
 }
 
 /// The nodes' event streams, keyed by Docker socket. A node that is down has no stream.

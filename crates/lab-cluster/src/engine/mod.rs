@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub mod actions;
 pub mod api;
 mod bare;
 mod cluster;
@@ -31,6 +32,7 @@ mod remote;
 mod saved_state;
 mod stdio_relay;
 mod stopped;
+pub mod view;
 
 pub use bare::Bare;
 pub use cluster::{Listed, attach, end, list};
@@ -490,6 +492,14 @@ pub trait Cluster: Send + Sync {
     fn daemon_log(&self, _node: &str) -> Result<Option<PathBuf>, EngineError> {
         Ok(None)
     }
+
+    /// Returns the record of what people do on the cluster, or `None` if the engine keeps none.
+    fn actions(&self) -> Option<actions::Actions> {
+        None
+    }
+
+    /// Records that swarmlab has changed something in a node on someone's behalf. Faults record themselves.
+    fn record_action(&self) {}
 
     /// Runs a command in the node and waits for it.
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError>;

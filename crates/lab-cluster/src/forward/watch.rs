@@ -11,7 +11,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::published::{Ports, SwarmView, containers, swarm};
-use crate::engine::api::{self, ApiError};
+use crate::engine::api::ApiError;
+use crate::engine::view;
 
 /// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -156,7 +157,7 @@ fn only_node_events(events: &[u8]) -> bool {
 
 /// Queries a node's published ports.
 async fn query(name: &str, socket: &Path) -> Result<Report, ApiError> {
-    let container_ports = containers(name, &api::get(socket, "/containers/json", TIMEOUT).await?);
+    let container_ports = containers(name, &*view::get(socket, "/containers/json", TIMEOUT).await?);
 
     let swarm = match query_swarm(socket).await {
         Ok(view) => Swarm::Known(view),
@@ -168,7 +169,7 @@ async fn query(name: &str, socket: &Path) -> Result<Report, ApiError> {
 }
 
 async fn query_swarm(socket: &Path) -> Result<SwarmView, ApiError> {
-    let get = |path: &'static str| api::get(socket, path, TIMEOUT);
+    let get = |path: &'static str| view::get(socket, path, TIMEOUT);
     let cluster = get("/swarm").await?;
     let services = get("/services").await?;
 
@@ -177,7 +178,7 @@ async fn query_swarm(socket: &Path) -> Result<SwarmView, ApiError> {
     if view.ports.is_empty() {
         return Ok(view);
     }
-    Ok(swarm(&cluster, &services, &get("/nodes").await?))
+    Ok(swarm(&cluster, &services, &*get("/nodes").await?))
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
 use lab_runner::answer::doubt;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::executor::{Executor, Judged, Listener, convergence};
+use lab_runner::executor::{Executor, Haste, Judged, Listener, convergence};
 use lab_runner::states::States;
 use lab_runner::steps::find_step;
 
@@ -309,8 +309,10 @@ impl ActiveLab {
     /// machine.
     pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
+        // The results of homework are compared with the grader's, check by check.
+        let haste = if self.homework().is_some() { Haste::AllResults } else { Haste::Verdict };
 
-        let judged = Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
+        let judged = Executor::for_learner(cluster, &lacks).judge_with(step, policy, haste, &mut |event| match event {
             lab_runner::executor::Event::CheckDone(check) => {
                 listen(lab_runner::executor::Event::CheckDone(&glance::localized(cluster, check.clone())));
             }

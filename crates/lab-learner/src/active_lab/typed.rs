@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use lab::{LAB_NODE, Lab, Progress, Step, StepState, Typed};
 
+use lab_cluster::engine::actions::HISTORY_FILES;
 use lab_cluster::engine::{Cluster, Command, ExecOptions};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -71,8 +72,12 @@ fn parse_run(record: &str) -> Option<(i32, String)> {
 }
 
 fn history(cluster: &dyn Cluster, node: &str) -> String {
+    if let Some(history) = cluster.actions().and_then(|actions| actions.history(node)) {
+        return String::from_utf8_lossy(&history).into_owned();
+    }
+
     let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
-    let command = Command::Shell("cat /root/.bash_history /root/.swarmlab-exits".to_owned());
+    let command = Command::Shell(format!("cat {}", HISTORY_FILES.join(" ")));
     // A node that is off, or has no history file yet, counts as having an empty history.
     cluster
         .exec(node, &command, &options)

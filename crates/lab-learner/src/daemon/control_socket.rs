@@ -116,6 +116,7 @@ fn handle_request(client: &UnixStream) -> std::io::Result<()> {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("swarmlab").args(&request.words);
     command.env("CLICOLOR_FORCE", if request.colours { "1" } else { "0" });
+    command.envs(request.colours.then_some((lab_runner::report::interim::RELAYED_TO_TERMINAL, "1")));
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
     // Drop `command` to close its copies of the pipe's write end. Otherwise, `output` would never reach EOF.

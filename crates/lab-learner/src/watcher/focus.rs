@@ -54,10 +54,11 @@ impl Focus {
     }
 
     /// Returns the maximum delay before the next poll.
-    pub fn max_interval(&self) -> Duration {
+    pub fn max_interval(&self, notices_commands: bool) -> Duration {
         match self.step.kind {
             _ if self.settled => MAX_INTERVAL_WITH_EVENTS,
             StepKind::Exercise => max_interval_for(&self.step.checks),
+            StepKind::Demo if notices_commands => MAX_INTERVAL_WITH_EVENTS,
             // A demo counts as done once its commands are in the shell history, and writing the history produces no
             // Docker event.
             StepKind::Demo => MAX_INTERVAL_WITHOUT_EVENTS,

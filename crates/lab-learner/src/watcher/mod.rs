@@ -105,7 +105,7 @@ impl Drop for Watcher {
 pub struct Background<'a> {
     /// Called before each poll.
     pub before_poll: &'a dyn Fn(&dyn Cluster),
-    /// The maximum interval between polls. Set this if `before_poll` has to run regularly.
+    /// The maximum interval between polls, on an engine where commands don't trigger one.
     pub every: Option<Duration>,
 }
 
@@ -191,9 +191,11 @@ impl<'a> Watch<'a> {
 
     fn max_interval(&self) -> Duration {
         let given = self.active.lab.steps.iter().flat_map(|step| &step.given);
+        let notices_commands = self.pace.notices_commands();
         match &self.background {
+            Some(_) if notices_commands => MAX_INTERVAL_WITH_EVENTS,
             Some(background) => background.every.unwrap_or_else(|| max_interval_for(given)),
-            None => self.focus.as_ref().map_or(MAX_INTERVAL_WITH_EVENTS, Focus::max_interval),
+            None => self.focus.as_ref().map_or(MAX_INTERVAL_WITH_EVENTS, |focus| focus.max_interval(notices_commands)),
         }
     }
 

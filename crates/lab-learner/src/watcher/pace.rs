@@ -1,7 +1,7 @@
 //! Adaptive polling of an open lab: frequent while the lab changes, and infrequent while the learner reads.
 //!
 //! Some changes produce no event (a lost leader, a written file), so polling never stops. The interval grows with the
-//! idle time and with the cost of a poll. A node event or a write to the progress file triggers the next poll early.
+//! idle time and with the cost of a poll. A node event, an [action](Actions) or a write to the progress file triggers the next poll early.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -9,6 +9,7 @@ use lab::Check;
 
 use crate::progress_file::ProgressFile;
 use lab_cluster::engine::Cluster;
+use lab_cluster::engine::actions::Actions;
 use lab_cluster::engine::events::Events;
 
 /// The minimum interval between polls, which is also how often pending events are checked.
@@ -34,6 +35,8 @@ const IDLE_DIVISOR: u32 = 3;
 #[derive(Debug)]
 pub struct Pace {
     events: Events,
+    actions: Option<Actions>,
+    last_action: Option<SystemTime>,
     /// The last known modification time of the progress file.
     progress: Option<SystemTime>,
     quiet_since: Instant,
@@ -44,12 +47,27 @@ impl Pace {
     /// Creates the state for a loop whose first poll starts now.
     pub fn begin() -> Self {
         let now = Instant::now();
-        Self { events: Events::default(), progress: ProgressFile::modified(), quiet_since: now, poll_began: now }
+        Self {
+            events: Events::default(),
+            actions: None,
+            last_action: None,
+            progress: ProgressFile::modified(),
+            quiet_since: now,
+            poll_began: now,
+        }
     }
 
     /// Subscribes to the cluster's events, so that they trigger the next poll early.
     pub fn listen_to(&mut self, cluster: &dyn Cluster) {
         self.events.listen_to(cluster.nodes().iter().filter_map(|node| cluster.socket(&node.name).ok()));
+        if self.last_action.is_none() {
+            self.actions = cluster.actions();
+        }
+    }
+
+    /// Returns whether the end of a command triggers a poll.
+    pub fn notices_commands(&self) -> bool {
+        self.last_action.is_some()
     }
 
     /// Waits until the next poll is due. `changed` is whether the last poll found a change. `wait` sleeps for the given
@@ -80,7 +98,8 @@ impl Pace {
 
     fn happened(&mut self) -> bool {
         let before = std::mem::replace(&mut self.progress, ProgressFile::modified());
-        self.events.happened() || before != self.progress
+        let action_before = std::mem::replace(&mut self.last_action, self.actions.as_ref().and_then(Actions::latest));
+        self.events.happened() || before != self.progress || action_before != self.last_action
     }
 }
 

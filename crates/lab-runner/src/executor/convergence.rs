@@ -1,13 +1,14 @@
 //! Detects whether a swarm is still converging. A check that fails during that time may pass later, so its failure
 //! isn't reported as final.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use lab::{Check, Location, Probe, Step};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub use crate::json::{list, text};
-use lab_cluster::engine::{Cluster, FaultState, Role, api};
+use lab_cluster::engine::{Cluster, FaultState, Role, view};
 
 /// The timeout for one API request. A manager responds slowly during an election, so a timeout also counts as a sign
 /// that the swarm is still converging.
@@ -19,20 +20,24 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Describes one change that is still in progress in the swarm and that affects `step`. Returns `None` if the swarm has
 /// converged or can't be queried.
 pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
+    survey(cluster, step).0
+}
+
+/// Like [`in_progress`], but also returns what was seen.
+pub(super) fn survey(cluster: &dyn Cluster, step: &Step) -> (Option<String>, Option<View>) {
     let Some((manager, nodes)) = nodes(cluster) else {
-        return can_elect(cluster)
-            .then(|| "no manager is responding yet, possibly because a leader election is in progress".to_owned());
+        let election = "no manager is responding yet, possibly because a leader election is in progress";
+        return (can_elect(cluster).then(|| election.to_owned()), None);
     };
-    match View::of(cluster, &manager, nodes, &step.checks) {
-        Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
-        None => Some("the managers are slow to respond".to_owned()),
+    match View::of(cluster, manager, nodes) {
+        Some(view) => (view.nodes(cluster).or_else(|| view.services(step)), Some(view)),
+        None => (Some("the managers are slow to respond".to_owned()), None),
     }
 }
 
 /// Describes a failing task of `step` that the swarm is going to try again, and hasn't tried after `since`.
 pub fn pending_retry(cluster: &dyn Cluster, step: &Step, since: jiff::Timestamp) -> Option<String> {
-    let (manager, nodes) = nodes(cluster)?;
-    View::of(cluster, &manager, nodes, &step.checks)?.pending_retry(since)
+    View::of_any(cluster)?.pending_retry(&step.checks, since)
 }
 
 /// Returns whether no change is in progress, including changes to services that `step` doesn't mention.
@@ -43,17 +48,17 @@ pub fn has_converged(cluster: &dyn Cluster, step: &Step) -> bool {
 /// Returns whether all reachable managers have left the swarm.
 pub fn managers_have_left(cluster: &dyn Cluster) -> bool {
     let managers = cluster.nodes().iter().filter(|node| node.role != Role::Worker);
-    let all: Vec<Value> = managers.filter_map(|node| info(cluster, &node.name)).collect();
+    let all: Vec<_> = managers.filter_map(|node| info(cluster, &node.name)).collect();
     !all.is_empty() && all.iter().all(|info| text(info, "/Swarm/LocalNodeState") == "inactive")
 }
 
 /// Returns the name of the first manager that responds to `GET /nodes`, and its response. Returns `None` if there is no
 /// leader.
-pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
+pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Arc<Value>)> {
     // Ask every node, because roles change during a lab: a node that started as a worker may be the only manager by
     // now.
     cluster.nodes().iter().find_map(|node| {
-        let nodes = api::call(&cluster.socket(&node.name).ok()?, "GET", "/nodes", None, TIMEOUT).ok()?;
+        let nodes = view::read(&cluster.socket(&node.name).ok()?, "/nodes", TIMEOUT).ok()?;
         Some((node.name.clone(), nodes))
     })
 }
@@ -75,7 +80,7 @@ pub fn await_leader(cluster: &dyn Cluster) {
 pub fn await_first_health_checks(cluster: &dyn Cluster) {
     let deadline = Instant::now() + lab::PROPAGATION;
     let is_starting = |node: &str| {
-        let containers = api::call(&cluster.socket(node).ok()?, "GET", "/containers/json", None, TIMEOUT).ok()?;
+        let containers = view::read(&cluster.socket(node).ok()?, "/containers/json", TIMEOUT).ok()?;
         Some(list(&containers).any(|container| text(container, "/Status").contains("health: starting")))
     };
 
@@ -93,7 +98,7 @@ pub fn can_elect(cluster: &dyn Cluster) -> bool {
     }
 
     let all = cluster.nodes().iter().filter_map(|node| info(cluster, &node.name));
-    let managers: Vec<Value> = all.filter(acts_as_manager).collect();
+    let managers: Vec<_> = all.filter(|info| acts_as_manager(info)).collect();
     let known =
         managers.iter().filter_map(|info| info.pointer("/Swarm/RemoteManagers")?.as_array().map(Vec::len)).max();
     known.is_some_and(|known| managers.len() * 2 > known)
@@ -122,8 +127,8 @@ pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
 }
 
 /// Returns a node's response to `GET /info`.
-fn info(cluster: &dyn Cluster, node: &str) -> Option<Value> {
-    api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok()
+fn info(cluster: &dyn Cluster, node: &str) -> Option<Arc<Value>> {
+    view::read(&cluster.socket(node).ok()?, "/info", TIMEOUT).ok()
 }
 
 fn acts_as_manager(info: &Value) -> bool {
@@ -133,31 +138,27 @@ fn acts_as_manager(info: &Value) -> bool {
 /// A manager's view of the swarm, as returned by the Docker API.
 #[derive(Debug, Default)]
 pub struct View {
+    /// The manager's name.
+    pub manager: String,
     /// `GET /nodes`
-    pub nodes: Value,
+    pub nodes: Arc<Value>,
     /// `GET /services`
-    pub services: Value,
+    pub services: Arc<Value>,
     /// `GET /tasks`
-    pub tasks: Value,
+    pub tasks: Arc<Value>,
 }
 
 impl View {
     /// Fetches the swarm's nodes, services and tasks from the first manager that responds.
     pub fn of_any(cluster: &dyn Cluster) -> Option<Self> {
         let (manager, nodes) = nodes(cluster)?;
-        Self::of(cluster, &manager, nodes, &[])
+        Self::of(cluster, manager, nodes)
     }
 
-    /// If `checks` mention any services, only the tasks of those are fetched.
-    fn of(cluster: &dyn Cluster, manager: &str, nodes: Value, checks: &[Check]) -> Option<Self> {
-        let socket = cluster.socket(manager).ok()?;
-        let get = |path: &str| api::call(&socket, "GET", path, None, TIMEOUT).ok();
-        let services = get("/services")?;
-
-        let ids: Vec<&str> = mentioned(&services, checks).into_iter().map(|service| text(service, "/ID")).collect();
-        let query = if ids.is_empty() { String::new() } else { format!("?filters={}", json!({ "service": ids })) };
-        let tasks = get(&lab::encode_query(&format!("/tasks{query}")))?;
-        Some(Self { nodes, services, tasks })
+    fn of(cluster: &dyn Cluster, manager: String, nodes: Arc<Value>) -> Option<Self> {
+        let socket = cluster.socket(&manager).ok()?;
+        let get = |path: &str| view::read(&socket, path, TIMEOUT).ok();
+        Some(Self { manager, nodes, services: get("/services")?, tasks: get("/tasks")? })
     }
 
     /// Describes a node whose state is still changing: either its role is changing, or the managers haven't yet noticed
@@ -182,26 +183,25 @@ impl View {
         list(&self.tasks).filter(move |other| has_exited(other) && !was_lost(other) && same(other))
     }
 
-    fn pending_retry(&self, since: jiff::Timestamp) -> Option<String> {
+    fn pending_retry(&self, checks: &[Check], since: jiff::Timestamp) -> Option<String> {
+        let services = relevant(&self.services, checks);
+        let service_of = |task: &Value| services.iter().find(|service| service["ID"] == task["ServiceID"]);
         let is_wanted = |task: &&Value| matches!(text(task, "/DesiredState"), "running" | "ready");
         let is_waiting = |task: &&Value| text(task, "/Status/State") != "running" && !is_stuck(task);
         let is_recent =
             |task: &Value| text(task, "/Status/Timestamp").parse().is_ok_and(|at: jiff::Timestamp| at >= since);
 
-        let mut waiting = list(&self.tasks).filter(is_wanted).filter(is_waiting);
+        let mut waiting =
+            list(&self.tasks).filter(is_wanted).filter(is_waiting).filter(|task| service_of(task).is_some());
         let task = waiting
             .find(|task| self.failures_like(task).next().is_some() && !self.failures_like(task).any(is_recent))?;
-        let service = list(&self.services).find(|service| service["ID"] == task["ServiceID"])?;
+        let service = service_of(task)?;
         Some(format!("the swarm is about to try a task of `{}` again", text(service, "/Spec/Name")))
     }
 
     /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
     fn services(&self, step: &Step) -> Option<String> {
-        let mut services = mentioned(&self.services, &step.checks);
-        if services.is_empty() {
-            services.extend(list(&self.services));
-        }
-
+        let services = relevant(&self.services, &step.checks);
         let ready: Vec<&str> = list(&self.nodes)
             .filter(|node| text(node, "/Status/State") == "ready")
             .map(|node| text(node, "/ID"))
@@ -278,9 +278,11 @@ fn task_activity(service: &str, task: &Value) -> Option<String> {
     }
 }
 
-/// Returns the services that any of the checks mention.
-fn mentioned<'a>(services: &'a Value, checks: &[Check]) -> Vec<&'a Value> {
-    list(services).filter(|service| checks.iter().any(|check| mentions(check, text(service, "/Spec/Name")))).collect()
+/// Returns the services that the checks mention, or all services if they mention none.
+fn relevant<'a>(services: &'a Value, checks: &[Check]) -> Vec<&'a Value> {
+    let is_mentioned = |service: &&Value| checks.iter().any(|check| mentions(check, text(service, "/Spec/Name")));
+    let mentioned: Vec<_> = list(services).filter(is_mentioned).collect();
+    if mentioned.is_empty() { list(services).collect() } else { mentioned }
 }
 
 /// Returns whether a check mentions this service.
@@ -309,6 +311,8 @@ fn is_member(cluster: &dyn Cluster, node: &str, id: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -324,11 +328,13 @@ mod tests {
 
         let is_active = |error: &str| {
             let view = View {
-                nodes: json!([]),
-                services: json!([{ "ID": "s", "Spec": { "Name": "bell" }, "UpdateStatus": { "State": "updating" } }]),
+                services: json!([{ "ID": "s", "Spec": { "Name": "bell" }, "UpdateStatus": { "State": "updating" } }])
+                    .into(),
                 tasks: json!([{
                     "ServiceID": "s", "DesiredState": "running", "Status": { "State": "pending", "Err": error },
-                }]),
+                }])
+                .into(),
+                ..View::default()
             };
             view.services(&step).is_some()
         };
@@ -342,11 +348,11 @@ mod tests {
         let is_pending = |desired: &str, failed_at: &str| {
             let status = json!({ "State": "rejected", "Timestamp": format!("2026-01-01T00:00:{failed_at}Z") });
             let view = View {
-                services: json!([{ "ID": "s", "Spec": { "Name": "bell" } }]),
-                tasks: json!([{ "ServiceID": "s", "Slot": 1, "DesiredState": desired, "Status": status }]),
+                services: json!([{ "ID": "s", "Spec": { "Name": "bell" } }]).into(),
+                tasks: json!([{ "ServiceID": "s", "Slot": 1, "DesiredState": desired, "Status": status }]).into(),
                 ..View::default()
             };
-            "2026-01-01T00:00:10Z".parse().is_ok_and(|since| view.pending_retry(since).is_some())
+            "2026-01-01T00:00:10Z".parse().is_ok_and(|since| view.pending_retry(&[], since).is_some())
         };
 
         assert!(is_pending("ready", "09"));
@@ -358,7 +364,8 @@ mod tests {
     fn tasks_lost_with_their_node_are_not_a_crash_loop() {
         let is_crash_loop = |errors: [&str; 2]| {
             let failed = |error| json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
-            View { tasks: errors.map(failed).into(), ..View::default() }.is_crash_looping(&json!({ "Slot": 1 }))
+            View { tasks: Arc::new(errors.map(failed).into()), ..View::default() }
+                .is_crash_looping(&json!({ "Slot": 1 }))
         };
         assert!(is_crash_loop(["task: non-zero exit (1)", "task: non-zero exit (137)"]));
         assert!(!is_crash_loop(["task: non-zero exit (1)", "No such container: 7765cf51"]));

@@ -10,7 +10,7 @@ use lab_cluster::speed;
 use lab_cluster::stopwatch::Stopwatch;
 
 use super::observe::Observer;
-use super::{Event, Executor, Listener, Purpose, convergence, names};
+use super::{Event, Executor, Listener, Purpose, convergence, names, outlook};
 
 /// The wait policy for checking a learner's work. A wrong answer is reported promptly once the swarm has converged.
 /// Until then, the checks might still pass, so the wait continues up to `limit`.
@@ -44,6 +44,17 @@ pub fn too_slow() -> Option<String> {
     })
 }
 
+/// Which certainty lets a wait for convergence end before its grace period is over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Haste {
+    /// None does.
+    None,
+    /// No check's result can change any more.
+    AllResults,
+    /// One check can't pass any more.
+    Verdict,
+}
+
 /// The verdict on a step.
 #[derive(Debug, Clone)]
 pub struct Judged {
@@ -70,13 +81,33 @@ impl Judged {
 impl Executor<'_> {
     /// Observes a step until it passes or the wait is over.
     pub fn judge(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
-        let asked_at = jiff::Timestamp::now();
-        let mut judged = self.poll(step, policy, listen);
+        self.judge_with(step, policy, Haste::None, listen)
+    }
 
-        // The learner may have just removed the cause of a crash loop, which shows only in the swarm's next attempt.
+    /// Like [`judge`](Self::judge), but answers as soon as the answer is known.
+    pub fn judge_with(&self, step: &Step, policy: WaitPolicy, haste: Haste, listen: &mut Listener<'_>) -> Judged {
+        let haste = if policy == WaitPolicy::Timeouts { Haste::None } else { haste };
+        let asked_at = jiff::Timestamp::now();
+        // The grader has just run the answer, so it needn't ask.
+        let may_be_quiet = haste != Haste::None && !self.is_grading();
+        let changed_at =
+            may_be_quiet.then(|| outlook::last_change(self.cluster, asked_at)).flatten().unwrap_or(asked_at);
+
+        let mut judge = StepJudge::new(step, policy);
+        judge.set_quiet_for(asked_at.duration_since(changed_at).unsigned_abs());
+        if haste == Haste::Verdict {
+            judge.want_only_verdict();
+        }
+        let mut judged = self.poll(&mut judge, step, haste, listen);
+
+        let is_decided = haste == Haste::Verdict && judge.is_ruled_out();
         let has_failed = judged.status() == Status::Fail && judged.in_progress.is_none();
-        if has_failed && policy != WaitPolicy::Timeouts && self.await_retry(step, asked_at, listen) {
-            judged = self.poll(step, policy, listen);
+        let in_effect_at = asked_at.min(changed_at + lab::PROPAGATION);
+        if is_decided {
+            judged.in_progress = None;
+        } else if has_failed && policy != WaitPolicy::Timeouts && self.await_retry(step, in_effect_at, listen) {
+            // The learner may have just removed the cause of a crash loop, which shows only in the swarm's next attempt.
+            judged = self.poll(&mut StepJudge::new(step, policy), step, haste, listen);
         }
 
         judged.checks.iter().for_each(|check| listen(Event::CheckDone(check)));
@@ -97,20 +128,15 @@ impl Executor<'_> {
         has_waited
     }
 
-    fn poll(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
-        let mut judge = StepJudge::new(step, policy);
+    fn poll(&self, judge: &mut StepJudge, step: &Step, haste: Haste, listen: &mut Listener<'_>) -> Judged {
         let mut slow = false;
         let mut stalled_since = Instant::now();
         let in_progress = loop {
             let began = Instant::now();
-            let round = self.round(&mut judge, step);
+            let round = self.round_with(judge, step, haste, listen);
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
             let is_passing = round.results.iter().all(|result| matches!(result.status, Status::Pass | Status::Skip));
-            if !is_passing {
-                // A slow machine gets more time before the step fails.
-                judge.set_slowdown(speed::stretch());
-            }
 
             match judge.observe(round) {
                 Standing::Passed => break None,
@@ -120,15 +146,21 @@ impl Executor<'_> {
                 Standing::Confirming | Standing::Waiting => stalled_since = Instant::now(),
             }
 
+            if !is_passing {
+                // A slow machine gets more time before the step fails.
+                judge.set_slowdown(speed::stretch());
+            }
             report_wait(step, &judge.results(), activity.as_deref(), listen);
 
             // Sleep and poll again, because there is no event to wait for.
-            let interval = self.poll_interval(&judge, stalled_since);
+            let interval = self.poll_interval(judge, stalled_since);
             std::thread::sleep(speed::pause(interval, began.elapsed()));
         };
 
         let mut results = judge.results();
-        self.excuse_slow_machine(step, &mut results);
+        if !judge.is_ruled_out() {
+            self.excuse_slow_machine(step, &mut results);
+        }
         Judged { checks: self.reports(&step.checks, results), in_progress, slow }
     }
 
@@ -142,8 +174,8 @@ impl Executor<'_> {
         let failed = |result: &CheckResult| result.status == Status::Fail;
         if !self.is_grading()
             && results.iter().any(failed)
-            && speed::slowdown() > speed::MAX_STRETCH
             && let Some(activity) = convergence::in_progress(self.cluster, step)
+            && speed::slowdown() > speed::MAX_STRETCH
             && let Some(note) = too_slow()
         {
             for result in results.iter_mut().filter(|result| failed(result)) {
@@ -175,35 +207,52 @@ impl Executor<'_> {
 
     /// Observes all of a judge's checks once. That is repeated after a stall, in which requests time out.
     pub fn round(&self, judge: &mut StepJudge, step: &Step) -> Round {
-        let clock = Stopwatch::start();
-        let round = self.observe_round(judge, step);
-        if clock.stall().is_some() { self.observe_round(judge, step) } else { round }
+        self.round_with(judge, step, Haste::None, &mut |_| {})
     }
 
-    fn observe_round(&self, judge: &mut StepJudge, step: &Step) -> Round {
-        let timed_activity = || {
+    fn round_with(&self, judge: &mut StepJudge, step: &Step, haste: Haste, listen: &mut Listener<'_>) -> Round {
+        let clock = Stopwatch::start();
+        let round = self.observe_round(judge, step, haste, listen);
+        if clock.stall().is_some() { self.observe_round(judge, step, haste, listen) } else { round }
+    }
+
+    fn observe_round(&self, judge: &mut StepJudge, step: &Step, haste: Haste, listen: &mut Listener<'_>) -> Round {
+        let observer = Observer::new(self.cluster);
+        let mut activity = None;
+        let mut latency = Duration::ZERO;
+        let mut survey = || {
             let started = Instant::now();
-            (convergence::in_progress(self.cluster, step), started.elapsed())
+            let view;
+            (activity, view) = convergence::survey(self.cluster, step);
+            latency = started.elapsed();
+            view
         };
 
         // For an exercise, find out first whether the swarm is still converging, and only then run the checks. Their
         // results only count if the swarm had already converged when they ran.
-        let activity_before_checks = (step.kind == StepKind::Exercise).then(timed_activity);
-
-        let observer = Observer::new(self.cluster);
-        let results: Vec<CheckResult> =
-            judge.checks().iter().map(|check| self.observe_with(&observer, check)).collect();
-        for index in 0..results.len() {
-            if let Some(tasks) = observer.followed_tasks(&judge.checks()[index]) {
-                judge.follow_tasks(index, tasks);
-            }
+        let is_exercise = step.kind == StepKind::Exercise;
+        let mut specs_are_final = false;
+        if is_exercise && let Some(view) = survey() {
+            specs_are_final = haste != Haste::None && !outlook::specs_may_change(&view);
+            observer.adopt(view);
         }
 
-        let (activity, latency) = match activity_before_checks {
-            Some(measured) => measured,
-            None if judge.needs_activity(&results) => timed_activity(),
-            None => (None, Duration::ZERO),
-        };
+        let mut results = Vec::new();
+        for index in 0..judge.checks().len() {
+            let check = &judge.checks()[index];
+            let (result, failure) = self.observe_with(&observer, check);
+            let is_ruled_out = specs_are_final && failure.is_some_and(|seen| lab::has_wrong_spec(check, &seen));
+            if let Some(tasks) = observer.followed_tasks(check) {
+                judge.follow_tasks(index, tasks);
+            }
+            judge.rule_out(index, is_ruled_out);
+            listen(Event::Observed(index, result.status));
+            results.push(result);
+        }
+
+        if !is_exercise && judge.needs_activity(&results) {
+            survey();
+        }
         Round { at: self.began.elapsed(), results, activity, latency }
     }
 

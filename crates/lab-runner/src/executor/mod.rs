@@ -12,6 +12,7 @@ mod judge;
 mod loss;
 mod names;
 mod observe;
+mod outlook;
 pub(crate) mod parts;
 mod placement;
 mod prepare;
@@ -31,8 +32,9 @@ pub(crate) use answer::Pace;
 pub use chapter::run_chapter_with;
 pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
 pub use cluster_snapshot::{RestoreError, Snapshot};
-pub use judge::{Judged, LEARNER_WAIT, too_slow};
+pub use judge::{Haste, Judged, LEARNER_WAIT, too_slow};
 pub use observe::Observer;
+pub(crate) use outlook::may_outlive;
 pub use placement::Placement;
 pub use prepare::{StartError, StepFailure};
 pub use verify::{Proof, verify_chapter, verify_step};
@@ -70,6 +72,8 @@ pub enum Event<'a> {
     Converging(&'a str),
     /// The executor is waiting for a check to pass. The text is empty while all pass but must keep doing so.
     Check(&'a str),
+    /// The check with this index has been observed once more. Its status may still change.
+    Observed(usize, Status),
     /// A check has finished.
     CheckDone(&'a CheckReport),
     /// A step has finished.
@@ -421,6 +425,7 @@ impl<'a> Executor<'a> {
             self.exec_with_retries(&command.node, &line, timeout)
         };
         lab_cluster::interrupt::hold_if_stopping();
+        self.cluster.record_action();
         let result = result?;
 
         if let Some(name) = &command.save {
@@ -477,12 +482,13 @@ impl<'a> Executor<'a> {
 
     /// Observes a check once.
     pub fn observe_once(&self, check: &Check) -> CheckResult {
-        self.observe_with(&Observer::new(self.cluster), check)
+        self.observe_with(&Observer::new(self.cluster), check).0
     }
 
-    fn observe_with(&self, observer: &Observer<'_>, check: &Check) -> CheckResult {
+    /// Returns a check's result, and the observation if the check failed.
+    fn observe_with(&self, observer: &Observer<'_>, check: &Check) -> (CheckResult, Option<lab::Observation>) {
         if let Some(reason) = self.skip_reason(&check.skip, &check.requires) {
-            return CheckResult::skipped(check, &reason);
+            return (CheckResult::skipped(check, &reason), None);
         }
 
         self.cluster.take_refusal();
@@ -491,8 +497,9 @@ impl<'a> Executor<'a> {
 
         let result = lab::judge(check, &observed);
         match self.cluster.take_refusal() {
-            Some(refusal) if result.status != Status::Pass => CheckResult::skipped(check, &refusal),
-            _ => result,
+            Some(refusal) if result.status != Status::Pass => (CheckResult::skipped(check, &refusal), None),
+            _ if result.status == Status::Fail => (result, Some(observed)),
+            _ => (result, None),
         }
     }
 
@@ -509,7 +516,7 @@ impl<'a> Executor<'a> {
     ) -> Option<&'c Check> {
         checks
             .into_iter()
-            .find(|check| !matches!(self.observe_with(observer, check).status, Status::Pass | Status::Skip))
+            .find(|check| !matches!(self.observe_with(observer, check).0.status, Status::Pass | Status::Skip))
     }
 
     /// Counts the steps that can run and whose prerequisites can. `steps` must be in chapter order.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lab::CheckResult;
 use serde_json::Value;
 
-use lab_cluster::engine::{Cluster, Role, api};
+use lab_cluster::engine::{Cluster, Role, view};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The length of a swarm object's id.
@@ -63,7 +63,7 @@ impl Names {
 fn fetch_names(socket: &Path) -> BTreeMap<String, String> {
     let mut names = BTreeMap::new();
     for (path, name_pointer) in LISTS {
-        let response = api::call(socket, "GET", path, None, TIMEOUT).unwrap_or_default();
+        let response = view::read(socket, path, TIMEOUT).unwrap_or_default();
         for object in response.as_array().into_iter().flatten() {
             let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
             if let (Some(id), Some(name)) = (id, object.pointer(name_pointer).and_then(Value::as_str)) {

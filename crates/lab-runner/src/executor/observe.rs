@@ -2,19 +2,19 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lab::{ANY_MANAGER, Check, HealthCheck, Location, Object, Observation, Probe, Ran, RecordKind};
 use serde_json::Value;
 
-use lab_cluster::engine::api::{self, ApiError};
-use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult};
+use lab_cluster::engine::api::ApiError;
+use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult, view};
 use lab_cluster::host_command::describe_down_node;
 use lab_cluster::host_http;
 use lab_cluster::probe::{Answer, ask};
 
+use super::convergence::View;
 use super::stretched;
 use crate::json::list;
 
@@ -32,7 +32,7 @@ const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 const DOCKER_FAILED: i32 = 125;
 
 /// The body of an API response, or what a check observes in its place.
-type Response = Result<Rc<Value>, Observation>;
+type Response = Result<Arc<Value>, Observation>;
 
 /// One round of observations. Each API path is fetched once, so all checks of a round see the same state.
 pub struct Observer<'c> {
@@ -47,6 +47,13 @@ impl<'c> Observer<'c> {
     /// Creates an observer. Nothing is fetched until a check needs it.
     pub fn new(cluster: &'c dyn Cluster) -> Self {
         Self { cluster, responses: RefCell::default(), followed: RefCell::default() }
+    }
+
+    /// Takes over the responses in `view`, so that the checks see the state whose convergence was judged.
+    pub(super) fn adopt(&self, view: View) {
+        for (path, body) in [("/nodes", view.nodes), ("/services", view.services), ("/tasks", view.tasks)] {
+            self.responses.borrow_mut().insert((view.manager.clone(), path.to_owned()), Ok(body));
+        }
     }
 
     /// Collects the data that `check` needs. If the infrastructure fails, the returned observation describes the error.
@@ -81,7 +88,7 @@ impl<'c> Observer<'c> {
         let manager = self.manager(&check.node);
         let mut responses = Vec::new();
         for path in object.sources() {
-            let body = if object.depends_on(check, path) { self.get(manager, path)? } else { Rc::default() };
+            let body = if object.depends_on(check, path) { self.get(manager, path)? } else { Arc::default() };
             responses.push(body);
         }
 
@@ -93,7 +100,7 @@ impl<'c> Observer<'c> {
             Some((task, node)) => try_health_check(self.cluster, node, task)?,
             None => HealthCheck::Untried,
         };
-        Ok(object.observe_with(&responses, health))
+        Ok(object.observe_for(check, &responses, health))
     }
 
     /// Returns a node that can answer for the swarm, because `preferred` may be demoted, switched off or cut off. If
@@ -107,7 +114,7 @@ impl<'c> Observer<'c> {
 
     fn get(&self, node: &str, path: &str) -> Response {
         let key = (node.to_owned(), path.to_owned());
-        self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path).map(Rc::new)).clone()
+        self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path)).clone()
     }
 }
 
@@ -138,9 +145,9 @@ fn try_health_check(cluster: &dyn Cluster, node: &str, task: &Value) -> Result<H
     Ok(result)
 }
 
-fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Result<Value, Observation> {
+fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Response {
     let socket = cluster.socket(node).map_err(|error| Observation::Trouble(error.to_string()))?;
-    api::call(&socket, "GET", path, None, API_TIMEOUT).map_err(|error| match error {
+    view::read(&socket, path, API_TIMEOUT).map_err(|error| match error {
         ApiError::Refused { status, message } => {
             Observation::Response { status, body: serde_json::json!({ "message": message }).to_string() }
         }
@@ -252,7 +259,7 @@ fn container_exited(node: &str) -> Observation {
 /// Returns the id of the first container that is running on `node` and has a name that starts with `name`.
 fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<String>, EngineError> {
     let path = "/containers/json";
-    let response = api::call(&cluster.socket(node)?, "GET", path, None, API_TIMEOUT);
+    let response = view::read(&cluster.socket(node)?, path, API_TIMEOUT);
     let all = response.map_err(|error| EngineError::Api {
         node: node.to_owned(),
         what: format!("GET {path}"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lab_cluster::engine::{Cluster, api};
+use lab_cluster::engine::{Cluster, view};
 
 use super::convergence::{View, list, text};
 
@@ -28,8 +28,9 @@ impl Placement {
     pub(super) fn observe(cluster: &dyn Cluster) -> Option<Self> {
         cluster.nodes().iter().find_map(|node| {
             let socket = cluster.socket(&node.name).ok()?;
-            let get = |path: &str| api::call(&socket, "GET", path, None, TIMEOUT).ok();
-            let view = View { nodes: get("/nodes")?, services: get("/services")?, tasks: get("/tasks")? };
+            let get = |path: &str| view::read(&socket, path, TIMEOUT).ok();
+            let view =
+                View { nodes: get("/nodes")?, services: get("/services")?, tasks: get("/tasks")?, ..View::default() };
             Some(Self::of(&view))
         })
     }

@@ -126,7 +126,7 @@ impl Live {
             Event::Converging(_) | Event::Check(_) => self.set_activity(&wait_text(event)),
             Event::CheckDone(check) => self.check(check),
             Event::StepDone(step) => self.step_done(step),
-            Event::Placement(_) => {}
+            Event::Observed(..) | Event::Placement(_) => {}
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Live output goes to standard output, or to standard error if standard output is reserved for JSON or XML.
 
+pub mod interim;
 mod junit;
 mod live;
 mod paint;

@@ -89,6 +89,7 @@ impl Pretty {
             Event::Command(node, line) => self.command(node, line),
             Event::CommandDone(done) => self.output(&done.output),
             Event::Converging(_) | Event::Check(_) => self.waiting(&wait_text(event)),
+            Event::Observed(..) => {}
             Event::CheckDone(check) => self.check(check),
             Event::StepDone(report) => self.step_done(report),
             Event::Placement(placement) => self.show_placement(placement),

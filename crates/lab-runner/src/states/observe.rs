@@ -2,6 +2,7 @@
 //! placement and the states of tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -9,7 +10,7 @@ use serde_json::Value;
 use super::fact::{EXISTS, Facts, Key};
 use crate::executor::convergence;
 use crate::json::{list, text};
-use lab_cluster::engine::{Cluster, api};
+use lab_cluster::engine::{Cluster, view};
 use lab_cluster::home;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -86,7 +87,7 @@ impl Observation {
     }
 
     /// Adds what is on one node, and returns its response to `GET /info`.
-    fn add_node(&mut self, cluster: &dyn Cluster, node: &str, paths: Option<&Paths>) -> Option<Value> {
+    fn add_node(&mut self, cluster: &dyn Cluster, node: &str, paths: Option<&Paths>) -> Option<Arc<Value>> {
         let info = get(cluster, node, "/info")?;
         let membership = match text(&info, "/Swarm/LocalNodeState") {
             "inactive" => "not in a swarm",
@@ -154,7 +155,7 @@ impl Observation {
         }
 
         for kind in ["secret", "config"] {
-            for object in list(&get(cluster, manager, &format!("/{kind}s"))?) {
+            for object in list(&*get(cluster, manager, &format!("/{kind}s"))?) {
                 self.add(format!("{kind} {}", text(object, "/Spec/Name")), EXISTS);
             }
         }
@@ -163,7 +164,7 @@ impl Observation {
         for network in list(&networks).filter(|network| network["Driver"] == "overlay") {
             self.add(format!("network {}", text(network, "/Name")), EXISTS);
         }
-        list(&get(cluster, manager, "/services")?).for_each(|service| self.add_service(&service["Spec"], &networks));
+        list(&*get(cluster, manager, "/services")?).for_each(|service| self.add_service(&service["Spec"], &networks));
         Some(())
     }
 
@@ -191,8 +192,8 @@ impl Observation {
     }
 }
 
-fn get(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Value> {
-    api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()
+fn get(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Arc<Value>> {
+    view::read(&cluster.socket(node).ok()?, path, TIMEOUT).ok()
 }
 
 fn plain(value: &Value) -> String {

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::{DeserializeOwned, Deserializer, IgnoredAny, IntoDeserializer, Visitor};
 use serde_json::Value;
 
 /// Longer names and messages are truncated to this number of characters.
@@ -12,21 +13,51 @@ const MAX_TEXT_CHARS: usize = 300;
 type Labels = BTreeMap<String, String>;
 
 /// Converts a response to one of this module's types.
-pub fn parse<T: DeserializeOwned>(mut response: Value) -> serde_json::Result<T> {
-    sanitize(&mut response);
-    serde_json::from_value(response)
+pub fn parse<T: DeserializeOwned>(response: &Value) -> serde_json::Result<T> {
+    T::deserialize(Sanitized(response))
 }
 
-/// Truncates text, and removes the nulls that Docker sends for empty lists.
-fn sanitize(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(sanitize);
+/// Reads a value with its text truncated, and without the nulls that Docker sends for empty lists.
+struct Sanitized<'v>(&'v Value);
+
+impl<'v> Deserializer<'v> for Sanitized<'v> {
+    type Error = serde_json::Error;
+
+    fn deserialize_any<V: Visitor<'v>>(self, visitor: V) -> serde_json::Result<V::Value> {
+        match self.0 {
+            Value::Object(fields) => {
+                let present = fields.iter().filter(|(_, field)| !field.is_null());
+                visitor.visit_map(MapDeserializer::new(present.map(|(name, field)| (name.as_str(), Self(field)))))
+            }
+            Value::Array(items) => visitor.visit_seq(SeqDeserializer::new(items.iter().map(Self))),
+            Value::String(text) if text.len() > MAX_TEXT_CHARS => visitor.visit_string(truncated(text)),
+            Value::String(text) => visitor.visit_str(text),
+            Value::Number(number) => number.deserialize_any(visitor),
+            Value::Bool(flag) => visitor.visit_bool(*flag),
+            Value::Null => visitor.visit_unit(),
         }
-        Value::Array(items) => items.iter_mut().for_each(sanitize),
-        Value::String(text) if text.len() > MAX_TEXT_CHARS => *text = truncated(text),
-        _ => {}
+    }
+
+    fn deserialize_option<V: Visitor<'v>>(self, visitor: V) -> serde_json::Result<V::Value> {
+        visitor.visit_some(self)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'v>>(self, visitor: V) -> serde_json::Result<V::Value> {
+        visitor.visit_unit()
+    }
+
+    serde::forward_to_deserialize_any! {
+        <V: Visitor<'v>>
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
+        tuple_struct map struct enum identifier
+    }
+}
+
+impl<'v> IntoDeserializer<'v, serde_json::Error> for Sanitized<'v> {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
     }
 }
 

@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 use super::docker::{self, Container, Member, Named, Network, Service, Stored, Task, Volumes};
 use super::spec::Layer;
 use lab_cluster::engine::FaultState;
-use lab_cluster::engine::api::{self, ApiError};
+use lab_cluster::engine::api::ApiError;
+use lab_cluster::engine::view;
 
 /// The timeout for listing the nodes, and for a node's own lists. A manager without a leader takes longer to refuse.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -165,5 +166,5 @@ fn refusal(message: &str) -> Refusal {
 }
 
 async fn get<T: DeserializeOwned>(socket: &Path, path: &str, timeout: Duration) -> Result<T, ApiError> {
-    docker::parse(api::get(socket, path, timeout).await?).map_err(|error| ApiError::Transport(error.to_string()))
+    docker::parse(&*view::get(socket, path, timeout).await?).map_err(|error| ApiError::Transport(error.to_string()))
 }

@@ -54,7 +54,15 @@ impl<'c> Object<'c> {
     /// Returns whether the result of `check` may depend on one of the [`sources`](Self::sources). If not, null can stand in for
     /// its response.
     pub fn depends_on(&self, check: &Check, source: &str) -> bool {
-        source != "/swarm" || check.expects("certificate_days") || check.expects("autolock")
+        let expects_any = |keys: &[&str]| keys.iter().any(|key| check.expects(key));
+        match (self.kind, source) {
+            (_, "/swarm") => expects_any(&["certificate_days", "autolock"]),
+            (ObjectKind::Swarm, "/networks" | "/secrets" | "/configs") => check.expects(&source[1..]),
+            (ObjectKind::Service, "/networks") => {
+                expects_any(&["networks", "unencrypted_networks", "open_networks", "peers"])
+            }
+            _ => true,
+        }
     }
 
     /// Returns whether `check` runs the health check in one of the service's containers.
@@ -69,6 +77,20 @@ impl<'c> Object<'c> {
 
     /// Like [`observe`](Self::observe), with the result of trying the health check of [`task_to_try`](Self::task_to_try).
     pub fn observe_with(&self, responses: &[impl Borrow<Value>], health: HealthCheck) -> Observation {
+        self.describe(responses, health, &|_| true)
+    }
+
+    /// Like [`observe_with`](Self::observe_with), but describes only the properties that `check` tests.
+    pub fn observe_for(&self, check: &Check, responses: &[impl Borrow<Value>], health: HealthCheck) -> Observation {
+        self.describe(responses, health, &|key| check.expects(key))
+    }
+
+    fn describe(
+        &self,
+        responses: &[impl Borrow<Value>],
+        health: HealthCheck,
+        wants: &dyn Fn(&str) -> bool,
+    ) -> Observation {
         let snapshot = Snapshot::new(self.sources(), responses);
         let name = self.name;
         let described = match self.kind {
@@ -85,10 +107,11 @@ impl<'c> Object<'c> {
             ObjectKind::Config => snapshot.config(name),
         };
 
-        match described {
-            Some(properties) => Observation::Response { status: 200, body: properties.to_string() },
-            None => Observation::Missing(format!("there is no {} `{name}`", self.kind.name())),
-        }
+        let Some(Value::Object(mut properties)) = described else {
+            return Observation::Missing(format!("there is no {} `{name}`", self.kind.name()));
+        };
+        properties.retain(|key, _| wants(key));
+        Observation::Response { status: 200, body: Value::Object(properties).to_string() }
     }
 
     /// Returns the task whose health check must be tried for `check`, if any, and the name of its node.

@@ -14,14 +14,19 @@ pub(super) struct Snapshot<'r> {
     responses: Vec<&'r Value>,
 }
 
+/// Follows a JSON pointer that has only plain keys. Unlike [`Value::pointer`], this doesn't allocate.
+fn at<'v>(value: &'v Value, pointer: &str) -> Option<&'v Value> {
+    pointer.split('/').skip(1).try_fold(value, |parent, key| parent.get(key))
+}
+
 /// Returns the string at a JSON pointer, or `""` if there is none.
 pub(super) fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
+    at(value, pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// Iterates over the list at a JSON pointer.
 pub(super) fn list<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> + Clone + use<'v> {
-    value.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
+    at(value, pointer).and_then(Value::as_array).into_iter().flatten()
 }
 
 /// Collects and sorts strings, so that neither checks nor messages depend on the API's order.
@@ -40,13 +45,13 @@ pub(super) fn distinct<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec
 
 /// Returns the map at a JSON pointer as a list of `NAME=value`.
 pub(super) fn pairs(value: &Value, pointer: &str) -> Vec<String> {
-    let map = value.pointer(pointer).and_then(Value::as_object).into_iter().flatten();
+    let map = at(value, pointer).and_then(Value::as_object).into_iter().flatten();
     sorted(map.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())))
 }
 
 /// Returns the number at a JSON pointer divided by `per_unit`, as an integer if the result is whole.
 pub(super) fn scaled(value: &Value, pointer: &str, per_unit: f64) -> Option<Value> {
-    let number = value.pointer(pointer)?.as_f64()? / per_unit;
+    let number = at(value, pointer)?.as_f64()? / per_unit;
     Some(if number.fract() == 0.0 { json!(number as i64) } else { json!(number) })
 }
 

@@ -1,0 +1,79 @@
+//! Tests that `swarmlab check` waits only while its answer can still change.
+
+use crate::support::{Learner, eventually};
+
+const CHAPTER: &str = "# A lab
+
+```exercise {step=web}
+Run two replicas of `web`.
+```
+
+```exercise {step=note}
+Create `/root/note`.
+```
+";
+
+const LAB: &str = r#"
+format_version = 1
+title = "A lab"
+[cluster]
+managers = 1
+
+[[step]]
+id = "web"
+kind = "exercise"
+hints = ["h"]
+solution = "docker service create --name web --replicas 2 swarmlab/web:1.0"
+reset = "docker service rm web"
+[[step.check]]
+kind = "service"
+name = "web"
+expect = { replicas = 2, running = 2 }
+words = "`web` runs two replicas."
+
+[[step]]
+id = "note"
+kind = "exercise"
+needs = []
+hints = ["h"]
+solution = "touch note"
+reset = "rm note"
+[[step.check]]
+kind = "file"
+path = "/root/note"
+words = "The note exists."
+"#;
+
+#[test]
+fn a_wrong_spec_is_reported_while_tasks_start_and_a_right_one_is_awaited() {
+    needs!(Namespaces);
+    for learner in Learner::all(CHAPTER, LAB) {
+        learner.says("start 7", 0);
+        learner.docker("service create -d --name web --health-start-period 1h swarmlab/web:unhealthy");
+        let wrong = learner.says("check web", 1);
+        assert!(wrong.contains("Not yet.") && !wrong.contains("waiting"), "{wrong}");
+
+        learner.docker("service rm web");
+        learner.docker("service create -d --name web --replicas 2 swarmlab/web:slow");
+        let right = learner.says("check web", 0);
+        assert!(right.contains("waiting, because a task of `web` is starting"), "{right}");
+        learner.says("stop --discard", 0);
+    }
+}
+
+#[test]
+fn a_quiet_lab_gets_no_grace_until_the_next_command() {
+    needs!(Namespaces);
+    for learner in Learner::all(CHAPTER, LAB) {
+        learner.says("start 7", 0);
+        learner.docker("service create -d --name web --replicas 2 --constraint node.hostname==none swarmlab/web:1.0");
+        eventually("an answer without a wait", || {
+            let output = learner.says("check web", 1);
+            if output.contains("waiting") { Err(output) } else { Ok(()) }
+        });
+
+        learner.sh("manager1", "setsid sh -c 'sleep 1; touch note' </dev/null >/dev/null 2>&1 & sleep 0.1");
+        learner.says("check note", 0);
+        learner.says("stop --discard", 0);
+    }
+}
