@@ -177,5 +177,7 @@ async fn stream_log(stream: u64, request: &TaskLogRequest, logs: Logs) -> Result
     }
 
     sending.close().await;
+    // Wait for the manager to close too. Unread session tickets would reset the connection and cut off the log.
+    let _ = receiving.receive_bytes().await;
     Ok(())
 }

@@ -11,14 +11,20 @@ use std::time::Duration;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use super::MANAGER_NAME;
+use super::resumption::FirstExpiry;
+
 /// Wraps a client certificate verifier so that it accepts certificates that aren't valid yet.
 #[derive(Debug)]
-pub(super) struct IgnoreNotBefore(pub Arc<dyn ClientCertVerifier>);
+pub(super) struct IgnoreNotBefore {
+    pub inner: Arc<dyn ClientCertVerifier>,
+    pub expiry: Arc<FirstExpiry>,
+}
 
 /// Returns the later of `now` and the latest `notBefore` time in the chain.
 fn not_before(end_entity: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
@@ -30,21 +36,28 @@ fn not_before(end_entity: &CertificateDer<'_>, intermediates: &[CertificateDer<'
 }
 
 /// Wraps a server certificate verifier so that it accepts certificates that aren't valid yet.
-pub(super) fn servers(provider: Arc<CryptoProvider>, inner: Arc<WebPkiServerVerifier>) -> Arc<dyn ServerCertVerifier> {
+/// A server that is named by its address must be a manager.
+pub(super) fn servers(
+    provider: Arc<CryptoProvider>,
+    inner: Arc<WebPkiServerVerifier>,
+    expiry: Arc<FirstExpiry>,
+) -> Arc<dyn ServerCertVerifier> {
     known_server::judged_by(provider, move |end_entity, intermediates, name, ocsp, now| {
-        inner
-            .verify_server_cert(end_entity, intermediates, name, ocsp, not_before(end_entity, intermediates, now))
-            .map(drop)
+        let manager = ServerName::try_from(MANAGER_NAME).map_err(|_| Error::UnsupportedNameType)?;
+        let name = if matches!(name, ServerName::IpAddress(_)) { &manager } else { name };
+        inner.verify_server_cert(end_entity, intermediates, name, ocsp, not_before(end_entity, intermediates, now))?;
+        expiry.record(end_entity, intermediates);
+        Ok(())
     })
 }
 
 impl ClientCertVerifier for IgnoreNotBefore {
     fn client_auth_mandatory(&self) -> bool {
-        self.0.client_auth_mandatory()
+        self.inner.client_auth_mandatory()
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.0.root_hint_subjects()
+        self.inner.root_hint_subjects()
     }
 
     fn verify_client_cert(
@@ -53,7 +66,10 @@ impl ClientCertVerifier for IgnoreNotBefore {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.0.verify_client_cert(end_entity, intermediates, not_before(end_entity, intermediates, now))
+        let now = not_before(end_entity, intermediates, now);
+        let verified = self.inner.verify_client_cert(end_entity, intermediates, now)?;
+        self.expiry.record(end_entity, intermediates);
+        Ok(verified)
     }
 
     fn verify_tls12_signature(
@@ -62,7 +78,7 @@ impl ClientCertVerifier for IgnoreNotBefore {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, certificate, signature)
+        self.inner.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -71,10 +87,10 @@ impl ClientCertVerifier for IgnoreNotBefore {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signature)
+        self.inner.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
+        self.inner.supported_verify_schemes()
     }
 }

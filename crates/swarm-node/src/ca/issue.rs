@@ -80,17 +80,21 @@ impl NewKey {
     /// contents.
     pub fn create() -> Result<Self, CaError> {
         let failed = CaError::new("generate the node's key");
-        let key = SecretString(KeyPair::generate().map_err(|error| failed(&error))?.serialize_pem());
-        Ok(Self { request: Self::request_for(&key)?, key })
+        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        Ok(Self { request: Self::signed_request(&key)?, key: SecretString(key.serialize_pem()) })
     }
 
     /// Returns a CSR for `key` with an empty subject, in DER format.
     pub(super) fn request_for(key: &SecretString) -> Result<Vec<u8>, CaError> {
         let failed = CaError::new("create a certificate request");
-        let key = KeyPair::from_pem(&key.0).map_err(|error| failed(&error))?;
+        Self::signed_request(&KeyPair::from_pem(&key.0).map_err(|error| failed(&error))?)
+    }
+
+    fn signed_request(key: &KeyPair) -> Result<Vec<u8>, CaError> {
+        let failed = CaError::new("create a certificate request");
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
-        Ok(params.serialize_request(&key).map_err(|error| failed(&error))?.der().to_vec())
+        Ok(params.serialize_request(key).map_err(|error| failed(&error))?.der().to_vec())
     }
 }
 

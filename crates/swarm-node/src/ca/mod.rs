@@ -12,6 +12,7 @@ mod early;
 mod given;
 mod issue;
 mod peer;
+mod resumption;
 mod tls;
 mod verified;
 
@@ -23,6 +24,7 @@ pub(crate) use given::parse_root;
 use issue::pem;
 pub use issue::{NewKey, Root, issue_node_certificate, read_request};
 pub use peer::{CertificateFacts, Peer};
+pub(crate) use tls::pinned_config;
 pub use tls::{Credentials, check_issued, joiner_config, root_digest};
 
 use swarm_types::NodeRole;

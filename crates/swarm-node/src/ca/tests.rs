@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, ConnectionCommon, ServerConnection};
+use rustls::pki_types::{ServerName, UnixTime};
+use rustls::{ClientConfig, ClientConnection, ConnectionCommon, HandshakeKind, ServerConnection};
 use swarm_types::{ClusterId, NodeId, NodeRole, SecretString, Timestamp};
 
 use super::*;
@@ -29,6 +29,15 @@ fn credentials(root: &Root, node: u128, role: NodeRole, now: Timestamp) -> Crede
 
 /// Performs an in-memory handshake and returns the client's identity as the server sees it.
 fn handshake(client: Arc<ClientConfig>, server: &Credentials, name: &str) -> Result<Option<Peer>, rustls::Error> {
+    Ok(connect(client, server, name)?.1)
+}
+
+/// Like [`handshake`], but also returns the kind of handshake.
+fn connect(
+    client: Arc<ClientConfig>,
+    server: &Credentials,
+    name: &str,
+) -> Result<(HandshakeKind, Option<Peer>), rustls::Error> {
     let mut client = ClientConnection::new(client, ServerName::try_from(name.to_owned()).unwrap())?;
     let mut server = ServerConnection::new(server.server.clone())?;
     for _ in 0..4 {
@@ -36,7 +45,8 @@ fn handshake(client: Arc<ClientConfig>, server: &Credentials, name: &str) -> Res
         deliver(&mut server, &mut client)?;
     }
     assert!(!client.is_handshaking() && !server.is_handshaking());
-    Ok(server.peer_certificates().map(|chain| CertificateFacts::read(&chain[0]).unwrap().peer))
+    let peer = server.peer_certificates().map(|chain| CertificateFacts::read(&chain[0]).unwrap().peer);
+    Ok((server.handshake_kind().unwrap(), peer))
 }
 
 /// Passes everything that one side has to send to the other.
@@ -127,6 +137,7 @@ fn a_worker_cannot_pass_for_a_manager() {
     let root = Root::create(now()).unwrap();
     let manager = credentials(&root, 1, NodeRole::Manager, now());
     let worker = credentials(&root, 2, NodeRole::Worker, now());
+    assert!(handshake(manager.client.clone(), &worker, "10.0.0.2").is_err());
     assert!(handshake(manager.client, &worker, MANAGER_NAME).is_err());
 }
 
@@ -173,4 +184,87 @@ fn a_request_whose_signature_is_wrong_is_refused() {
     *request.last_mut().unwrap() ^= 1;
     assert!(read_request(&request).is_err());
     assert!(read_request(b"rubbish").is_err());
+}
+
+#[test]
+fn a_session_is_resumed_with_each_manager_until_its_credentials_change() {
+    let root = Root::create(now()).unwrap();
+    let first = credentials(&root, 1, NodeRole::Manager, now());
+    let second = credentials(&root, 2, NodeRole::Manager, now());
+    let worker = credentials(&root, 3, NodeRole::Worker, now());
+    for kind in [HandshakeKind::Full, HandshakeKind::Resumed, HandshakeKind::Resumed] {
+        for (manager, addr) in [(&first, "10.0.0.1"), (&second, "10.0.0.2")] {
+            assert_eq!(connect(worker.client.clone(), manager, addr), Ok((kind, Some(worker.facts.peer))));
+        }
+    }
+
+    let renewed = credentials(&root, 1, NodeRole::Manager, now());
+    assert_eq!(connect(worker.client.clone(), &renewed, "10.0.0.1").unwrap().0, HandshakeKind::Full);
+    let demoted = credentials(&root, 2, NodeRole::Worker, now());
+    assert!(connect(worker.client, &demoted, "10.0.0.2").is_err());
+}
+
+#[test]
+fn a_client_gets_no_tickets_unless_it_asks() {
+    let manager = credentials(&Root::create(now()).unwrap(), 1, NodeRole::Manager, now());
+    let mut client = ClientConfig::clone(&manager.client);
+    client.send_ticket_request = None;
+    let client = Arc::new(client);
+    for _ in 0..2 {
+        assert_eq!(connect(client.clone(), &manager, MANAGER_NAME).unwrap().0, HandshakeKind::Full);
+    }
+}
+
+/// A clock for TLS that is two hours behind.
+#[derive(Debug)]
+struct TwoHoursAgo;
+
+impl rustls::time_provider::TimeProvider for TwoHoursAgo {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(Duration::from_secs(UnixTime::now().as_secs() - 7200)))
+    }
+}
+
+#[test]
+fn a_session_is_not_resumed_after_either_certificate_has_expired() {
+    let past = now().moved(-7_200_000_000_000);
+    let root = Root::create(past).unwrap();
+    let meet_again = |manager_issued, worker_issued| {
+        let manager = credentials(&root, 1, NodeRole::Manager, manager_issued);
+        let worker = credentials(&root, 2, NodeRole::Worker, worker_issued);
+
+        // These copies share their tickets with the originals.
+        let mut earlier_manager = manager.clone();
+        let mut earlier_client = worker.client.clone();
+        Arc::make_mut(&mut earlier_manager.server).time_provider = Arc::new(TwoHoursAgo);
+        Arc::make_mut(&mut earlier_client).time_provider = Arc::new(TwoHoursAgo);
+        handshake(earlier_client, &earlier_manager, MANAGER_NAME).unwrap();
+        connect(worker.client, &manager, MANAGER_NAME)
+    };
+
+    assert_eq!(meet_again(now(), now()).unwrap().0, HandshakeKind::Resumed);
+    assert!(meet_again(past, now()).unwrap_err().to_string().contains("expired"));
+    assert!(meet_again(now(), past).unwrap_err().to_string().contains("expired"));
+}
+
+#[test]
+fn a_joining_node_accepts_only_a_manager_of_the_tokens_root() {
+    let root = Root::create(now()).unwrap();
+    let join = |server: Credentials| {
+        let digest = swarm_manager::ca::token_digest(root_digest(&root.certificate).unwrap());
+        let found = Arc::new(OnceLock::new());
+        handshake(pinned_config(digest, found.clone()).unwrap(), &server, MANAGER_NAME).ok()?;
+        Some(found.get().cloned().flatten().unwrap())
+    };
+    assert_eq!(join(credentials(&root, 1, NodeRole::Manager, now())), Some(root.certificate.clone()));
+    assert_eq!(join(credentials(&root, 1, NodeRole::Worker, now())), None);
+    assert_eq!(join(credentials(&root, 1, NodeRole::Manager, now().moved(-7_200_000_000_000))), None);
+
+    let other = Root::create(now()).unwrap();
+    let (leaf, key) = certificate(&other, 1, NodeRole::Manager, now());
+    let presenting = |issuer: &str| Credentials::new(&root.certificate, &format!("{leaf}{issuer}"), &key).unwrap();
+    assert_eq!(join(credentials(&other, 1, NodeRole::Manager, now())), None);
+    assert_eq!(join(presenting(&other.certificate)), None, "presenting the right root isn't enough");
+    let cross_signed = root.re_sign(&other.certificate).unwrap();
+    assert!(join(presenting(&cross_signed)).is_some(), "a node can join during a rotation");
 }

@@ -1,6 +1,6 @@
 //! TLS configurations for nodes, and for joining nodes that have no certificate yet.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rustls::client::WebPkiServerVerifier;
@@ -9,13 +9,16 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use sha2::{Digest, Sha256};
+use swarm_manager::ca::token_digest;
 use swarm_types::{NodeTlsInfo, SecretString, Timestamp};
 
 use super::early::{self, IgnoreNotBefore};
 use super::peer::subject_and_key;
-use super::{CaError, CertificateFacts};
+use super::resumption::{self, FirstExpiry};
+use super::{CaError, CertificateFacts, pem};
 
 /// A node's TLS credentials: its certificate, its key and the root CA certificate that it trusts.
 #[derive(Debug, Clone)]
@@ -99,18 +102,41 @@ pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<Cer
 /// If `root` is `None`, the configuration accepts any server and must only be used to fetch the root CA certificate.
 /// Otherwise it trusts `root`, which the caller must have verified against the join token.
 pub fn joiner_config(root: Option<&str>) -> Result<Arc<ClientConfig>, CaError> {
-    let failed = CaError::new("set up TLS");
-    let provider = provider();
-    let builder = ClientConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(|error| failed(&error))?;
-    let config = match root {
-        Some(root) => builder.dangerous().with_custom_certificate_verifier(servers(Arc::new(roots(root)?))?),
+    anonymous_config(match root {
+        Some(root) => servers(Arc::new(roots(root)?), Arc::default())?,
         // Skipping verification is safe here, because the caller checks the fetched root CA certificate against the
         // digest in the join token.
-        None => builder.dangerous().with_custom_certificate_verifier(known_server::anyone(provider)),
-    };
-    let mut config = config.with_no_client_auth();
+        None => known_server::anyone(provider()),
+    })
+}
+
+/// Returns a client configuration for one connection of a joining node. It trusts only the root CA certificate with the
+/// join token's `digest`, which managers present at the end of their chain.
+///
+/// The handshake sets `found` to that certificate in PEM format, or to `None` if the server has another root CA.
+pub(crate) fn pinned_config(
+    digest: String,
+    found: Arc<OnceLock<Option<String>>>,
+) -> Result<Arc<ClientConfig>, CaError> {
+    anonymous_config(known_server::judged_by(provider(), move |end_entity, intermediates, name, ocsp, now| {
+        let root = intermediates.last().filter(|der| token_digest(Sha256::digest(der).into()) == digest);
+        let root = found.get_or_init(|| root.map(|der| pem("CERTIFICATE", der)));
+        let root = root.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+
+        // Anyone can present the root CA certificate, so the server's own must still be verified against it.
+        let verifier = roots(root).and_then(|roots| servers(Arc::new(roots), Arc::default()));
+        let verifier = verifier.map_err(|error| rustls::Error::General(error.to_string()))?;
+        verifier.verify_server_cert(end_entity, intermediates, name, ocsp, now).map(drop)
+    }))
+}
+
+fn anonymous_config(verifier: Arc<dyn ServerCertVerifier>) -> Result<Arc<ClientConfig>, CaError> {
+    let mut config = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(|error| CaError::new("set up TLS")(&error))?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_no_client_auth();
     config.resumption = rustls::client::Resumption::disabled();
     Ok(Arc::new(config))
 }
@@ -141,9 +167,9 @@ fn roots(pem: &str) -> Result<RootCertStore, CaError> {
 }
 
 /// Returns the verifier for server certificates.
-fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaError> {
+fn servers(roots: Arc<RootCertStore>, expiry: Arc<FirstExpiry>) -> Result<Arc<dyn ServerCertVerifier>, CaError> {
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();
-    Ok(early::servers(provider(), verifier.map_err(|error| CaError::new("set up TLS")(&error))?))
+    Ok(early::servers(provider(), verifier.map_err(|error| CaError::new("set up TLS")(&error))?, expiry))
 }
 
 fn provider() -> Arc<CryptoProvider> {
@@ -169,38 +195,38 @@ fn has_aes() -> bool {
 /// Builds both sides of a node's TLS. Each presents `chain` and trusts `roots`. The server also presents `root_der`.
 fn mutual_tls(
     roots: Arc<RootCertStore>,
-    mut chain: Vec<CertificateDer<'static>>,
+    chain: Vec<CertificateDer<'static>>,
     root_der: CertificateDer<'static>,
     key: &SecretString,
 ) -> Result<(ClientConfig, ServerConfig), CaError> {
     let failed = CaError::new("set up TLS with the node's certificate");
-    let private_key = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
-
     let provider = provider();
+
+    // Load the key only once, because that costs as much as a signature.
+    let key = PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error))?;
+    let as_client = CertifiedKey::from_der(chain, key, &provider).map_err(|error| failed(&error))?;
+    let mut as_server = as_client.clone();
+    as_server.cert.push(root_der);
+
+    let expiry = Arc::<FirstExpiry>::default();
     let mut client = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|error| failed(&error))?
         .dangerous()
-        .with_custom_certificate_verifier(servers(roots.clone())?)
-        .with_client_auth_cert(chain.clone(), private_key()?)
-        .map_err(|error| failed(&error))?;
+        .with_custom_certificate_verifier(servers(roots.clone(), expiry.clone())?)
+        .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(as_client)));
 
     // The server accepts clients without a certificate, because a joining node doesn't have one yet.
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .allow_unauthenticated()
         .build()
         .map_err(|error| failed(&error))?;
-    chain.push(root_der);
     let mut server = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(|error| failed(&error))?
-        .with_client_cert_verifier(Arc::new(IgnoreNotBefore(verifier)))
-        .with_single_cert(chain, private_key()?)
-        .map_err(|error| failed(&error))?;
+        .with_client_cert_verifier(Arc::new(IgnoreNotBefore { inner: verifier, expiry: expiry.clone() }))
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(as_server)));
 
-    // Disable session resumption, because a resumed session wouldn't notice that its certificate has been revoked.
-    server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-    server.send_tls13_tickets = 0;
-    client.resumption = rustls::client::Resumption::disabled();
+    resumption::enable(&mut client, &mut server, expiry).map_err(|error| failed(&error))?;
     Ok((client, server))
 }

@@ -12,7 +12,7 @@ use super::handle::Reply;
 use super::managing::{RunningManager, Waiting};
 use super::{LoopEvent, NodeError, NodeErrorKind, messages};
 use crate::transport::wire::{Joined, Request};
-use crate::transport::{TransportError, dial};
+use crate::transport::{TransportError, probe};
 
 /// The delay before a new manager retries joining the Raft group.
 const GROUP_RETRY: Duration = Duration::from_secs(2);
@@ -58,7 +58,7 @@ impl ActiveNode {
 
         let config = self.credentials.borrow().client.clone();
         self.context.spawn(async move {
-            let result = dial(&addr, config).await.map(drop);
+            let result = probe(&addr, config).await;
             LoopEvent::GroupChecked(Box::new(GroupChecked { node, addr, result, reply }))
         });
     }

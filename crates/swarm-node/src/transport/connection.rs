@@ -14,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::{TlsConnector, TlsStream};
+use tracing::debug;
 
 use super::TransportError;
 use super::wire::{Answer, Hello, MAX_HOPS, Request, VERSION};
@@ -35,6 +36,9 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a manager's response. It allows for a write request, which has to wait for a quorum and, at worst,
 /// for a leader election.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The timeout for each side to close a connection.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum frame size between authenticated nodes. It is large enough for the Raft snapshot of a large swarm.
 pub(super) const MAX_FRAME: usize = 256 * 1024 * 1024;
@@ -120,7 +124,7 @@ impl Sending {
 
     /// Shuts down TLS, so that the peer sees a clean close.
     pub async fn close(mut self) {
-        let _ = timeout(Duration::from_secs(1), self.half.shutdown()).await;
+        let _ = timeout(CLOSE_TIMEOUT, self.half.shutdown()).await;
     }
 
     async fn send_frame(&mut self, frame: &[u8]) -> Result<(), TransportError> {
@@ -166,17 +170,31 @@ pub async fn dial(addr: &str, config: Arc<ClientConfig>) -> Result<Connection, T
     let connecting = async {
         let stream = TcpStream::connect(addr).await.map_err(refused)?;
         tune(&stream);
-        let name = ServerName::try_from(MANAGER_NAME).map_err(|error| TransportError::Malformed(error.to_string()))?;
+        // Session tickets are stored by server name, so a node's configuration, which sends no name, uses the address.
+        let name = if config.enable_sni {
+            ServerName::try_from(MANAGER_NAME).map_err(|error| TransportError::Malformed(error.to_string()))?
+        } else {
+            stream.peer_addr().map_err(refused)?.ip().into()
+        };
         let stream = TlsConnector::from(config)
             .connect(name, stream)
             .await
             .map_err(|source| TransportError::Tls { addr: addr.to_owned(), source })?;
+        debug!(handshake = ?stream.get_ref().1.handshake_kind(), "connected to {addr}");
         Ok(Connection::new(TlsStream::Client(stream), addr.to_owned(), MAX_FRAME))
     };
     match timeout(HANDSHAKE_TIMEOUT, connecting).await {
         Ok(result) => result,
         Err(_) => Err(TransportError::Timeout(addr.to_owned())),
     }
+}
+
+/// Checks that a manager accepts connections, and collects its session tickets for the next connection.
+pub(crate) async fn probe(addr: &str, config: Arc<ClientConfig>) -> Result<(), TransportError> {
+    let (sending, mut receiving) = dial(addr, config).await?.split();
+    sending.close().await;
+    let _ = timeout(CLOSE_TIMEOUT, receiving.receive_bytes()).await;
+    Ok(())
 }
 
 /// Connects to `addr` and returns the local address of that connection.

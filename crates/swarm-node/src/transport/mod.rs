@@ -14,6 +14,7 @@ pub mod wire;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use connection::probe;
 pub use connection::{Connection, Receiving, Sending, dial, dial_local_addr};
 pub use listen::{Incoming, Listener};
 pub use raft_link::{Loss, RaftLink};
