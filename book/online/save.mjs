@@ -7,6 +7,8 @@ import { pathToFileURL } from "node:url";
 import { memory, video } from "./machine.mjs";
 
 const PATIENCE = 300; // seconds
+const KERNEL_BASE = 0xc0000000;
+const PAGE_BYTES = 4096;
 const [v86, kernel, initramfs, state] = process.argv.slice(2);
 const { V86 } = await import(pathToFileURL(`${v86}/libv86.mjs`));
 const read = (path) => {
@@ -28,6 +30,13 @@ const emulator = new V86({
   autostart: true,
 });
 
+// At a page fault, Linux also maps the 15 pages around it. A lab's short processes use few of them, and spend a quarter of their
+// instructions on that. The setting is only in debugfs, which this kernel lacks.
+function disableFaultAround() {
+  const [, address] = /^(\w+) d fault_around_bytes$/m.exec(readFileSync(`${kernel}.map`, "utf8"));
+  emulator.v86.cpu.write32(parseInt(address, 16) - KERNEL_BASE, PAGE_BYTES);
+}
+
 const give = (why) => {
   process.stderr.write(`\n${why}\n`);
   process.exit(1);
@@ -43,6 +52,7 @@ emulator.add_listener("serial0-output-byte", async (byte) => {
   }
   if (line === "READY") {
     await emulator.stop();
+    disableFaultAround();
     writeFileSync(state, Buffer.from(await emulator.save_state()));
     process.exit(0);
   }
