@@ -12,6 +12,8 @@ import { MemoryLog, PAGE_BYTES } from "./memory.js";
 
 /** v86 restores these registers to copies that the CPU doesn't use. */
 const DETACHED_REGISTERS = ["last_result", "fpu_status_word", "mxcsr"];
+/** The flag of a Zstandard frame whose header has no window size before the content's size (RFC 8878, section 3.1.1.1). */
+const SINGLE_SEGMENT = 0x20;
 const ELSEWHERE = "Try another browser, or run the lab on your own machine: see “Installing swarmlab”.";
 
 /**
@@ -34,10 +36,14 @@ export async function loadEmulator(manifest, snapshot, onProgress) {
   )));
 
   try {
-    const v86 = await createV86(manifest, script, wasm);
+    const program = await new Response(new Blob([wasm]).stream().pipeThrough(new DecompressionStream("gzip"))).arrayBuffer();
+    const v86 = await createV86(manifest, script, await WebAssembly.compile(program));
     const { instance } = await WebAssembly.instantiate(hash, { emulator: { memory: v86.v86.cpu.wasm_memory } });
     const hashAt = /** @type {(address: number) => number} */ (instance.exports.hashPage);
-    restoreImage(v86.v86, image);
+    restoreImage(v86.v86, await decompress(v86, program, image));
+
+    // Restoring and hashing each go through the whole memory, so the page handles its input in between.
+    await new Promise((resolve) => window.setTimeout(resolve));
     return new Emulator(v86, hashAt, await snapshot);
   } catch (cause) {
     await Promise.all(parts.map(({ file }) => forget(`machine/${file}`)));
@@ -48,13 +54,10 @@ export async function loadEmulator(manifest, snapshot, onProgress) {
 /**
  * @param {Manifest} manifest
  * @param {ArrayBuffer} script
- * @param {ArrayBuffer} compressedWasm
+ * @param {WebAssembly.Module} program
  * @returns {Promise<any>}
  */
-async function createV86({ memory, video }, script, compressedWasm) {
-  const wasm = new Blob([compressedWasm]).stream().pipeThrough(new DecompressionStream("gzip"));
-  const program = await WebAssembly.compile(await new Response(wasm).arrayBuffer());
-
+async function createV86({ memory, video }, script, program) {
   // v86 takes its clock when its script is loaded.
   performance.now = clock();
   const address = URL.createObjectURL(new Blob([script], { type: "text/javascript" }));
@@ -75,6 +78,27 @@ async function createV86({ memory, video }, script, compressedWasm) {
     window.addEventListener("unhandledrejection", (event) => reject(event.reason), { once: true });
     v86.add_listener("emulator-loaded", () => resolve(v86));
   });
+}
+
+/**
+ * Decompresses the image in v86's worker, because that would freeze the page.
+ * @param {any} v86
+ * @param {ArrayBuffer} program
+ * @param {ArrayBuffer} image
+ * @returns {Promise<ArrayBuffer>}
+ */
+function decompress(v86, program, image) {
+  const header = new DataView(image);
+  const size = header.getUint32(header.getUint8(4) & SINGLE_SEGMENT ? 5 : 6, true);
+
+  v86.wasm_source = program;
+  return new Promise((resolve, reject) => {
+    v86.zstd_decompress_worker(size, new Uint8Array(image)).then(resolve, reject);
+    v86.zstd_worker.onerror = (/** @type {ErrorEvent} */ event) => {
+      event.preventDefault();
+      reject(new Error(event.message));
+    };
+  }).finally(() => v86.zstd_worker?.terminate());
 }
 
 /**
