@@ -14,12 +14,15 @@ mod common;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use common::report::{Figure, Goal, RUNS, is_bench_run, report};
 use common::{BenchResult, SWARMLAB};
 use support::browser::Browser;
 use support::site::Site;
+
+/// How long a reader spends on a chapter's introduction.
+const READING: Duration = Duration::from_secs(60);
 
 fn swarmlab(home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(&*SWARMLAB);
@@ -40,22 +43,49 @@ fn click_through(browser: &mut Browser) -> (f64, f64) {
     (start, seconds(|| browser.work_through(usize::MAX)))
 }
 
-fn installed(home: &Path, chapter: &str) -> BenchResult<f64> {
+/// Returns the seconds from the first click on Run until that step is done.
+fn first_step(browser: &mut Browser) -> f64 {
+    browser.until("window.isAlive");
+    seconds(|| browser.work_through(1))
+}
+
+/// Measures the first step of a new reader who reads the introduction first.
+fn after_reading(address: &str, chapter: &str) -> BenchResult<Vec<Figure>> {
+    let installed = installed(tempfile::tempdir()?.path(), chapter, first_step)?;
+    let mut browser = Browser::open(address);
+    browser.until("window.isAlive");
+    browser.value(
+        "window.tasks = [];
+         new PerformanceObserver((list) => tasks.push(...list.getEntries())).observe({ type: 'longtask' }); null",
+    );
+
+    std::thread::sleep(READING);
+    let longest_task = browser.value("[Math.max(0, ...tasks.map((task) => task.duration))]");
+    let online = first_step(&mut browser);
+    Ok(vec![
+        Figure::new("longest task while reading", "ms", serde_json::from_value(longest_task)?),
+        Figure::new("first step, online", "s", vec![online]),
+        Figure::new("first step, installed", "s", vec![installed]),
+        Figure::new("first step, online / installed", "x", vec![online / installed]).goal(Goal::AtMost(2.0)),
+    ])
+}
+
+fn installed(home: &Path, chapter: &str, measure: fn(&mut Browser) -> f64) -> BenchResult<f64> {
     let mut server = swarmlab(home, &["serve", chapter, "--port", "0"]).stdout(Stdio::piped()).spawn()?;
     let mut lines = BufReader::new(server.stdout.take().ok_or("no pipe")?).lines().map_while(Result::ok);
     let address = lines.find(|line| line.contains("http://")).ok_or("`serve` printed no address")?;
 
     // The browser panics on a timeout, and the lab has to stop then too.
-    let measured = std::thread::spawn(move || click_through(&mut Browser::open(address.trim()))).join();
+    let measured = std::thread::spawn(move || measure(&mut Browser::open(address.trim()))).join();
     server.kill()?;
     server.wait()?;
     swarmlab(home, &["stop", "--discard"]).output()?;
-    Ok(measured.map_err(|_| "the browser failed")?.1)
+    Ok(measured.map_err(|_| "the browser failed")?)
 }
 
-fn measure(home: &Path, site: &Site, chapter: &str) -> BenchResult<Vec<Figure>> {
-    let installed_steps = installed(home, chapter)?;
-    let mut browser = Browser::open(&format!("{}chapter-{chapter}.html", site.address));
+fn measure(home: &Path, address: &str, chapter: &str) -> BenchResult<Vec<Figure>> {
+    let installed_steps = installed(home, chapter, |browser| click_through(browser).1)?;
+    let mut browser = Browser::open(address);
     let (first_start, online_steps) = click_through(&mut browser);
 
     let saves = browser.value("performance.getEntriesByName('save').map((save) => save.duration)");
@@ -98,7 +128,9 @@ fn main() -> BenchResult<()> {
 
     let site = Site::serve(&home.path().join("site"));
     for chapter in chapters {
-        let figures = measure(home.path(), &site, &chapter)?;
+        let address = format!("{}chapter-{chapter}.html", site.address);
+        let mut figures = after_reading(&address, &chapter)?;
+        figures.extend(measure(home.path(), &address, &chapter)?);
         report(&format!("The online book, chapter {chapter}"), &format!("online-{chapter}.json"), &figures, &[])?;
     }
     Ok(())

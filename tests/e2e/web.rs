@@ -51,6 +51,12 @@ impl Publisher {
         browser
     }
 
+    /// Makes the browser say on this page that its user saves data, so only a click loads the machine.
+    fn save_data_on(&self, page: &str) {
+        let script = "Object.defineProperty(navigator, 'connection', { value: { saveData: true } })";
+        replace(&self.path(&format!("course/{page}")), "</head>", &format!("<script>{script}</script></head>"));
+    }
+
     fn path(&self, path: &str) -> PathBuf {
         self.account.home.join(path)
     }
@@ -82,6 +88,89 @@ fn shell(browser: &mut Browser, line: &str, expected: &str) {
 fn choose_in_your_work(browser: &mut Browser, label: &str) {
     browser.click_text(".wb-bar button", "Your work");
     browser.agree(label);
+}
+
+/// Waits until the lab that boots in advance is `booting` or `ready`, or has `failed`.
+fn until_standby(browser: &mut Browser, state: &str) {
+    browser.until(&format!("performance.getEntriesByName('standby-{state}').length"));
+}
+
+/// Makes it impossible to load another machine into this page.
+fn forbid_loading(browser: &mut Browser) {
+    browser.value("WebAssembly.compile = undefined; null");
+}
+
+/// Returns whether this page would boot a chapter's lab in advance.
+fn allows_standby(browser: &mut Browser, chapter: &str) -> Value {
+    browser.value(&format!(
+        "(async () => {{
+            const module = (name) => import(new URL(name, document.querySelector('script[type=module]').src));
+            const saved = await (await module('online/saved.js')).load();
+            return (await module('online/standby.js')).allowsStandby('{chapter}', saved);
+        }})()"
+    ))
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn a_lab_that_boots_in_advance_is_the_readers_only_after_a_click() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-1.html");
+    let appearance = "[document.body.innerText, scrollY, document.activeElement.tagName]";
+    let before = browser.value(appearance);
+    until_standby(&mut browser, "ready");
+    assert_eq!(browser.value(appearance), before);
+
+    // Another tab starts another chapter without a question, in the middle of its own boot.
+    browser.switch_tab();
+    browser.go(&publisher.url("chapter-2.html"));
+    until_standby(&mut browser, "booting");
+    forbid_loading(&mut browser);
+    initialize_swarm(&mut browser);
+    shell(&mut browser, "tea=oolong; echo set:$?", "set:0");
+    assert_eq!(browser.value("document.querySelectorAll('.wb-chapter-score').length"), 1);
+
+    // The first tab's unused lab doesn't replace that work.
+    browser.switch_tab();
+    browser.click_text(".wb-bar button", "Start lab");
+    browser.agree("Move it here");
+    browser.until_text("dialog[open]", "Stop it and switch");
+    browser.agree("Cancel");
+    shell(&mut browser, "echo still:$tea", "still:oolong");
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn only_a_new_chapter_boots_in_advance_and_only_while_no_lab_is_open() {
+    let publisher = Publisher::new();
+    publisher.save_data_on("glossary.html");
+    let mut browser = publisher.open("glossary.html");
+    assert_eq!(allows_standby(&mut browser, "chapter-2"), false, "the reader saves data");
+
+    // A failure is silent, and the click tries again.
+    publisher.site.cuts_image.store(true, SeqCst);
+    browser.go(&publisher.url("chapter-2.html"));
+    until_standby(&mut browser, "failed");
+    assert_eq!(browser.value("document.querySelectorAll('.wb-error').length"), 0);
+    browser.work_through(1);
+
+    browser.go(&publisher.url("introduction.html"));
+    browser.until_text(".wb-chapter-score", "1/");
+    assert_eq!(allows_standby(&mut browser, "chapter-1"), false, "another lab is open");
+
+    browser.go(&publisher.url("chapter-2.html"));
+    browser.click_text(".wb-bar button", "Stop lab");
+    browser.until_text(".wb-status", "No lab is running");
+    browser.go(&publisher.url("chapter-1.html"));
+    until_standby(&mut browser, "ready");
+    assert_eq!(allows_standby(&mut browser, "chapter-2"), false, "the reader stopped that lab");
+
+    // The new chapter's machine has the earlier work.
+    forbid_loading(&mut browser);
+    browser.work_through(1);
+    browser.reload();
+    browser.until_text(".wb-score", "1 of ");
+    assert_eq!(browser.value("document.querySelectorAll('.wb-chapter-score').length"), 2);
 }
 
 #[test]
@@ -231,6 +320,7 @@ fn homework_from_a_browser_is_graded_by_an_installation() {
 #[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
     let publisher = Publisher::new();
+    publisher.save_data_on("chapter-2.html");
     let mut browser = publisher.open("chapter-2.html");
     fail_to_start_twice(&mut browser, &publisher.site);
     let first_swarm = initialize_swarm(&mut browser);

@@ -118,7 +118,7 @@ export function open() {
   if (socket) {
     return;
   }
-  socket = IS_ONLINE ? new Machine(() => pending.size > 0) : openWebSocket();
+  socket = IS_ONLINE ? new Machine(() => [...pending.values()][0]?.message) : openWebSocket();
   let isFirst = true;
 
   socket.onopen = () => {

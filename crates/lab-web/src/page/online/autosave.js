@@ -4,15 +4,6 @@ import { state } from "../state.js";
 import { flush, report, store } from "./saved.js";
 
 /** @import { Work } from "../protocol.js" */
-/** @import { Saved } from "./saved.js" */
-
-/**
- * @typedef {object} Source
- * @property {import("./emulator.js").Emulator} emulator
- * @property {import("./line.js").Line} line
- * @property {import("./edition.js").Edition} edition
- * @property {(message: object) => Promise<any>} call
- */
 
 /** The time from a change until it's saved. A crash loses this much, plus the time of the write. */
 const SAVE_DELAY_MS = 4000;
@@ -20,7 +11,7 @@ const SAVE_DELAY_MS = 4000;
 const QUIET_MS = 700;
 
 export class Autosave {
-  #source;
+  #guest;
   /** @type {number | null} */
   #revision;
   #isWorkStored = true;
@@ -30,13 +21,12 @@ export class Autosave {
   #syncTimer = 0;
 
   /**
-   * @param {Source} source
-   * @param {Saved} saved
+   * @param {import("./guest.js").Guest} guest
+   * @param {Work | undefined} work
    */
-  constructor(source, { work, machine }) {
-    this.#source = source;
-    this.#revision = machine?.revision ?? null;
-    /** @type {Work | undefined} */
+  constructor(guest, work) {
+    this.#guest = guest;
+    this.#revision = guest.resumed?.revision ?? null;
     this.work = work;
   }
 
@@ -60,7 +50,7 @@ export class Autosave {
 
     // If the progress file is damaged, the page already says so, and the last good copy stays.
     this.#isSyncing = true;
-    const reply = await this.#source.call({ do: "sync-work", known: this.#revision }).catch(() => null);
+    const reply = await this.#guest.call({ do: "sync-work", known: this.#revision }).catch(() => null);
     this.#isSyncing = false;
     if (!reply) {
       return;
@@ -92,7 +82,7 @@ export class Autosave {
     this.#saveTimer = 0;
 
     const began = performance.now();
-    const { emulator, line, edition } = this.#source;
+    const { emulator, line, edition } = this.#guest;
     const { added, all } = emulator.memory.capture();
     const origin = { image: edition.machine.image.file, labs: edition.labs, revision: this.#revision };
     const machine = { ...origin, devices: emulator.devices(), segments: all, unsent: line.unsent() };
@@ -133,8 +123,8 @@ export class Autosave {
 
   /** @returns {[string, unknown][]} */
   #workRecords() {
-    const { course, handouts } = state.board;
-    return Object.entries({ ...(course && { overview: { course, handouts } }), ...(!this.#isWorkStored && { work: this.work }) });
+    const { course, handouts, lab } = state.board;
+    return Object.entries({ ...(course && { overview: { course, handouts, lab } }), ...(!this.#isWorkStored && { work: this.work }) });
   }
 
   /**
@@ -142,7 +132,7 @@ export class Autosave {
    * @param {number[]} lost
    */
   async #recover(error, lost) {
-    this.#source.emulator.memory.repeat(lost);
+    this.#guest.emulator.memory.repeat(lost);
     this.#isWorkStored = false;
     this.#schedule();
 

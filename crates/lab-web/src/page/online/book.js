@@ -3,9 +3,11 @@
 import { machine, open } from "../connection.js";
 import { CHAPTER, IS_HOMEWORK } from "../lab.js";
 import { state, update } from "../state.js";
+import { WIDE_COLUMNS } from "../terminal/screen.js";
 import { keepPage } from "./edition.js";
 import { own } from "./ownership.js";
 import { claim, load, report, store } from "./saved.js";
+import { allowsStandby, startStandby, untilVisible } from "./standby.js";
 
 export async function mountOnlineBook() {
   keepPage();
@@ -14,21 +16,22 @@ export async function mountOnlineBook() {
   await resume();
 }
 
-/** Resumes the saved lab on a page that has steps. On any other page, it stays paused. */
+/** On a page that has steps, boots their lab in advance or resumes the saved one. On any other page, that stays paused. */
 async function resume() {
-  while (document.hidden) {
-    await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
-  }
-
+  await untilVisible();
   const saved = await load();
   const hasLab = Boolean(saved.work ?? saved.machine);
+  const usesStandby = CHAPTER && (await allowsStandby(CHAPTER, saved));
   if (machine()) {
     return;
   }
 
   const { course, handouts = [] } = saved.overview ?? {};
-  update({ board: { ...state.board, course, handouts }, pausedBecause: hasLab ? "Your lab is paused" : null });
-  if (hasLab && (CHAPTER || IS_HOMEWORK)) {
+  update({ board: { ...state.board, course, handouts }, pausedBecause: hasLab && !usesStandby ? "Your lab is paused" : null });
+  if (CHAPTER && usesStandby) {
+    const name = document.querySelector(".lab-step .lab-cmd:not([data-node=lab])")?.getAttribute("data-node") ?? "lab";
+    startStandby(CHAPTER, { name, rows: 24, columns: WIDE_COLUMNS }, saved);
+  } else if (hasLab && (CHAPTER || IS_HOMEWORK)) {
     open();
   }
 }

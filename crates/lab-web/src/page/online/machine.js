@@ -1,20 +1,16 @@
 // The online book's stand-in for a WebSocket: an emulated machine, which each page resumes where the last one left it.
 
-import { toBase64 } from "../bytes.js";
 import { state, update } from "../state.js";
 import { Autosave } from "./autosave.js";
-import { currentEdition, download, forget, keep, serviceWorker } from "./edition.js";
-import { loadEmulator } from "./emulator.js";
+import { currentEdition, keep, serviceWorker } from "./edition.js";
 import { evictionWarning, requestPersistence } from "./eviction.js";
-import { Line } from "./line.js";
+import { loadGuest } from "./guest.js";
 import { IN_OTHER_TAB, own } from "./ownership.js";
-import { claim, loadSnapshot, report } from "./saved.js";
+import { claim, report } from "./saved.js";
+import { takeStandby } from "./standby.js";
 
-/** @import { Edition } from "./edition.js" */
-/** @import { Saved } from "./saved.js" */
+/** @typedef {() => import("../connection.js").Message | undefined} FirstRequest Nothing if the reader has only opened a page. */
 
-/** The machine's own requests have numbers above those of the page. */
-const FIRST_ID = 2 ** 40;
 /** The entry of the board that also changes in an idle lab. */
 const PLOTS = "picture:plots";
 const REBUILT = "Your progress and files are back. Each chapter's cluster is rebuilt from the steps you finished when you start it.";
@@ -29,22 +25,15 @@ export class Machine {
   /** @type {Autosave | undefined} */
   autosave;
 
-  /** @type {import("./emulator.js").Emulator | undefined} */
-  #emulator;
-  /** @type {Line | undefined} */
-  #line;
+  /** @type {import("./guest.js").Guest | undefined} */
+  #guest;
   /** @type {(() => void) | null} */
   #disown = null;
   #closed = new AbortController();
-  /** @type {(string | ArrayBuffer)[]} What arrived before the machine was ready. */
-  #early = [];
-  /** @type {Map<number, (reply: { value?: any, error?: string }) => void>} */
-  #calls = new Map();
-  #lastId = FIRST_ID;
 
-  /** @param {() => boolean} isRequested Whether the reader asked for the lab, rather than only opening a page. */
-  constructor(isRequested) {
-    this.#start(isRequested).catch((error) => {
+  /** @param {FirstRequest} firstRequest */
+  constructor(firstRequest) {
+    this.#start(firstRequest).catch((error) => {
       if (!this.#closed.signal.aborted) {
         update({ error: `The lab could not be started in this page: ${error.message}` });
       }
@@ -54,16 +43,15 @@ export class Machine {
 
   /** @param {string | Uint8Array} message */
   send(message) {
-    this.#line?.send(message);
+    this.#guest?.line.send(message);
   }
 
   /** Stops the machine without saving it. */
   close() {
     this.autosave?.stop();
-    this.#line?.close();
-    this.#emulator?.destroy();
+    this.#guest?.destroy();
     this.#disown?.();
-    this.#emulator = undefined;
+    this.#guest = undefined;
 
     if (this.readyState !== WebSocket.CLOSED) {
       this.readyState = WebSocket.CLOSED;
@@ -72,12 +60,12 @@ export class Machine {
     }
   }
 
-  /** @param {() => boolean} isRequested */
-  async #start(isRequested) {
+  /** @param {FirstRequest} firstRequest */
+  async #start(firstRequest) {
     update({ loading: "Loading the lab…", pausedBecause: null });
     const edition = await currentEdition();
 
-    this.#disown = await own({ mayAsk: isRequested, onWanted: () => this.#handOver(), onLost: () => this.#giveUp() });
+    this.#disown = await own({ mayAsk: () => Boolean(firstRequest()), onWanted: () => this.#handOver(), onLost: () => this.#giveUp() });
     if (!this.#disown) {
       update({ pausedBecause: IN_OTHER_TAB });
       this.close();
@@ -85,53 +73,30 @@ export class Machine {
     }
 
     const { signal } = this.#closed;
-    const { work, machine: stored } = await claim(signal);
-    protectWork({ isFirstLab: !work && !stored });
+    const saved = await claim(signal);
+    const { work, machine } = saved;
+    protectWork({ isFirstLab: !work && !machine });
 
-    const snapshot = stored?.image === edition.machine.image.file ? loadSnapshot(stored) : Promise.resolve(null);
-    const emulator = await loadEmulator(edition.machine, snapshot, (loading) => signal.aborted || update({ loading }));
-    const saved = { work, machine: (await snapshot) ? stored : undefined };
-    this.#emulator = emulator;
+    const onProgress = (/** @type {string} */ loading) => signal.aborted || update({ loading });
+    const guest = await (takeStandby(firstRequest()?.chapter, saved, onProgress) ?? loadGuest(edition, machine, onProgress));
+    this.#guest = guest;
     signal.throwIfAborted();
 
-    emulator.run();
-    const line = new Line(emulator.port(), saved.machine?.unsent ?? [], (message) => this.#receive(message));
-    this.#line = line;
-    await this.#provision(edition, saved);
-
-    // Only now does the machine have all of the stored work, which saving would otherwise replace.
-    this.autosave = new Autosave({ emulator, line, edition, call: (message) => this.#call(message) }, saved);
-    this.#followPage();
-    this.#open();
-    keep(edition.scripts);
-  }
-
-  /**
-   * Gives the machine this edition's labs and, if it's new, the reader's work.
-   * @param {Edition} edition
-   * @param {Saved} saved
-   */
-  async #provision({ labs }, { work, machine }) {
     update({ loading: "Loading the lab…" });
-    if (machine?.labs !== labs) {
-      const base64 = toBase64(await download(labs));
-      await this.#call({ do: "load-labs", base64 }).catch((error) => forget(labs).then(() => Promise.reject(error)));
-    }
-    if (machine) {
-      return;
-    }
-
-    this.#emulator?.setDate();
-    if (work) {
-      await this.#call({ do: "import-work", name: "in this browser", text: JSON.stringify(work), yes: true });
+    guest.emulator.run();
+    await guest.provision();
+    if (work && !guest.resumed) {
+      await guest.call({ do: "import-work", name: "in this browser", text: JSON.stringify(work), yes: true });
       update({ notice: REBUILT });
     }
-  }
 
-  #open() {
+    // Only now does the machine have all of the stored work, which saving would otherwise replace.
+    this.autosave = new Autosave(guest, work);
+    this.#followPage();
     this.readyState = WebSocket.OPEN;
     this.onopen();
-    this.#early.splice(0).forEach((message) => this.#receive(message));
+    guest.listen((data, names) => this.#receive(data, names));
+    keep(edition.scripts);
   }
 
   #followPage() {
@@ -159,9 +124,9 @@ export class Machine {
     }
 
     if (document.hidden) {
-      this.#emulator?.pause();
+      this.#guest?.emulator.pause();
     } else {
-      this.#emulator?.run();
+      this.#guest?.emulator.run();
     }
   }
 
@@ -187,32 +152,13 @@ export class Machine {
   }
 
   /**
-   * @param {object} message
-   * @returns {Promise<any>}
+   * @param {string | ArrayBuffer} data
+   * @param {string[]} names
    */
-  #call(message) {
-    return new Promise((resolve, reject) => {
-      const id = ++this.#lastId;
-      this.#calls.set(id, ({ value, error }) => (error ? reject(new Error(error)) : resolve(value)));
-      this.send(JSON.stringify({ ...message, id }));
-    });
-  }
-
-  /** @param {string | ArrayBuffer} data */
-  #receive(data) {
-    const entries = typeof data === "string" ? JSON.parse(data) : { output: data };
-    const caller = this.#calls.get(entries.reply?.id);
-
-    if (caller) {
-      this.#calls.delete(entries.reply.id);
-      caller(entries.reply);
-    } else if (this.readyState === WebSocket.CONNECTING) {
-      this.#early.push(data);
-    } else if (this.readyState === WebSocket.OPEN) {
-      this.onmessage({ data });
-      if (Object.keys(entries).some((name) => name !== PLOTS)) {
-        this.autosave?.touch();
-      }
+  #receive(data, names) {
+    this.onmessage({ data });
+    if (names.some((name) => name !== PLOTS)) {
+      this.autosave?.touch();
     }
   }
 }

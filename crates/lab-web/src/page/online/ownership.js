@@ -57,6 +57,13 @@ export async function own({ mayAsk, onWanted, onLost }) {
   };
 }
 
+/** @returns {Promise<boolean>} Whether a tab runs the machine, as far as the browser tells. */
+export async function isOwned() {
+  const unlock = await lock({ mode: "shared", signal: AbortSignal.timeout(NAVIGATION_MS) }, () => {});
+  unlock?.();
+  return !unlock;
+}
+
 /**
  * @param {() => void} onLost
  * @returns {Promise<Release | null>} Null if the owner refuses.

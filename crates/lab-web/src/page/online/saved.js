@@ -16,7 +16,7 @@ import { serviceWorker } from "./edition.js";
  * @property {number[]} segments
  * @property {Uint8Array[]} unsent
  *
- * @typedef {{ work?: Work, machine?: SavedMachine, overview?: Pick<Board, "course" | "handouts"> }} Saved
+ * @typedef {{ work?: Work, machine?: SavedMachine, overview?: Pick<Board, "course" | "handouts" | "lab"> }} Saved
  */
 
 const OWNER = Math.random();

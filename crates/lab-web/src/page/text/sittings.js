@@ -24,7 +24,9 @@ export function mountSittings() {
  * @returns {import("../widgets.js").View}
  */
 function beginView(address) {
-  const isNext = state.progress?.upcoming === address.step;
+  // The online book has no progress before the first click, and preparing would replace the lab that has booted in advance.
+  const isNew = !state.progress && !state.board.course?.chapters[address.chapter];
+  const isNext = isNew ? findAll("main .lab-step")[0].id === `step-${address.step}` : state.progress?.upcoming === address.step;
   const isPrepared = isNext && isOpen(address) && isReady();
   const action = () => (isNext && !isPrepared ? startLab({ chapter: address.chapter }) : begin(address));
   return html`<div class="wb-begin">
