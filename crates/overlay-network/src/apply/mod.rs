@@ -22,6 +22,7 @@ mod observe;
 mod packet_port;
 mod pin;
 pub(crate) mod program;
+pub(crate) mod remembered;
 
 pub use compat::tap_remedy;
 pub use delay::{Delay, NETEM_REMEDY};
@@ -29,8 +30,7 @@ pub use delay_line::{DelayLine, LineNames};
 pub(crate) use program::try_tap;
 
 use crate::plan::{NetPlan, Step, diff};
-use crate::rules::conntrack::Listing;
-use crate::rules::kernel::LoadedTable;
+use remembered::{Listing, LoadedTable};
 
 /// The timeout of [`wait_until`]. The kernel processes link state changes at least once a second
 /// (`linkwatch_schedule_work`).

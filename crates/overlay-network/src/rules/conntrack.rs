@@ -19,19 +19,11 @@ use nix::libc;
 use super::lower::expressions::protocol_number;
 use super::table::Family;
 use super::{NodeRules, OverlayRules, Protocol};
+use crate::apply::remembered::Listing;
 use crate::apply::{NetError, NetNamespace, netlink};
 
 /// The most connections that a [`Listing`] may have to be kept. Each takes about 250 bytes.
 const MAX_KEPT_CONNECTIONS: usize = 128;
-
-/// The open connections of one address family. Only a packet can open a connection, so the list stays complete until
-/// the namespace's packet counters change. It may include entries that have since expired or been deleted.
-pub(crate) struct Listing {
-    family: Family,
-    /// The result of [`packet_counters`] just before the connections were listed.
-    counters: Vec<u64>,
-    open: Vec<Connection>,
-}
 
 /// Returns the IP statistics of the calling thread's namespace. Like conntrack, they ignore bridged packets.
 fn packet_counters(family: Family) -> Option<Vec<u64>> {

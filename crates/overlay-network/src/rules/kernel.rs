@@ -31,6 +31,7 @@ use super::{
     FAULT_TABLE, FaultRule, NODE_TABLE, NodeRules, OVERLAY_TABLE, OverlayRules, fault_table, lower, node_settings,
     node_table, overlay_table,
 };
+use crate::apply::remembered::LoadedTable;
 use crate::apply::{NetError, NetNamespace, netlink};
 
 /// The prefix of the comment that is attached to each of our nftables tables. It identifies swarmlab as the table's
@@ -43,18 +44,6 @@ const TEMPORARY_SUFFIX: &str = "-next";
 /// The maximum number of attempts to replace a table. An attempt fails if another process changes the tables after we
 /// list them and before our transaction runs.
 const MAX_ATTEMPTS: usize = 3;
-
-/// A table as this process left it in the kernel.
-pub(crate) struct LoadedTable {
-    table: Table,
-    comment: String,
-    /// The note at the end of the comment.
-    note: &'static str,
-    /// Whether the comment has no digest, so that the contents may change.
-    editable: bool,
-    /// The generation of the namespace's ruleset, unless someone else has changed it.
-    generation: u32,
-}
 
 impl NetNamespace {
     /// Replaces the rules of an overlay's namespace. Returns whether they changed.

@@ -12,7 +12,7 @@
 //! `network-plan` defines the rules and their tables. This module loads the tables into the kernel and reads them back.
 
 pub(crate) mod conntrack;
-pub(crate) mod kernel;
+mod kernel;
 pub(crate) mod lower;
 pub(crate) mod raise;
 pub(crate) mod support;

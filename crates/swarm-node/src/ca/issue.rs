@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType, DnValue,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType, SerialNumber,
@@ -172,17 +170,4 @@ fn params(now: Timestamp, expiry: Duration) -> Result<CertificateParams, CaError
     serial[0] &= 0x7f; // Serial numbers must be positive.
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     Ok(params)
-}
-
-/// Encodes DER as PEM.
-pub(super) fn pem(label: &str, der: &[u8]) -> String {
-    let mut text = format!("-----BEGIN {label}-----\n");
-    let mut rest = STANDARD.encode(der);
-    while !rest.is_empty() {
-        let next = rest.split_off(rest.len().min(64));
-        text += &rest;
-        text.push('\n');
-        rest = next;
-    }
-    text + &format!("-----END {label}-----\n")
 }

@@ -21,9 +21,9 @@ mod tests;
 
 pub use compat::{external, read_root};
 pub(crate) use given::parse_root;
-use issue::pem;
 pub use issue::{NewKey, Root, issue_node_certificate, read_request};
 pub use peer::{CertificateFacts, Peer};
+use tls::pem;
 pub(crate) use tls::pinned_config;
 pub use tls::{Credentials, check_issued, joiner_config, root_digest};
 

@@ -3,6 +3,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
@@ -18,7 +20,7 @@ use swarm_types::{NodeTlsInfo, SecretString, Timestamp};
 use super::early::{self, IgnoreNotBefore};
 use super::peer::subject_and_key;
 use super::resumption::{self, FirstExpiry};
-use super::{CaError, CertificateFacts, pem};
+use super::{CaError, CertificateFacts};
 
 /// A node's TLS credentials: its certificate, its key and the root CA certificate that it trusts.
 #[derive(Debug, Clone)]
@@ -229,4 +231,17 @@ fn mutual_tls(
 
     resumption::enable(&mut client, &mut server, expiry).map_err(|error| failed(&error))?;
     Ok((client, server))
+}
+
+/// Encodes DER as PEM.
+pub(super) fn pem(label: &str, der: &[u8]) -> String {
+    let mut text = format!("-----BEGIN {label}-----\n");
+    let mut rest = STANDARD.encode(der);
+    while !rest.is_empty() {
+        let next = rest.split_off(rest.len().min(64));
+        text += &rest;
+        text.push('\n');
+        rest = next;
+    }
+    text + &format!("-----END {label}-----\n")
 }
