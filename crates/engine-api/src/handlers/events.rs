@@ -43,14 +43,14 @@ const KEYS: [&str; 14] = [
 pub(crate) async fn events(call: &Call) -> Result {
     let Events { since, until, filters } = call.query()?;
     filters.validate(&KEYS)?;
+    // As in Docker, either bound asks for past events, even `since=0`.
+    let wants_past = !since.is_empty() || !until.is_empty();
     let since = parse_param(&since)?.map(nanos);
     let until = parse_param(&until)?.map(nanos);
 
     let (recent, receiver) = call.api.engine.events().subscribe();
-    let past: Vec<Arc<DockerEvent>> = match since {
-        Some(since) => recent.into_iter().filter(|event| event.at >= since).collect(),
-        None => Vec::new(),
-    };
+    let past: Vec<Arc<DockerEvent>> =
+        recent.into_iter().filter(|event| wants_past && event.at >= since.unwrap_or(0)).collect();
 
     // New events follow the past ones, up to the time `until`.
     let deadline = until.map(|until| {

@@ -66,7 +66,7 @@ async fn a_network_is_created_inspected_and_removed() {
 /// Returns the actions of all of a network's events. Waits until the next full second, when the stream ends.
 async fn event_actions(node: &Node, network: &str) -> Vec<Value> {
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
-    let path = format!("/events?since=1&until={until}&filters={{%22network%22:[%22{network}%22]}}");
+    let path = format!("/events?since=0&until={until}&filters={{%22network%22:[%22{network}%22]}}");
     let events = node.get(&path).await.body;
 
     events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["Action"].clone()).collect()
