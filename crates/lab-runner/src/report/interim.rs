@@ -65,7 +65,7 @@ impl<'s> Interim<'s> {
         if self.redraws && lines != self.shown {
             // Go up and erase. Wrapping is off within a line, so that each takes one row.
             text += &"\x1b[A\x1b[2K".repeat(self.shown.len());
-            text.extend(lines.iter().map(|line| format!("\x1b[?7l{line}\x1b[?7h\n")));
+            text.extend(lines.iter().map(|line| format!("\x1b[?7l{line} \x1b[?7h\n")));
             self.shown = lines;
         } else if !self.redraws && self.began.elapsed() >= NOTICEABLE {
             lines.retain(|line| !self.shown.contains(line));
