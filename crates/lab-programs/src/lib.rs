@@ -21,6 +21,7 @@ mod redeploy;
 mod registry;
 mod resolve;
 mod server;
+mod threads;
 mod web;
 
 use std::io;

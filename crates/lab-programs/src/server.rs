@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use nix::sys::signal::{SigSet, Signal};
 
+use crate::threads::Threads;
+
 /// The maximum sizes of a request's head and body, in bytes.
 const MAX_HEAD: u64 = 16 << 10;
 const MAX_BODY: u64 = 64 << 10;
@@ -50,7 +52,7 @@ pub(crate) fn listen(port: u16) -> Result<TcpListener, ListenError> {
 #[derive(Debug)]
 pub(crate) struct Connections {
     max: usize,
-    stack: usize,
+    threads: Threads,
     open: Arc<AtomicUsize>,
 }
 
@@ -66,7 +68,7 @@ impl Drop for Open {
 impl Connections {
     /// Allows up to `max` concurrent connections, each with a thread stack of `stack` bytes.
     pub fn new(max: usize, stack: usize) -> Self {
-        Self { max, stack, open: Arc::default() }
+        Self { max, threads: Threads::new(stack), open: Arc::default() }
     }
 
     /// Returns the number of open connections.
@@ -92,14 +94,14 @@ impl Connections {
         }
     }
 
-    /// Serves a connection on a new thread. If the connection limit has been reached, the connection is handed back in
+    /// Serves a connection on a thread of its own. If the connection limit has been reached, the connection is handed back in
     /// `Err`. If the thread can't be spawned, the connection is closed.
     pub fn begin(&self, stream: TcpStream, answer: impl FnOnce(&TcpStream) + Send + 'static) -> Result<(), TcpStream> {
         let counted = Open(self.open.clone());
         if self.open.fetch_add(1, Ordering::SeqCst) >= self.max {
             return Err(stream);
         }
-        let _ = std::thread::Builder::new().stack_size(self.stack).spawn(move || {
+        let _ = self.threads.run(move || {
             // The drop order matters: the connection must close before it stops being counted.
             let _counted = counted;
             let stream = stream;
@@ -270,8 +272,7 @@ pub(crate) fn respond_with(
         "HTTP/1.1 {status} {reason}\r\nContent-Type: {kind}; charset=utf-8\r\nContent-Length: {length}\r\n\
          Connection: close\r\n{headers}\r\n"
     );
-    stream.write_all(head.as_bytes())?;
-    stream.write_all(body.as_bytes())
+    stream.write_all((head + body).as_bytes())
 }
 
 #[cfg(test)]

@@ -20,7 +20,9 @@ use super::{Argument, Arguments, reason};
 use crate::http::{self, Head, Url};
 use crate::installed::{exec_installed, exec_or_explain};
 use crate::resolve::{Kind, Resolver};
+use crate::threads::Threads;
 
+const STACK_BYTES: usize = 1 << 20;
 const USAGE: &str = "usage: curl [-sSfiI46] [-m SECONDS] [--connect-timeout SECONDS] [--unix-socket PATH] \
                      [--rate N/UNIT] [-H HEADER] [-o FILE] [-w FORMAT] URL...";
 
@@ -143,12 +145,13 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     // The last transfer decides the exit code.
     let mut exit = 0;
     let mut next_start = Instant::now();
+    let threads = Threads::new(STACK_BYTES);
     let urls = std::mem::take(&mut options.urls);
     for (at, url) in urls.iter().enumerate() {
         std::thread::sleep(next_start.saturating_duration_since(Instant::now()));
         next_start = Instant::now() + options.period;
 
-        let (transfer, result) = run(&options, url, options.outputs.get(at).cloned());
+        let (transfer, result) = run(&threads, &options, url, options.outputs.get(at).cloned());
         if let Err(error) = &result {
             exit = error.exit_code();
             if !options.silent || options.show_error {
@@ -228,15 +231,18 @@ fn period(rate: &str) -> Option<Duration> {
 }
 
 /// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
-fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), CurlError>) {
+fn run(threads: &Threads, options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), CurlError>) {
     let (done, result) = mpsc::channel();
     let thread_options = options.clone();
     let url = url.to_owned();
-    std::thread::spawn(move || {
+    let started = threads.run(move || {
         let mut transfer = Transfer::default();
         let result = transmit(&thread_options, &url, output.as_deref(), &mut transfer);
         let _ = done.send((transfer, result));
     });
+    if let Err(error) = started {
+        return (Transfer::default(), Err(CurlError::Send(error)));
+    }
 
     let finished = match options.max_time {
         Some(limit) => result.recv_timeout(limit).ok(),

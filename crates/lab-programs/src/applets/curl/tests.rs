@@ -134,7 +134,7 @@ fn server(reply: &'static str) -> String {
 }
 
 fn to_null(options: &Options, url: &str) -> (Transfer, Result<(), Failure>) {
-    let (transfer, result) = run(options, url, Some("/dev/null".into()));
+    let (transfer, result) = run(&Threads::new(STACK_BYTES), options, url, Some("/dev/null".into()));
     (transfer, result.map_err(failure))
 }
 
@@ -161,7 +161,7 @@ fn transfers_end_with_curls_codes() {
 fn a_transfer_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let options = Options { max_time: Some(Duration::from_millis(50)), ..Options::default() };
-    let (_, result) = run(&options, &listener.local_addr().unwrap().to_string(), None);
+    let (_, result) = run(&Threads::new(STACK_BYTES), &options, &listener.local_addr().unwrap().to_string(), None);
     assert_eq!(result.map_err(failure), Err((28, "Operation timed out".into())));
 }
 
