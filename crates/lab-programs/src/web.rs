@@ -8,7 +8,7 @@
 //! - `/metrics` returns request metrics for Prometheus.
 //! - Other paths are served from `/srv/www`.
 //!
-//! Each request is logged to stdout. Options, or the variables `SWARMLAB_WEB_DELAY`, `SWARMLAB_WEB_CRASH_AFTER` and
+//! The header `X-Version` repeats the version. Each request is logged to stdout. Options, or the variables `SWARMLAB_WEB_DELAY`, `SWARMLAB_WEB_CRASH_AFTER` and
 //! `SWARMLAB_WEB_EXIT_CODE`, make the server start late or crash. With `SWARMLAB_WEB_ASKS=host`, each request for `/`
 //! first queries that upstream server, as a shop queries its inventory, and reports the latency.
 //!
@@ -280,7 +280,8 @@ fn serve(server: &Server, stream: &TcpStream) -> io::Result<()> {
     let method = request.head.method.as_str();
     let path = request.head.path();
     let Response { status, kind, body } = route(server, &request, local.ip(), peer.ip());
-    server::respond(stream, status, kind, if method == "HEAD" { "" } else { &body })?;
+    let version = format!("X-Version: {}\r\n", server.version.escape_debug());
+    server::respond_with(stream, status, kind, &version, if method == "HEAD" { "" } else { &body })?;
 
     if !matches!(path, "/health" | "/metrics") {
         server.metrics.requests.with_label_values(&[&status.to_string()]).inc();

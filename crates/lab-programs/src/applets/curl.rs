@@ -128,6 +128,8 @@ struct Transfer {
     code: u16,
     remote: Option<SocketAddr>,
     size: u64,
+    /// The status line and the headers.
+    head: String,
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
@@ -146,12 +148,13 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let mut exit = 0;
     let mut next_start = Instant::now();
     let threads = Threads::new(STACK_BYTES);
+    let mut outputs = std::mem::take(&mut options.outputs).into_iter();
     let urls = std::mem::take(&mut options.urls);
-    for (at, url) in urls.iter().enumerate() {
+    for url in &urls {
         std::thread::sleep(next_start.saturating_duration_since(Instant::now()));
         next_start = Instant::now() + options.period;
 
-        let (transfer, result) = run(&threads, &options, url, options.outputs.get(at).cloned());
+        let (transfer, result) = run(&threads, &options, url, outputs.next());
         if let Err(error) = &result {
             exit = error.exit_code();
             if !options.silent || options.show_error {
@@ -266,6 +269,7 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
         _ => CurlError::Receive(error),
     })?;
     transfer.code = code;
+    transfer.head = String::from_utf8_lossy(&text).into_owned();
     if options.fail && code >= 400 {
         return Err(CurlError::HttpStatus(code));
     }
@@ -323,8 +327,8 @@ fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File
     }
 }
 
-/// Expands a `-w` format. Supports `%{http_code}`, `%{remote_ip}`, `%{remote_port}`, `%{size_download}`, `%%`, `\n`,
-/// `\r` and `\t`.
+/// Expands a `-w` format. Supports `%{http_code}`, `%{remote_ip}`, `%{remote_port}`, `%{size_download}`, `%header{NAME}`,
+/// `%%`, `\n`, `\r` and `\t`.
 fn expand_write_out(format: &str, transfer: &Transfer) -> String {
     let mut text = String::new();
     let mut rest = format;
@@ -336,6 +340,10 @@ fn expand_write_out(format: &str, transfer: &Transfer) -> String {
         if let Some((escape, meaning)) = escapes.iter().find(|(escape, _)| rest.starts_with(escape)) {
             text.push_str(meaning);
             rest = &rest[escape.len()..];
+        } else if let Some((wanted, after)) = rest.strip_prefix("%header{").and_then(|rest| rest.split_once('}')) {
+            let mut headers = transfer.head.lines().filter_map(|line| line.split_once(':'));
+            text.extend(headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim()));
+            rest = after;
         } else if let Some((name, after)) = rest.strip_prefix("%{").and_then(|rest| rest.split_once('}')) {
             match variable(name, transfer) {
                 Some(value) => text.push_str(&value),

@@ -93,7 +93,9 @@ fn invalid_response_heads_are_reported() {
 
 #[test]
 fn write_out_knows_its_variables() {
-    let transfer = Transfer { code: 200, remote: Some("10.0.1.2:80".parse().unwrap()), size: 7 };
+    let head = "HTTP/1.1 200 OK\r\nX-Version: 2.0\r\n\r\n".to_owned();
+    let transfer = Transfer { code: 200, remote: Some("10.0.1.2:80".parse().unwrap()), size: 7, head };
+    assert_eq!(expand_write_out("%header{x-version},%header{none}.", &transfer), "2.0,.");
     let text =
         expand_write_out("%{http_code} 100%% %{remote_ip}:%{remote_port}\\t%{size_download}\\n%x%{nope}.", &transfer);
     assert_eq!(text, "200 100% 10.0.1.2:80\t7\n%x.");
