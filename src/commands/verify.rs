@@ -168,12 +168,9 @@ fn grade_answers(
     }
 
     let mut replayer = Replayer::new(engine, content, &[])?;
-    let replays = (0..args.repeat).flat_map(|_| &trials);
-    replayer.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
-
     let total = trials.len() * usize::from(args.repeat);
     let mut done = 0;
-    let outcomes = examples::run(&replayer, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
+    let outcomes = examples::run(&mut replayer, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
         done += 1;
         let note = if outcome.objection.is_some() { ": WRONG" } else { "" };
         eprintln!("{}: {done} of {total}: {}: {}{note}", lab.id, outcome.exercise, outcome.example.name);

@@ -1,5 +1,6 @@
 //! Tests that `swarmlab check` waits only while its answer can still change.
 
+use crate::pace::one_author;
 use crate::support::{Learner, eventually};
 
 const CHAPTER: &str = "# A lab
@@ -74,6 +75,30 @@ fn a_quiet_lab_gets_no_grace_until_the_next_command() {
 
         learner.sh("manager1", "setsid sh -c 'sleep 1; touch note' </dev/null >/dev/null 2>&1 & sleep 0.1");
         learner.says("check note", 0);
+        learner.says("stop --discard", 0);
+    }
+}
+
+#[test]
+fn the_grader_waits_for_work_that_an_answer_left_running() {
+    needs!(Namespaces);
+    let create = "docker service create --name web --replicas 2 swarmlab/web:1.0";
+    // No word of this line shows that it leaves a process behind.
+    let late = format!("s=sets; ${{s}}id -f sh -c 'sleep 1; {create}' </dev/null >/dev/null 2>/dev/null; sleep 0.1");
+    let account = one_author(CHAPTER, &LAB.replace(create, &late));
+    account.expect("verify tea --answers", 0, &["as expected"]);
+}
+
+#[test]
+fn a_node_is_at_rest_while_only_containers_run() {
+    needs!(Namespaces);
+    for learner in Learner::all(CHAPTER, LAB) {
+        learner.says("start 7", 0);
+        learner.docker("run -d swarmlab/web:2.0");
+        learner.says("shell manager1 -- swarmlab answer --at-rest", 0);
+
+        learner.sh("manager1", "setsid -f sleep 600 </dev/null >/dev/null 2>&1; sleep 0.1");
+        learner.says("shell manager1 -- swarmlab answer --at-rest", 1);
         learner.says("stop --discard", 0);
     }
 }

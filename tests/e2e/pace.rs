@@ -57,7 +57,7 @@ fn author(mut account: Account, chapter: &str, lab: &str) -> Account {
     account
 }
 
-fn one_author(chapter: &str, lab: &str) -> Account {
+pub fn one_author(chapter: &str, lab: &str) -> Account {
     author(Account::new(users().pop().unwrap()), chapter, lab)
 }
 

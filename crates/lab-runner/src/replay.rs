@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use classroom::Files;
@@ -25,7 +26,7 @@ use crate::error::CliError;
 use crate::executor::{
     Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, too_slow, verify_step,
 };
-use crate::executor::{Haste, Pace, answer_shell, may_outlive, parts};
+use crate::executor::{Haste, Pace, answer_shell, background, parts};
 use crate::worker_pool::{self, Jobs, Semaphore};
 use crate::{digest, fixtures};
 use lab_cluster::engine::{
@@ -62,15 +63,24 @@ pub struct Replayer<'a> {
     strict: bool,
     /// The only outside images that answers can use.
     images: Vec<String>,
-    /// Saved starting states, by [`start_key`].
-    starts: BTreeMap<String, (Snapshot, ExecutorState)>,
+    /// Saved starting states, by [`start_key`]. Each is set once saving it has succeeded or failed.
+    starts: BTreeMap<String, OnceLock<Option<(Snapshot, ExecutorState)>>>,
+}
+
+/// A job of [`Replayer::run_all`].
+struct Job<'i, T> {
+    item: &'i T,
+    /// The item's [`start_key`], if its starting state is worth saving.
+    key: Option<&'i String>,
+    /// Whether to save the item's starting state, instead of replaying it.
+    saves: bool,
 }
 
 impl Drop for Replayer<'_> {
     fn drop(&mut self) {
         // Delete the snapshots explicitly. `TempDir` can't delete them, because their files are owned by the sandbox's
         // user ids.
-        self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
+        self.starts.values().filter_map(OnceLock::get).flatten().for_each(|(snapshot, _)| snapshot.discard());
     }
 }
 
@@ -176,33 +186,57 @@ impl<'a> Replayer<'a> {
         })
     }
 
-    /// Saves a snapshot of each starting state that takes long to reach and is needed by several answers.
-    pub fn prepare_snapshots<'e>(
+    /// Runs `work`, which replays an answer, on every item in parallel. `done` is called on this thread after each.
+    ///
+    /// A starting state that takes long to reach, and that several items need, is saved as a snapshot first. Other items
+    /// run in the meantime. `start_of` returns an item's exercise and the files for `/lab`.
+    pub fn run_all<'e, T: Sync, R: Send>(
         &mut self,
-        replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>,
         jobs: Jobs,
+        items: &[T],
+        start_of: impl Fn(&T) -> (&'e Exercise, Option<&'e Files>) + Sync,
+        work: impl Fn(&Self, &T) -> R + Sync,
+        mut done: impl FnMut(&T, R),
     ) {
-        if self.engine.name() != "embedded" {
-            return;
+        let can_save = self.engine.name() == "embedded";
+        let key_of =
+            |(exercise, fixtures)| (can_save && is_worth_saving(exercise)).then(|| start_key(exercise, fixtures));
+        let keys = Vec::from_iter(items.iter().map(&start_of).map(key_of));
+        let queue = self.plan(items, &keys);
+
+        let slot_of = |job: &Job<'_, T>| self.starts.get_key_value(job.key?);
+        let is_ready = |job: &Job<'_, T>| job.saves || slot_of(job).is_none_or(|(_, slot)| slot.get().is_some());
+        let run = |job: &Job<'_, T>| {
+            let Some((key, slot)) = slot_of(job).filter(|_| job.saves) else { return Some(work(self, job.item)) };
+            let (exercise, fixtures) = start_of(job.item);
+            // After a panic, the items that need this state would otherwise wait forever.
+            slot.get_or_init(|| catch_unwind(AssertUnwindSafe(|| self.save_start(key, exercise, fixtures))).ok()?);
+            None
+        };
+
+        worker_pool::run_when_ready(jobs, &queue, is_ready, run, |job, result| {
+            if let Some(result) = result {
+                done(job.item, result);
+            }
+        });
+    }
+
+    /// Adds an unset entry to `starts` for each key that enough items share. Returns the jobs that set those, and then the replays.
+    fn plan<'i, T>(&mut self, items: &'i [T], keys: &'i [Option<String>]) -> Vec<Job<'i, T>> {
+        let mut queue = Vec::new();
+        let mut uses = BTreeMap::<&String, usize>::new();
+        for (item, key) in items.iter().zip(keys) {
+            let Some(key) = key else { continue };
+            let count = uses.entry(key).or_default();
+            *count += 1;
+            if *count == SHARED_BY {
+                self.starts.entry(key.clone()).or_default();
+                queue.push(Job { item, key: Some(key), saves: true });
+            }
         }
 
-        let mut groups: BTreeMap<String, Vec<_>> = BTreeMap::new();
-        for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
-            groups.entry(start_key(exercise, fixtures)).or_default().push((exercise, fixtures));
-        }
-
-        // One replay stands for each group that is large enough.
-        groups.retain(|_, group| group.len() >= SHARED_BY);
-        let shared: Vec<_> = groups.into_iter().map(|(key, group)| (key, group[0])).collect();
-
-        let mut starts = BTreeMap::new();
-        worker_pool::run_parallel(
-            jobs,
-            &shared,
-            |(key, (exercise, fixtures))| self.save_start(key, exercise, *fixtures),
-            |(key, _), start| starts.extend(start.map(|start| (key.clone(), start))),
-        );
-        self.starts.append(&mut starts);
+        queue.extend(items.iter().zip(keys).map(|(item, key)| Job { item, key: key.as_ref(), saves: false }));
+        queue
     }
 
     /// Prepares and snapshots a starting state. Errors are ignored here: without a snapshot, the earlier steps run
@@ -260,7 +294,7 @@ impl<'a> Replayer<'a> {
                 self.in_cluster(answer.exercise, answer.fixtures, earlier_parts, |executor, cluster, setup_time| {
                     *total_setup += setup_time;
                     copy_submitted_files(cluster, answer)?;
-                    Ok(attempt(executor, answer, &step, pace))
+                    Ok(attempt(executor, cluster, answer, &step, pace))
                 });
 
             // A stall can make requests fail, and it can hide an outage, so neither result counts.
@@ -361,7 +395,7 @@ impl<'a> Replayer<'a> {
             return None;
         }
 
-        let (snapshot, saved_state) = self.starts.get(&start_key(exercise, fixtures))?;
+        let (snapshot, saved_state) = self.starts.get(&start_key(exercise, fixtures))?.get()?.as_ref()?;
         let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
         let (cluster, began) = self.boot(&spec).ok()?;
 
@@ -428,10 +462,16 @@ enum Attempt {
 }
 
 /// Runs an answer's commands and then the checks, on a cluster that is in the exercise's starting state.
-fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: Pace) -> Attempt {
+fn attempt(
+    executor: &mut Executor<'_>,
+    cluster: &dyn Cluster,
+    answer: &Answer<'_>,
+    step: &Step,
+    pace: Pace,
+) -> Attempt {
     let (earlier_parts, own) = parts::split(answer.exercise, answer.commands);
     let answered = executor.answer(step, own, pace).after_parts(earlier_parts);
-    let judged = executor.judge_with(step, wait_policy(step), haste(answer), &mut |_| {});
+    let judged = executor.judge_with(step, wait_policy(step), haste(cluster, answer), &mut |_| {});
 
     let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
     let has_error = judged.checks.iter().any(|check| check.status == Status::Error);
@@ -445,14 +485,12 @@ fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: 
 }
 
 /// Returns whether a wrong specification is final once the answer's commands have ended.
-fn haste(answer: &Answer<'_>) -> Haste {
+fn haste(cluster: &dyn Cluster, answer: &Answer<'_>) -> Haste {
     let before = answer.exercise.before();
-    let mut commands = before.iter().flat_map(|step| step.commands_to_run()).chain(answer.commands);
-    let mut files = answer.files.iter().chain(answer.fixtures.into_iter().flat_map(|files| files.iter()));
+    let commands = before.iter().flat_map(|step| step.commands_to_run()).chain(answer.commands);
+    let mut used = cluster.nodes().iter().filter(|node| commands.clone().any(|command| command.node == node.name));
 
-    let may_go_on = commands.any(|command| may_outlive(&command.line))
-        || files.any(|(_, content)| may_outlive(&String::from_utf8_lossy(content)));
-    if may_go_on { Haste::None } else { Haste::AllResults }
+    if used.all(|node| background::is_at_rest(cluster, &node.name)) { Haste::AllResults } else { Haste::None }
 }
 
 /// Copies the submitted files to the working directory of every node that the answer uses.

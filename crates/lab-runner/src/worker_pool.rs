@@ -3,6 +3,7 @@
 //! Jobs spend most of their time waiting for a swarm, so the pool runs more jobs than there are CPUs, and adds more
 //! while the CPUs are idle. Booting a cluster is CPU-bound, so a semaphore separately limits how many boot at once.
 
+use std::collections::VecDeque;
 use std::fs;
 use std::num::NonZero;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,7 +19,9 @@ const MAX_JOBS: usize = 96;
 /// How often to consider starting an extra job. One starts if the CPUs were idle for at least [`MIN_IDLE_FRACTION`] of
 /// this interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const MIN_IDLE_FRACTION: f64 = 0.25;
+const MIN_IDLE_FRACTION: f64 = 0.1;
+/// How often a thread without work looks for an item that has become ready.
+const READY_INTERVAL: Duration = Duration::from_millis(100);
 /// The memory that a cluster may need while an answer is graded on it, in bytes.
 const CLUSTER_MEMORY: u64 = 200 << 20;
 
@@ -117,6 +120,17 @@ impl Drop for Permit<'_> {
 /// Runs `work` on every item in parallel, starting them in order and within the limits of `jobs`. `done` is called on
 /// this thread as each item finishes.
 pub fn run_parallel<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T) -> R + Sync, done: impl FnMut(&T, R)) {
+    run_when_ready(jobs, items, |_| true, work, done);
+}
+
+/// Like [`run_parallel`], but later items overtake one that isn't ready. Other items' work must eventually make it ready.
+pub(crate) fn run_when_ready<T: Sync, R: Send>(
+    jobs: Jobs,
+    items: &[T],
+    is_ready: impl Fn(&T) -> bool + Sync,
+    work: impl Fn(&T) -> R + Sync,
+    done: impl FnMut(&T, R),
+) {
     let mut before = CpuTimes::now();
     let idle = || {
         let now = CpuTimes::now();
@@ -124,31 +138,47 @@ pub fn run_parallel<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T)
         before = now;
         free && clusters_fitting_in_memory() > 0
     };
-    run_with_idle_test(idle, jobs, items, work, done);
+    run_with_idle_test(idle, jobs, items, is_ready, work, done);
 }
 
-/// Like [`run_parallel`], with a custom idle test. Each time `idle` returns `true`, one extra job starts.
+/// Like [`run_when_ready`], with a custom idle test. Each time `idle` returns `true`, one extra job starts.
 fn run_with_idle_test<T: Sync, R: Send>(
     mut idle: impl FnMut() -> bool,
     jobs: Jobs,
     items: &[T],
+    is_ready: impl Fn(&T) -> bool + Sync,
     work: impl Fn(&T) -> R + Sync,
     mut done: impl FnMut(&T, R),
 ) {
-    let next_item = &AtomicUsize::new(0);
+    let queue = Mutex::new(VecDeque::from_iter(items));
+    let waiting = &|| queue.lock().unwrap_or_else(PoisonError::into_inner);
+    let claim = || {
+        let mut waiting = waiting();
+        let index = waiting.iter().position(|item| is_ready(item))?;
+        waiting.remove(index)
+    };
+
     let extra_jobs = &AtomicUsize::new(0);
     let (sender, receiver) = mpsc::channel();
-    // Claims one item, runs it and sends its result. Returns `None` once no item is left.
+    // Claims one item, runs it and sends its result. Returns whether that arrived, or `None` if no item is ready.
     let run_next = &|sender: &mpsc::Sender<_>| {
-        let item = items.get(next_item.fetch_add(1, Ordering::SeqCst))?;
-        sender.send((item, work(item))).ok()
+        let item = claim()?;
+        Some(sender.send((item, work(item))).is_ok())
     };
 
     std::thread::scope(|scope| {
         // The base threads take items until there are none left.
         for _ in 0..jobs.base.min(items.len()) {
             let sender = sender.clone();
-            scope.spawn(move || while run_next(&sender).is_some() {});
+            scope.spawn(move || {
+                while !waiting().is_empty() {
+                    match run_next(&sender) {
+                        Some(true) => {}
+                        Some(false) => break,
+                        None => std::thread::sleep(READY_INTERVAL),
+                    }
+                }
+            });
         }
 
         // Keep a sender for threads that start later. It's dropped once every item has been started, so that the
@@ -156,7 +186,7 @@ fn run_with_idle_test<T: Sync, R: Send>(
         let mut spare_sender = (jobs.max > jobs.base).then_some(sender);
         let mut last_poll = Instant::now();
         loop {
-            if next_item.load(Ordering::SeqCst) >= items.len() {
+            if waiting().is_empty() {
                 spare_sender = None;
             }
 
@@ -228,10 +258,22 @@ mod tests {
             || true,
             Jobs { base: 1, max: 4 },
             &[(); 4],
+            |()| true,
             |()| all.wait().is_leader(),
             |(), _| ended += 1,
         );
         assert_eq!(ended, 4);
+    }
+
+    #[test]
+    fn an_item_is_overtaken_only_until_it_is_ready() {
+        let last = AtomicUsize::new(0);
+        let is_ready = |item: &usize| *item != 1 || last.load(Ordering::SeqCst) == 3;
+        let work = |item: &usize| last.store(*item, Ordering::SeqCst);
+
+        let mut order = Vec::new();
+        run_when_ready(Jobs::of(Some(1)), &[1, 2, 3, 4], is_ready, work, |item, ()| order.push(*item));
+        assert_eq!(order, [2, 3, 1, 4]);
     }
 
     #[test]

@@ -28,6 +28,8 @@ use super::typist::{Screen, Stroke, Strokes};
 pub const MODE: &str = "answer";
 /// The flag that unpacks a tar archive from standard input into the working directory.
 pub const FILES: &str = "--files";
+/// The flag that exits with 0 if no earlier command has left a process running on the node.
+pub const AT_REST: &str = "--at-rest";
 /// The flag that types into the command: `--keys JSON LINE`.
 pub const KEYS: &str = "--keys";
 /// A shell command that makes the following lines start in new shells.
@@ -68,6 +70,7 @@ eval "$1"
 pub fn main(args: &[OsString]) -> ExitCode {
     let result = match args {
         [flag] if flag == FILES => tar::Archive::new(std::io::stdin()).unpack(".").map(|()| 0),
+        [flag] if flag == AT_REST => super::background::has_other_processes().map(u8::from),
         [flag, json, line] if flag == KEYS => {
             run(line, serde_json::from_slice(json.as_encoded_bytes()).unwrap_or_default())
         }

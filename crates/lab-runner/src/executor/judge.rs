@@ -95,9 +95,6 @@ impl Executor<'_> {
 
         let mut judge = StepJudge::new(step, policy);
         judge.set_quiet_for(asked_at.duration_since(changed_at).unsigned_abs());
-        if haste == Haste::Verdict {
-            judge.want_only_verdict();
-        }
         let mut judged = self.poll(&mut judge, step, haste, listen);
 
         let is_decided = haste == Haste::Verdict && judge.is_ruled_out();
@@ -129,6 +126,10 @@ impl Executor<'_> {
     }
 
     fn poll(&self, judge: &mut StepJudge, step: &Step, haste: Haste, listen: &mut Listener<'_>) -> Judged {
+        if haste == Haste::Verdict {
+            judge.want_only_verdict();
+        }
+
         let mut slow = false;
         let mut stalled_since = Instant::now();
         let in_progress = loop {

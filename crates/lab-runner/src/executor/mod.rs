@@ -5,6 +5,7 @@
 
 mod answer;
 pub mod answer_shell;
+pub(crate) mod background;
 mod chapter;
 mod cluster_snapshot;
 pub mod convergence;
@@ -34,7 +35,6 @@ pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
 pub use cluster_snapshot::{RestoreError, Snapshot};
 pub use judge::{Haste, Judged, LEARNER_WAIT, too_slow};
 pub use observe::Observer;
-pub(crate) use outlook::may_outlive;
 pub use placement::Placement;
 pub use prepare::{StartError, StepFailure};
 pub use verify::{Proof, verify_chapter, verify_step};

@@ -21,7 +21,7 @@ pub(super) fn last_change(cluster: &dyn Cluster, now: Timestamp) -> Option<Times
     let last_action = Timestamp::try_from(cluster.actions()?.latest()?).ok()?;
     let mut latest = last_action.max(now.checked_sub(HORIZON).ok()?);
     if let Some(view) = View::of_any(cluster) {
-        latest = task_changes(&view).fold(latest, Timestamp::max);
+        latest = task_changes(&view, latest).fold(latest, Timestamp::max);
     }
 
     let down = cluster.broken().ok()?.nodes;
@@ -34,10 +34,12 @@ pub(super) fn last_change(cluster: &dyn Cluster, now: Timestamp) -> Option<Times
     Some(latest.min(now))
 }
 
-/// Returns when each task last changed. In a crash loop, only a task that runs is news.
-fn task_changes(view: &View) -> impl Iterator<Item = Timestamp> {
-    let is_news = |task: &&Value| text(task, "/Status/State") == "running" || !view.is_crash_looping(task);
-    list(&view.tasks).filter(is_news).filter_map(|task| text(task, "/Status/Timestamp").parse().ok())
+/// Returns the times after `since` at which tasks last changed. In a crash loop, only a task that runs is news.
+fn task_changes(view: &View, since: Timestamp) -> impl Iterator<Item = Timestamp> {
+    // This comes last, because it reads all other tasks.
+    let is_news = |task: &Value| text(task, "/Status/State") == "running" || !view.is_crash_looping(task);
+    list(&view.tasks)
+        .filter_map(move |task| text(task, "/Status/Timestamp").parse().ok().filter(|at| *at > since && is_news(task)))
 }
 
 /// Returns whether a crash loop produces this event. If it matters, its task or another event shows that.
@@ -59,15 +61,9 @@ pub(super) fn specs_may_change(view: &View) -> bool {
     })
 }
 
-fn has_docker_socket(mount: &Value) -> bool {
+pub(super) fn has_docker_socket(mount: &Value) -> bool {
     let source = Path::new(text(mount, "/Source"));
     source.is_absolute() && DOCKER_SOCKETS.iter().any(|socket| Path::new(socket).starts_with(source))
-}
-
-/// Returns whether a script may start something that goes on using Docker after the script has ended.
-pub(crate) fn may_outlive(script: &str) -> bool {
-    let without_operators = script.replace("&&", "").replace(">&", "");
-    ["&", "setsid", "coproc", "tmux", "screen", "docker.sock"].iter().any(|sign| without_operators.contains(sign))
 }
 
 #[cfg(test)]
@@ -95,16 +91,14 @@ mod tests {
     fn a_crash_loop_is_no_change_until_a_task_runs() {
         let changes = |states: &[&str]| {
             let task = |state| json!({ "Slot": 1, "Status": { "State": state, "Timestamp": "2026-01-01T00:00:00Z" } });
-            task_changes(&View { tasks: Value::from_iter(states.iter().map(task)).into(), ..View::default() }).count()
+            task_changes(
+                &View { tasks: Value::from_iter(states.iter().map(task)).into(), ..View::default() },
+                Timestamp::MIN,
+            )
+            .count()
         };
         assert_eq!(changes(&["failed", "ready"]), 2);
         assert_eq!(changes(&["failed", "failed", "ready"]), 0);
         assert_eq!(changes(&["failed", "failed", "running"]), 1);
-    }
-
-    #[test]
-    fn only_background_work_outlives_a_script() {
-        assert!(may_outlive("docker service scale web=5 >/dev/null 2>&1 &"));
-        assert!(!may_outlive("docker service scale web=5 2>&1 && docker service ls"));
     }
 }

@@ -8,7 +8,7 @@ use lab::report::CheckReport;
 use lab::{Example, Status, count};
 
 use lab_runner::replay::{Answer, Replayer};
-use lab_runner::worker_pool::{self, Jobs};
+use lab_runner::worker_pool::Jobs;
 
 /// The timeout for each command of a mutant (a slightly altered solution). Such a command may wait forever for a
 /// service that can't converge. A slow service isn't affected, because the checks keep waiting while a service is
@@ -50,7 +50,7 @@ impl Outcome {
 /// Grades each example answer `repeat` times, and returns the outcomes in the order of `trials`. `done` is called each
 /// time an answer has been run.
 pub fn run(
-    replayer: &Replayer<'_>,
+    replayer: &mut Replayer<'_>,
     trials: &[Trial<'_>],
     repeat: usize,
     jobs: Jobs,
@@ -59,10 +59,11 @@ pub fn run(
     let order: Vec<usize> = (0..repeat).flat_map(|_| 0..trials.len()).collect();
     let mut outcomes: Vec<Option<Outcome>> = vec![None; trials.len()];
 
-    worker_pool::run_parallel(
+    replayer.run_all(
         jobs,
         &order,
-        |index| grade(replayer, &trials[*index]),
+        |index| (trials[*index].exercise, trials[*index].fixtures),
+        |replayer, index| grade(replayer, &trials[*index]),
         |index, outcome| {
             done(&outcome);
 

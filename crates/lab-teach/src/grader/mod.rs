@@ -371,14 +371,14 @@ impl Replays<'_> {
     }
 
     /// Replays the answers in parallel, and caches each replay that had no infrastructure error.
-    fn run(&mut self, todo: &[&Task<'_>], attachments: &Attachments, mut replayer: Replayer<'_>) {
+    fn run<'t>(&mut self, todo: &[&Task<'t>], attachments: &Attachments, mut replayer: Replayer<'_>) {
         let options = self.options;
         let mut progress = Progress::new(todo.len(), options.jobs);
-        replayer.prepare_snapshots(todo.iter().map(|task| (task.exercise, task.fixtures)), options.jobs);
 
         let mut cache_error = None;
-        let work = |task: &&Task<'_>| task.replay(&replayer, attachments);
-        worker_pool::run_parallel(options.jobs, todo, work, |task, (replay, took)| {
+        let start_of = |task: &&Task<'t>| (task.exercise, task.fixtures);
+        let work = |replayer: &Replayer<'_>, task: &&Task<'_>| task.replay(replayer, attachments);
+        replayer.run_all(options.jobs, todo, start_of, work, |task, (replay, took)| {
             progress.done(&task.exercise.id, took);
             if replay.replay.trouble.is_none()
                 && let Err(error) = replay_cache::put(&options.out, &task.key, &replay)
