@@ -19,11 +19,12 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
     assert!(teacher.read("github/.github/workflows/grade.yml").contains("shard: [1, 2]"));
 
     // As in a fresh checkout, the program has to be downloaded, and must be the pinned build.
-    let prepare = "cp -L github/swarmlab release; rm github/swarmlab; PATH=/usr/bin:/bin";
-    let export = "export REPOSITORIES=file://$PWD/hw-{} SWARMLAB_URL=file://$PWD/release";
+    let prepare = "cp -L github/swarmlab release; rm github/swarmlab; mkdir tmp; PATH=/usr/bin:/bin";
+    let export = "export TMPDIR=$PWD/tmp REPOSITORIES=file://$PWD/hw-{} SWARMLAB_URL=file://$PWD/release";
     let stages = "for stage in fetch 'shard 1' 'shard 2' merge; do sh github/grade.sh $stage; done";
     let done = teacher.sh(&format!("{prepare}; {export}; {stages}"));
     assert!(done.code == Some(0) && done.err.contains("no submission from Cy Reed: fatal:"), "{done:?}");
+    assert_eq!(teacher.sh("find tmp -name download").out, "");
     // Being late costs Bob and Dee 20%, and Cy has no repository.
     assert_eq!(
         teacher.points_in("github/grades/grades.csv", GRADES_COLUMNS),

@@ -23,6 +23,7 @@ is_pinned() {
 if ! is_pinned; then
   # Several machines may share this folder, so the program goes elsewhere.
   own=$(mktemp -d)
+  trap 'rm -rf "$own"' EXIT
   cp swarmlab.sha256 "$own"
   program=$own/swarmlab
   url=$(printf %s "${SWARMLAB_URL:-@URL@}" | sed -E "s/-linux-(x86_64|aarch64)[.]tar/-linux-$machine.tar/")
