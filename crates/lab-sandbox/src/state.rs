@@ -185,7 +185,7 @@ fn reuse_dir(dir: &Path, name: &str) -> Result<(), SandboxError> {
 /// Returns the error for a name that a running sandbox has.
 pub fn already_running(name: &str) -> SandboxError {
     SandboxError::Refused(format!(
-        "a cluster named {name:?} is already running: use another name, or delete it with `swarmlab cluster down {name}`"
+        "a cluster named {name:?} is already running: log in with `swarmlab shell --cluster {name}`, or use another name for a new one"
     ))
 }
 
