@@ -47,12 +47,6 @@ pub enum ExportError {
     /// The worksheet is another assignment's.
     #[error("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster")]
     OtherParticipants,
-    /// Canvas hides the column's grades, as it does during anonymous grading.
-    #[error(
-        "its column is `N/A` for every student, as during anonymous grading. Post the grades in Canvas to reveal the names, \
-         and export the Gradebook again"
-    )]
-    Hidden,
     /// No column, or more than one, has the assignment's title.
     #[error(
          "no single column is called `{title}`. Create the assignment in the course system and export the grades again, or name its column \
@@ -65,6 +59,12 @@ pub enum ExportError {
         /// The headers of the columns for grades.
         headers: Vec<String>,
     },
+    /// Canvas hides the column's grades, as it does during anonymous grading.
+    #[error(
+        "its column is `N/A` for every student, as during anonymous grading. Post the grades in Canvas to reveal the names, \
+         and export the Gradebook again"
+    )]
+    Hidden,
 }
 
 /// What a file to upload does to each student's grade.
