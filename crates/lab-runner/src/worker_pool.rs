@@ -19,7 +19,8 @@ const MAX_JOBS: usize = 96;
 /// How often to consider starting an extra job. One starts if the CPUs were idle for at least [`MIN_IDLE_FRACTION`] of
 /// this interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const MIN_IDLE_FRACTION: f64 = 0.1;
+/// A lower value gains nothing, because the kernel needs more CPU time for each cluster when more of them run.
+const MIN_IDLE_FRACTION: f64 = 0.25;
 /// How often a thread without work looks for an item that has become ready.
 const READY_INTERVAL: Duration = Duration::from_millis(100);
 /// The memory that a cluster may need while an answer is graded on it, in bytes.
