@@ -110,12 +110,13 @@ impl LabPoller {
             None => self.watchers = None,
         }
 
+        // The scores come before a step's tick, because the online book's other pages show those that this page last saw.
+        self.course.publish_book(app, &progress_file);
         if let Some(chapter) = &look.chapter {
             self.course.publish_chapter(app, chapter, &progress_file);
         }
         publish_homework(app, look.handout.as_deref(), &progress_file);
         publish_class(app, &progress_file);
-        self.course.publish_book(app, &progress_file);
     }
 
     fn publish_lab(&mut self, app: &AppState, active: Option<&ActiveLab>, state: LabState) {
