@@ -139,14 +139,15 @@ export class Screen {
    * @param {KeyboardEvent} event
    * @returns {boolean} False for the keys with which the browser leaves the terminal, pastes, and copies a selection.
    */
-  #takesKey({ key, shiftKey, ctrlKey, altKey }) {
+  #takesKey({ key, code, shiftKey, ctrlKey, altKey }) {
     const shortcut = ctrlKey && !altKey ? key.toLowerCase() : "";
     if (shortcut === "c" && this.terminal.hasSelection()) {
       // After the copy, Ctrl+C must interrupt again.
       window.setTimeout(() => this.terminal.clearSelection());
       return false;
     }
-    return shortcut !== "v" && !(key === "Tab" && shiftKey);
+    // With Shift, WebKitGTK calls the Tab key "Unidentified".
+    return shortcut !== "v" && !([key, code].includes("Tab") && shiftKey);
   }
 
   /** The screen's size matches its rows and columns only after a render, because xterm.js defers resizing while it's hidden. */
