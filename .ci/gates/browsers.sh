@@ -26,8 +26,8 @@ prepare_workbench_in_browsers() {
   build_tests
 }
 
-# A swarm inside a web page: readers' clicks work on it.
-online_book_in_browsers() { SWARMLAB_MACHINE=$cache/online-machine in_browser "$1" web::; }
+# A swarm inside a web page: readers' clicks work on it. Each page keeps two CPUs busy, because it compiles while it emulates.
+online_book_in_browsers() { tests_at_once=$((($(nproc) + 1) / 2)) SWARMLAB_MACHINE=$cache/online-machine in_browser "$1" web::; }
 
 prepare_online_book_in_browsers() {
   make_online_machine
@@ -64,5 +64,6 @@ in_browser() {
     webkit) selection=(--include-ignored "${not_in_webkit[@]/#/--skip=}") ;;
   esac
   prefer_release
-  SWARMLAB_BROWSER=$1 some_tests --test e2e -- "${selection[@]}" "${without_browser[@]/#/--skip=}" --test-threads="$(nproc)" "${@:2}"
+  SWARMLAB_BROWSER=$1 some_tests --test e2e -- "${selection[@]}" "${without_browser[@]/#/--skip=}" \
+    --test-threads="${tests_at_once:-$(nproc)}" "${@:2}"
 }

@@ -239,7 +239,12 @@ impl Browser {
         match self.engine {
             Engine::Chromium => self.call("Page.bringToFront", json!({})),
             Engine::Firefox => self.call("browsingContext.activate", json!({ "context": self.session })),
-            Engine::WebKit => self.call("/window", json!({ "handle": self.session })),
+            Engine::WebKit => {
+                // The driver doesn't raise the window, and only the one under the pointer gets keys.
+                self.call("/window/rect", json!({ "x": webkit::BESIDE_POINTER, "y": 0 }));
+                self.call("/window", json!({ "handle": self.session }));
+                self.call("/window/rect", json!({ "x": 0, "y": 0 }))
+            }
         };
     }
 

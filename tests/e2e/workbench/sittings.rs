@@ -78,7 +78,7 @@ fn a_change_from_the_book_counts_when_it_is_made_in_the_editor() {
     browser.click_text("#step-again button", "Open in editor");
     browser.until("document.activeElement.matches('.cm-content')");
     browser.press("Control+a");
-    browser.inserts(&changed);
+    browser.pastes(&changed);
     browser.click_text("#step-again .wb-run", "Run");
     browser.until_text("dialog[open]", "You haven't saved shop.yml");
     browser.agree("Cancel");
@@ -97,7 +97,7 @@ fn a_change_from_the_book_counts_when_it_is_made_in_the_editor() {
     browser.until_text(".wb-file-name", "store.yml");
     browser.until("document.activeElement.matches('.cm-content')");
     browser.press("Control+a");
-    browser.inserts(&changed);
+    browser.pastes(&changed);
     browser.save();
     browser.until_text("#step-store-stock .wb-badge", "✓ done");
 }

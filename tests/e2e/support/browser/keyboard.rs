@@ -84,6 +84,13 @@ impl Browser {
         self.call("Input.insertText", json!({ "text": text }));
     }
 
+    /// Pastes text into the editor, which would indent typed lines.
+    pub fn pastes(&mut self, text: &str) {
+        let event = "new Event('paste', { bubbles: true, cancelable: true })";
+        let clipboard = format!("{{ clipboardData: {{ getData: () => {} }} }}", Value::from(text));
+        self.value(&format!("document.activeElement.dispatchEvent(Object.assign({event}, {clipboard}))"));
+    }
+
     /// Does what a click on the element would, with the keyboard.
     pub(super) fn activate(&mut self, selector: &str) {
         for _ in 0..MAX_PRESSES {

@@ -19,6 +19,8 @@ use crate::support::wait::within;
 const START: &str = "Xvfb -displayfd 1 -screen 0 640x480x24 |
     { read -r display; DISPLAY=:$display exec WebKitWebDriver --host=127.0.0.1 --port=$0; }";
 
+/// A window whose left edge is here leaves the focus to the one below it.
+pub const BESIDE_POINTER: u32 = 400;
 /// The height of a window, less that of its page.
 pub const TOOLBAR_HEIGHT: u32 = 38;
 /// GTK takes two clicks at one place within this time for a double click, even on different buttons.
