@@ -23,14 +23,15 @@ declare_jobs() {
   # The emulated steps fill the idle time of all later jobs, but only the native run shows which steps those are.
   for chapter in "${all_chapters[@]}"; do
     job 100 4 'after=release chapter' "labs_on_docker_engine:$chapter"
-    job 100 25 "after=release after=labs_on_docker_engine:$chapter chapter background" "labs_on_docker_engine:emulated-$chapter"
+    job 100 15 "after=release after=labs_on_docker_engine:$chapter chapter background" "labs_on_docker_engine:emulated-$chapter"
   done
   job 100 10 background invariants_in_simulation:{seeds,hours}
 
   # These miss heartbeats or time out on a busy machine.
   job all 25 after=release packages_on_stock_kernels:debian-{13,12}
   job all 5 after=release packages_on_stock_kernels:arm64
-  job all 10 'after=release lock=e2e' {online_book,workbench}_in_browsers:{chromium,firefox,webkit}
+  job all 20 'after=release lock=e2e' online_book_in_browsers:{chromium,firefox,webkit}
+  job all 10 'after=release lock=e2e' workbench_in_browsers:{chromium,firefox,webkit}
 
   # These keep all CPUs busy.
   job all 30 'after=release lock=e2e' grades_match_the_lab:exercises
