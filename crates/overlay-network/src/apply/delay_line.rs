@@ -21,6 +21,7 @@ use nix::sys::time::TimeSpec;
 use swarm_types::IdSource;
 
 use super::delay::MAX_QUEUED_PACKETS;
+use super::packet_port::peer_name;
 use super::program::{put, take};
 use super::{Delay, NetError, NetNamespace, io};
 use crate::plan::{LinkKind, LinkPlan, NetPlan};
@@ -90,6 +91,9 @@ impl NetNamespace {
             bridge_port(&names.far, &names.bridge),
         ];
         self.apply(&NetPlan { links, ..NetPlan::default() }).await?;
+
+        // The first packet may be the one that measures the delay.
+        self.wait_operational(&[&names.near, &peer_name(&names.near), &names.far, &peer_name(&names.far)], &[]).await?;
         Ok(DelayLine { near, far })
     }
 

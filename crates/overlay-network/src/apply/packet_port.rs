@@ -35,13 +35,18 @@ impl NetNamespace {
     /// Creates the interface `name`, which is down. Each read or write on the non-blocking file transfers one Ethernet
     /// frame. The interface stays until it's deleted, even if the file is closed.
     pub(super) fn create_packet_port(&self, name: &str) -> Result<File, NetError> {
-        let peer = format!("{name}p");
+        let peer = peer_name(name);
         let pair = route::create_pair(name, Attributes::new(), &peer, Attributes::new());
         self.socket.execute(&pair).map_err(netlink(format!("create link {name}")))?;
 
         let opened = self.within(|| open(name, &peer))?;
         opened.map(File::from).map_err(|errno| io(format!("open a packet socket on {peer}"))(errno.into()))
     }
+}
+
+/// Returns the name of the end that has the packet socket.
+pub(super) fn peer_name(name: &str) -> String {
+    format!("{name}p")
 }
 
 fn open(name: &str, peer: &str) -> nix::Result<OwnedFd> {
