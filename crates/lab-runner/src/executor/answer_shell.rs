@@ -70,7 +70,7 @@ eval "$1"
 pub fn main(args: &[OsString]) -> ExitCode {
     let result = match args {
         [flag] if flag == FILES => tar::Archive::new(std::io::stdin()).unpack(".").map(|()| 0),
-        [flag] if flag == AT_REST => super::background::has_other_processes().map(u8::from),
+        [flag] if flag == AT_REST => has_other_processes().map(u8::from),
         [flag, json, line] if flag == KEYS => {
             run(line, serde_json::from_slice(json.as_encoded_bytes()).unwrap_or_default())
         }
@@ -106,6 +106,28 @@ fn run(line: &OsString, strokes: Strokes) -> std::io::Result<u8> {
     let status = child.wait()?;
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+}
+
+/// Returns whether the node that this runs on has processes besides its init and its containers. Its daemon isn't visible.
+fn has_other_processes() -> std::io::Result<bool> {
+    let own_depth = namespace_depth(Path::new("/proc/self"));
+    for entry in std::fs::read_dir("/proc")? {
+        let entry = entry?;
+        let Ok(pid) = entry.file_name().to_string_lossy().parse::<u32>() else { continue };
+
+        // A process that has just ended may have left a child that this listing misses.
+        let is_in_container = namespace_depth(&entry.path()) > own_depth;
+        if pid != 1 && pid != std::process::id() && !is_in_container {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the number of PID namespaces that a process is in, or `None` if it has ended.
+fn namespace_depth(process: &Path) -> Option<usize> {
+    let status = std::fs::read_to_string(process.join("status")).ok()?;
+    Some(status.lines().find_map(|line| line.strip_prefix("NSpid:"))?.split_whitespace().count())
 }
 
 fn limit_resources() {
