@@ -292,9 +292,13 @@ impl<'a> Init<'a> {
             // Delete any leftover veth pair, because a killed node's network namespace can linger for a moment.
             here.delete_link(&port).await?;
             here.apply(&bridge_side).await?;
-            NetNamespace::of_pid(process)?.apply(&node_side).await
+            let inside = NetNamespace::of_pid(process)?;
+            inside.apply(&node_side).await?;
+
+            inside.wait_operational(&["eth0"], &[]).await?;
+            here.wait_operational(&[&port], &[]).await
         };
-        self.runtime.block_on(connect).map(drop).map_err(network_error)
+        self.runtime.block_on(connect).map_err(network_error)
     }
 
     /// Serves requests until shutdown.

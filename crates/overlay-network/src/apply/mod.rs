@@ -209,7 +209,10 @@ impl NetNamespace {
     ///
     /// When both ends of a veth pair come up or a link gets an IPv6 address, the kernel finishes the change
     /// asynchronously. Until then it silently drops packets. On a busy machine, the change can take a long time.
-    pub(crate) async fn wait_operational(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
+    ///
+    /// # Errors
+    /// Fails if a link doesn't exist. A timeout is only logged.
+    pub async fn wait_operational(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
         for name in links {
             let is_operational = || self.socket.link(name).map(|link| link.operates);
             wait_until(&format!("link {name} is operational"), is_operational).await?;

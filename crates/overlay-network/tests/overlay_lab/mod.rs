@@ -54,6 +54,8 @@ impl Lab {
         eth0.addresses.extend(Cidr::new(address, 24));
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), eth0];
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await.unwrap();
+        inside.wait_operational(&["eth0"], &[]).await.unwrap();
+        NetNamespace::current().unwrap().wait_operational(&[&format!("port{number}")], &[]).await.unwrap();
 
         let netns_dir = self.dir.path().join(format!("netns{number}"));
         let config = OverlayConfig { data_path: address.into(), port: 4789, netns_dir, users: None };
