@@ -90,11 +90,24 @@ fn the_grader_waits_for_work_that_an_answer_left_running() {
 }
 
 #[test]
+fn the_grader_waits_for_a_container_that_controls_docker() {
+    needs!(Namespaces);
+    let image = r#""TaskTemplate":{"ContainerSpec":{"Image":"swarmlab/web:1.0"}}"#;
+    let spec = format!(r#"{{"Name":"web","Mode":{{"Replicated":{{"Replicas":2}}}},{image}}}"#);
+    let create = "curl --unix-socket /api -H Content-Type:application/json -d $SPEC http://docker/services/create";
+    let run = format!("docker run -d -v /var/run/docker.sock:/api -e 'SPEC={spec}' swarmlab/tools:1.0");
+    let late = format!("{run} sh -c 'sleep 1; {create}'").replace('"', "\\\"");
+
+    let lab = LAB.replace("docker service create --name web --replicas 2 swarmlab/web:1.0", &late);
+    one_author(CHAPTER, &lab).expect("verify tea --answers", 0, &["as expected"]);
+}
+
+#[test]
 fn a_node_is_at_rest_while_only_containers_run() {
     needs!(Namespaces);
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start 7", 0);
-        learner.docker("run -d swarmlab/web:2.0");
+        learner.docker("run -d --no-healthcheck swarmlab/web:2.0");
         learner.says("shell manager1 -- swarmlab answer --at-rest", 0);
 
         learner.sh("manager1", "setsid -f sleep 600 </dev/null >/dev/null 2>&1; sleep 0.1");
