@@ -47,6 +47,7 @@ export function profile({ samples, programs }) {
   const busiest = rank(samples, ({ process }) => [process]).filter(([, weight]) => weight > total * MIN_SHARE);
   const executed = rank([...programs.values()].map((name) => ({ name, weight: 1 })), ({ name }) => [name]);
   return [
+    ...table("By layer", samples, (sample) => [layerOf(sample)], 6),
     ...table("By process", samples, ({ process }) => [process], 25),
     ...table("By phase and process", samples, ({ phase, process }) => [`${phase}: ${process}`], 25),
     `\n## Programs executed\n${executed.map(([name, count]) => `${count} ${name}`).join(", ")}`,
@@ -72,6 +73,21 @@ function rank(samples, keysOf) {
     new Set(keysOf(sample)).forEach((key) => weights.set(key, (weights.get(key) ?? 0) + sample.weight));
   }
   return [...weights].sort((a, b) => b[1] - a[1]);
+}
+
+/**
+ * @param {Sample} sample
+ * @returns {string} Its row in the table of docs/performance.md.
+ */
+function layerOf({ process, user, kernel }) {
+  const layers = Object.entries({
+    "not attributed": process === "before a halt",
+    "the kernel": kernel.length > 0,
+    "Bash and BusyBox": user[0]?.includes("Bash or"),
+    "cryptography": user.some((name) => /^<?(ring::|ring_core|fiat_|fe_|sha2::)/.test(name)),
+    "the page's server, checks and solutions": /serve|solve|attendant|probe|start|forwarder/.test(process),
+  });
+  return layers.find(([, applies]) => applies)?.[0] ?? "the engine, its CLI and the images' programs";
 }
 
 /** @param {Sample} sample The work of the standard library and the allocator counts for their caller. */
