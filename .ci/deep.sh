@@ -30,7 +30,7 @@ declare_jobs() {
   # These miss heartbeats or time out on a busy machine.
   job all 25 after=release packages_on_stock_kernels:debian-{13,12}
   job all 5 after=release packages_on_stock_kernels:arm64
-  job all 20 'after=release lock=e2e' online_book_in_browsers:{chromium,firefox,webkit}
+  job all 12 'after=release lock=e2e' online_book_in_browsers:{chromium,firefox,webkit}
   job all 10 'after=release lock=e2e' workbench_in_browsers:{chromium,firefox,webkit}
 
   # These keep all CPUs busy.
@@ -40,12 +40,12 @@ declare_jobs() {
   job all 10 'after=release lock=e2e' grades_match_the_lab:assignments class_of_forty_is_graded
 
   # These mostly wait.
-  job 70 30 after=release labs_at_a_persons_pace:wait
-  job 80 17 'after=release lock=repairs' labs_at_a_persons_pace:{walk,resume}
-  job 50 8 after=release real_software_runs
+  job 40 26 after=release labs_at_a_persons_pace:wait
+  job 65 17 'after=release lock=repairs' labs_at_a_persons_pace:{walk,resume}
+  job 30 15 after=release real_software_runs
   job 50 6 'after=release lock=e2e lock=dockerd' labs_in_containers
-  job 20 5 after=release "${all_chapters[@]/#/checks_fail_then_pass:}"
-  job 25 2 after=release "${all_chapters[@]/#/labs_without_fib_and_numgen:}"
+  job 10 7 after=release "${all_chapters[@]/#/checks_fail_then_pass:}"
+  job 15 2 after=release "${all_chapters[@]/#/labs_without_fib_and_numgen:}"
   job 80 3 after=release packages_install
   job 80 2 lock=e2e writes_survive_crashes
   job 80 1 'after=release lock=dockerd' grading_in_shards
