@@ -223,7 +223,7 @@ fn in_the_room() {
 
 #[test]
 fn several_machines() {
-    needs!(LocalDisk, Ptrace);
+    needs!(Root, LocalDisk, Ptrace);
     private_machine::run(|| {
         let mut page = Page::new(text("several-machines"));
         let mut reader = Reader::new();
