@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-use kernel::{Capture, Container, in_namespaces, protocol, tcp_echo, udp_echo, until, within};
+use kernel::{Capture, Container, protocol, tcp_echo, udp_echo, until, with_tun, within};
 use overlay_lab::{Lab, NETWORK, Node, OTHER, Place, network, peers, place};
 use overlay_network::Mac;
 use overlay_network::esp::PIN;
@@ -79,8 +79,7 @@ fn on_the_wire(wire: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<
 
 #[test]
 fn only_encrypted_traffic_is_unreadable_on_the_wire() {
-    test_skip::needs!(Tun);
-    in_namespaces(async || {
+    with_tun(async || {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, plain_net]) = two_nodes(&lab).await;
         let wire = Capture::on(&nodes[0].namespace, "eth0");
@@ -126,8 +125,7 @@ fn assert_full_packets_pass_unfragmented(wire: &Capture, [a, b]: &[Container; 2]
 
 #[test]
 fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
-    test_skip::needs!(Tun);
-    in_namespaces(async || {
+    with_tun(async || {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, _]) = two_nodes(&lab).await;
         let ns_a = encrypted_net[0].namespace();
@@ -197,8 +195,7 @@ fn listen(container: &Path, at: IpAddr) -> UdpSocket {
 
 #[test]
 fn injected_plaintext_does_not_enter_an_encrypted_network() {
-    test_skip::needs!(Tun);
-    in_namespaces(async || {
+    with_tun(async || {
         let lab = Lab::new().await;
         let (nodes, [source, destination], [encrypted_net, plain_net]) = two_nodes(&lab).await;
         let into_encrypted = listen(&encrypted_net[1].namespace(), destination.v4());
@@ -227,8 +224,7 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
 
 #[test]
 fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
-    test_skip::needs!(Tun);
-    in_namespaces(async || {
+    with_tun(async || {
         let lab = Lab::new().await;
         let mut node = lab.node(1).await;
         node.driver.set_secrets(secrets(&[1]));
@@ -252,8 +248,7 @@ fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
 
 #[test]
 fn a_node_without_a_key_cannot_join_an_encrypted_network() {
-    test_skip::needs!(Tun);
-    in_namespaces(async || {
+    with_tun(async || {
         let lab = Lab::new().await;
         let mut node = lab.node(1).await;
         let mut encrypted_net = network(NETWORK, 4097, 1);

@@ -44,6 +44,15 @@ pub fn in_namespaces(inside: impl AsyncFnOnce()) {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
+/// Like [`in_namespaces`], for a test that opens `/dev/net/tun`.
+pub fn with_tun(inside: impl AsyncFnOnce()) {
+    // The probe switches to `nobody`, who has no ID in the child's user namespace.
+    if !reexec::is_child() {
+        test_skip::needs!(Tun);
+    }
+    in_namespaces(inside);
+}
+
 /// Like [`in_namespaces`], but runs sequentially, for benchmarks.
 pub fn in_namespaces_in_turn(inside: impl AsyncFnOnce()) {
     if !run_if_child(inside) {
@@ -78,6 +87,8 @@ fn users() -> Vec<User> {
 fn command_as(user: User) -> Command {
     let mut child = reexec::command();
     child.current_dir("/");
+    // Nobody would see the child's skip, so it must fail instead. The parent checks for what the test needs.
+    child.env(test_skip::ALLOWED, "");
 
     if user == User::Root {
         // SAFETY: The closure only makes a system call between fork and exec.
