@@ -143,7 +143,7 @@ impl Options {
 }
 
 fn number(text: Option<String>) -> Option<f64> {
-    text?.parse().ok()
+    text?.parse().ok().filter(|number: &f64| !number.is_nan())
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
@@ -479,6 +479,14 @@ mod tests {
             stopping: Arc::default(),
             upstream: None,
             metrics: Metrics::new().unwrap(),
+        }
+    }
+
+    #[test]
+    fn a_time_of_nan_is_a_usage_error() {
+        for option in ["--delay", "--crash-after"] {
+            let read = Options::read(vec![option.to_owned(), "nan".to_owned()]);
+            assert!(matches!(read, Err(UsageError::NotANumber(name)) if name == option));
         }
     }
 
