@@ -155,3 +155,74 @@ fn damaged_snapshot_is_not_restored(learner: &Learner, prepared: &str) {
     assert!(printed.contains("Running the steps instead"), "{printed}");
     assert_ne!(state(learner), prepared);
 }
+
+const LOCKED_CHAPTER: &str = "# A lab
+
+```console {step=shop}
+manager1$ sleep 3; date +%N > /root/run; docker network create -d overlay inside
+...
+manager1$ docker service create -q --name web -p PORT:80 --network inside --constraint node.hostname==manager1 swarmlab/web:1.0
+...
+manager1$ docker swarm update --autolock
+...
+manager2$ until docker info | grep -q 'Autolock Managers: true'; do sleep 0.1; done
+lab$ swarmlab fault kill manager2
+...
+lab$ swarmlab fault start manager2
+...
+```
+
+```console {step=scale}
+manager1$ docker service scale -d web=3
+...
+```
+";
+
+const LOCKED_LAB: &str = r#"
+format_version = 1
+title = "A lab"
+[cluster]
+managers = 3
+workers = 0
+
+[[step]]
+id = "shop"
+recording = "ignored"
+
+[[step]]
+id = "scale"
+"#;
+
+#[test]
+fn only_the_managers_that_were_locked_are_locked_after_a_restore_or_a_stop() {
+    needs!(Namespaces);
+    for learner in Learner::all(LOCKED_CHAPTER, LOCKED_LAB) {
+        assert!(!start(&learner).contains(RESTORED));
+        let prepared = state(&learner);
+
+        let printed = start(&learner);
+        assert!(printed.contains(RESTORED), "{printed}");
+        expect_one_locked_manager(&learner, &prepared);
+
+        learner.says("stop", 0);
+        learner.says("start", 0);
+        expect_one_locked_manager(&learner, &prepared);
+
+        // A running lab has the key on no disk.
+        let kept = learner.user.state().join("lab-chapter-7/kept");
+        assert!(!fs::read_to_string(kept).unwrap().contains("SWMKEY"));
+    }
+}
+
+fn expect_one_locked_manager(learner: &Learner, prepared: &str) {
+    let states =
+        ["manager1", "manager2", "manager3"].map(|node| learner.sh(node, "docker info -f {{.Swarm.LocalNodeState}}"));
+    assert_eq!(states, ["active\n", "locked\n", "active\n"]);
+    assert_eq!(state(learner), prepared);
+
+    // The routing mesh needs the key of the gossip, which only an unlocked manager has.
+    learner.sh(
+        "manager3",
+        &format!("curl -sf -m 2 --retry 15 --retry-delay 1 --retry-all-errors 127.0.0.1:{}", learner.port),
+    );
+}

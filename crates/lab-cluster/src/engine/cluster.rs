@@ -563,7 +563,7 @@ impl Cluster for SandboxCluster {
         self.remove_checkpoints(&dir)?;
 
         copied?;
-        self.state().write(to)?;
+        self.state().with_keys(self).write(to)?;
         Ok(true)
     }
 

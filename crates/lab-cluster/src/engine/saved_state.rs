@@ -1,6 +1,6 @@
-//! State that is needed to resume a lab but isn't stored on its nodes' disks: the injected faults, and the standalone
-//! containers that were running. The state is written not only by `swarmlab stop` but also at boot and after every
-//! fault, because the machine can lose power at any time.
+//! State that is needed to resume a lab but isn't stored on its nodes' disks: the injected faults, the standalone
+//! containers that were running, and the managers' unlock keys. The state is written not only by `swarmlab stop` but also at
+//! boot and after every fault, because the machine can lose power at any time.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Cluster, EngineError, FaultState, NodePlan, api};
 use lab_sandbox::{Sandbox, SandboxError, state};
@@ -40,6 +40,9 @@ pub struct SavedState {
     containers: BTreeMap<String, Vec<String>>,
     /// Network faults, and nodes that were off or paused.
     broken: FaultState,
+    /// The unlock key of each manager that had autolock on and was unlocked. Only a stopped lab or a snapshot has these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unlock_keys: BTreeMap<String, String>,
 }
 
 impl SavedState {
@@ -52,12 +55,24 @@ impl SavedState {
             playground: is_playground.then(|| cluster.nodes().to_vec()),
             containers: BTreeMap::new(),
             broken: cluster.broken().unwrap_or_default(),
+            unlock_keys: BTreeMap::new(),
         }
     }
 
     /// Completes the state of a cluster that is about to be stopped.
     pub fn at_stop(self, cluster: &dyn Cluster) -> Self {
-        Self { running: false, containers: self.standalone(cluster, "/containers/json"), ..self }
+        Self { running: false, containers: self.standalone(cluster, "/containers/json"), ..self }.with_keys(cluster)
+    }
+
+    /// Adds the unlock keys, without which all managers would boot locked and none could show the key. A playground may have
+    /// real secrets, so its keys are never stored.
+    pub fn with_keys(self, cluster: &dyn Cluster) -> Self {
+        if self.playground.is_some() {
+            return self;
+        }
+
+        let keys = self.up(cluster).filter_map(|node| Some((node.to_owned(), unlock_key(cluster, node)?)));
+        Self { unlock_keys: keys.collect(), ..self }
     }
 
     /// Reads the state in a lab's disk directory; `None` if there is none.
@@ -84,9 +99,16 @@ impl SavedState {
         off.iter().try_for_each(|node| sandbox.kill_node(node)).map(|()| off)
     }
 
-    /// Restarts the saved containers and pauses the nodes that were paused. `booted` is the time at which the cluster began to
-    /// boot. If one of these steps fails, the error is printed and the remaining steps still run.
+    /// Unlocks the managers, restarts the saved containers and pauses the nodes that were paused. `booted` is the time at which
+    /// the cluster began to boot. If one of these steps fails, the error is printed and the remaining steps still run.
     pub fn restore(&self, cluster: &dyn Cluster, booted: Timestamp) {
+        // Each request waits for a leader, whose election needs the other managers.
+        std::thread::scope(|scope| {
+            for (node, key) in &self.unlock_keys {
+                scope.spawn(move || unlock(cluster, node, key));
+            }
+        });
+
         let containers = if self.running { self.interrupted(cluster, booted) } else { self.containers.clone() };
         for (node, ids) in &containers {
             for id in ids {
@@ -120,16 +142,39 @@ impl SavedState {
     /// Sends a container list request for `path` to each node and returns the IDs of the containers that don't belong
     /// to swarm tasks. Nodes that are down or don't respond are skipped.
     fn standalone(&self, cluster: &dyn Cluster, path: &str) -> BTreeMap<String, Vec<String>> {
-        let up = cluster.nodes().iter().filter(|node| !self.broken.nodes.iter().any(|down| down.name == node.name));
-        up.filter_map(|node| {
-            let list = call(cluster, &node.name, "GET", path).ok()?;
+        let of_node = |node: &str| {
+            let list = call(cluster, node, "GET", path).ok()?;
             let containers =
                 list.as_array()?.iter().filter(|container| container["Labels"]["com.docker.swarm.task.id"].is_null());
             let ids: Vec<String> =
                 containers.filter_map(|container| Some(container["Id"].as_str()?.to_owned())).collect();
-            (!ids.is_empty()).then(|| (node.name.clone(), ids))
-        })
-        .collect()
+            (!ids.is_empty()).then(|| (node.to_owned(), ids))
+        };
+        self.up(cluster).filter_map(of_node).collect()
+    }
+
+    /// Returns the nodes that are neither off nor paused.
+    fn up<'c>(&self, cluster: &'c dyn Cluster) -> impl Iterator<Item = &'c str> {
+        let nodes = cluster.nodes().iter().map(|node| node.name.as_str());
+        nodes.filter(|node| self.broken.nodes.iter().all(|down| down.name != *node))
+    }
+}
+
+/// Returns the unlock key if this node is an unlocked manager with autolock, and has a leader to ask.
+fn unlock_key(cluster: &dyn Cluster, node: &str) -> Option<String> {
+    // Without a leader, the request for the key would take seconds to fail.
+    let swarm = &call(cluster, node, "GET", "/info").ok()?["Swarm"];
+    if swarm["Cluster"]["Spec"]["EncryptionConfig"]["AutoLockManagers"] != true || swarm["Error"] != "" {
+        return None;
+    }
+
+    let reply = call(cluster, node, "GET", "/swarm/unlockkey").ok()?;
+    reply["UnlockKey"].as_str().map(str::to_owned)
+}
+
+fn unlock(cluster: &dyn Cluster, node: &str, key: &str) {
+    if let Err(why) = send(cluster, node, "POST", "/swarm/unlock", Some(&json!({ "UnlockKey": key }))) {
+        eprintln!("{node}: couldn't unlock the manager: {why}");
     }
 }
 
@@ -143,6 +188,10 @@ enum CallError {
 }
 
 fn call(cluster: &dyn Cluster, node: &str, method: &str, path: &str) -> Result<Value, CallError> {
+    send(cluster, node, method, path, None)
+}
+
+fn send(cluster: &dyn Cluster, node: &str, method: &str, path: &str, body: Option<&Value>) -> Result<Value, CallError> {
     let socket = cluster.socket(node)?;
-    Ok(api::call(&socket, method, path, None, TIMEOUT)?)
+    Ok(api::call(&socket, method, path, body, TIMEOUT)?)
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use lab::{LAB_NODE, Step};
 use serde_json::Value;
 
-use super::convergence::{View, in_progress, list, text};
+use super::convergence::{View, in_progress, is_outside_swarm, list, text};
 use super::{Executor, StepFailure};
 use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
 use lab_sandbox::{SandboxError, state};
@@ -161,7 +161,8 @@ impl Summary {
 
         let mut summary = Self(BTreeSet::new());
         for node in list(&view.nodes) {
-            summary.add_node(node, is_on(text(node, "/Description/Hostname")));
+            let name = text(node, "/Description/Hostname");
+            summary.add_node(node, is_on(name) && !is_outside_swarm(cluster, name));
         }
 
         // Leave out tasks in a crash loop, because they will have exited before a restored cluster is compared with the
@@ -217,11 +218,11 @@ impl Summary {
         }
     }
 
-    fn add_node(&mut self, node: &Value, is_on: bool) {
+    fn add_node(&mut self, node: &Value, sends_heartbeats: bool) {
         // Leave out nodes whose status is about to change. A new leader may not have heard from a node yet, or may not
-        // have noticed that a node is powered off.
+        // have noticed that a node has gone silent.
         let state = text(node, "/Status/State");
-        if state == "unknown" || (!is_on && state != "down") {
+        if state == "unknown" || (!sends_heartbeats && state != "down") {
             return;
         }
 

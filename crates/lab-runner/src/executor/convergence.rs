@@ -126,6 +126,11 @@ pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
     None
 }
 
+/// Returns whether a node's daemon runs, but is locked or has left the swarm, so that it sends no heartbeats.
+pub(super) fn is_outside_swarm(cluster: &dyn Cluster, node: &str) -> bool {
+    info(cluster, node).is_some_and(|info| ["locked", "inactive"].contains(&text(&info, "/Swarm/LocalNodeState")))
+}
+
 /// Returns a node's response to `GET /info`.
 fn info(cluster: &dyn Cluster, node: &str) -> Option<Arc<Value>> {
     view::read(&cluster.socket(node).ok()?, "/info", TIMEOUT).ok()
