@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
+use lrpar::{Lexeme, Lexer, NonStreamingLexer};
 use promql_parser::label::{MatchOp, Matcher};
+use promql_parser::parser::token::{T_ADD, T_COLON, T_LEFT_BRACKET, T_NUMBER, T_OFFSET, T_SUB};
 use promql_parser::parser::{self as ast, LabelModifier, Offset, VectorMatchCardinality};
+use promql_parser::util::parse_str_radix;
 
 use super::{Binary, Cardinality, Expr, Selector, Subquery, eval, range};
 use crate::monitor::labels::{Grouping, NAME};
@@ -42,9 +45,27 @@ pub fn query(text: &str) -> Result<Expr, ParseError> {
         return Err(ParseError::TooLong);
     }
 
-    // The parser panics on a number of seconds that doesn't fit in a `Duration`, as in `up offset 1e30`.
-    let parsed = std::panic::catch_unwind(|| ast::parse(text)).map_err(|_| ParseError::OutOfRange)?;
-    convert(&parsed.map_err(ParseError::Invalid)?, 0)
+    check_durations(text)?;
+    convert(&ast::parse(text).map_err(ParseError::Invalid)?, 0)
+}
+
+/// Rejects a number of seconds that doesn't fit in a `Duration`, as in `up offset 1e30`. The parser would panic, and the
+/// online book's build can't catch a panic.
+fn check_durations(text: &str) -> Result<(), ParseError> {
+    // The parser reports the same error.
+    let Ok(lexer) = ast::lexer(text) else { return Ok(()) };
+    let tokens = Vec::from_iter(lexer.iter().flatten().filter(|token| ![T_ADD, T_SUB].contains(&token.tok_id())));
+
+    for (before, token) in tokens.iter().zip(tokens.iter().skip(1)) {
+        let is_duration = [T_OFFSET, T_LEFT_BRACKET, T_COLON].contains(&before.tok_id());
+        if is_duration
+            && token.tok_id() == T_NUMBER
+            && let Ok(seconds) = parse_str_radix(lexer.span_str(token.span()))
+        {
+            Duration::try_from_secs_f64(seconds).map_err(|_| ParseError::OutOfRange)?;
+        }
+    }
+    Ok(())
 }
 
 fn convert(expr: &ast::Expr, depth: usize) -> Result<Expr, ParseError> {

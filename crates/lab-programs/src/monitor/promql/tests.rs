@@ -185,14 +185,24 @@ fn extreme_queries_are_rejected() {
     }
     assert_eq!(ask(&format!("{}sum(up){}", "abs(".repeat(127), ")".repeat(127))), "{} 1");
     assert!(ask("up @ 1e30").contains("not supported"));
-    for query in ["up offset 1e30", "rate(up[999y])"] {
+    for query in ["up offset 1e30", "up OFFSET -inf", "up offset NaN", "up[1e30]", "up[1m:1e30]", "rate(up[999y])"] {
         assert!(ask(query).starts_with("error: parse error: "), "{query}");
     }
+    assert_eq!(ask("sum(up offset 0.001) < 1e30"), "{} 1");
 }
 
 proptest! {
     #[test]
     fn arbitrary_queries_do_not_panic(text in "(sum|rate|up|by|on|[a-z(){}\\[\\]=~!\"'`<>+*/^%,.0-9 \\\\-]){0,24}") {
+        if let Ok(query) = Query::parse(&text) {
+            let _ = query.at(&store(), 60_000);
+        }
+    }
+
+    #[test]
+    fn extreme_times_do_not_panic(
+        text in "up(( offset | @ |\\[|:|\\]|\\[1m:)[+ -]?(1e30|1e19|1e15|inf|nan|0x7fffffffffffffff|9{10,20}[ys]?|0|5m)?\\]?){1,3}"
+    ) {
         if let Ok(query) = Query::parse(&text) {
             let _ = query.at(&store(), 60_000);
         }
