@@ -159,7 +159,10 @@ fn enter_with_input(shell: &mut Terminal, line: &str, input: &str) {
     // The marker is computed, so that the echo of the typed line doesn't match it.
     shell.types(&format!("echo $((6*7))ready; {line}\n"));
     shell.until("42ready");
-    enter(shell, &format!("{input}{CTRL_D}"));
+
+    // Enter after Ctrl-D would bring a second prompt, which the next command would take for its own end.
+    shell.types(&format!("{input}{CTRL_D}"));
+    shell.until(PROMPT);
 }
 
 #[test]
