@@ -9,6 +9,7 @@ use crate::reexec;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -120,7 +121,11 @@ fn drop_privileges(child: &mut Command) {
 /// Runs the calling test as `user`. If it fails, returns its output.
 fn run_as(mut command: Command, user: User) -> Result<(), String> {
     let who = if user == User::Root { "root" } else { "an ordinary user" };
-    let output = command.output().unwrap();
+
+    // The child can't delete a directory in which it has pinned a namespace, but that mount ends with the child.
+    let scratch = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(&scratch, std::fs::Permissions::from_mode(0o1777)).unwrap();
+    let output = command.env("TMPDIR", scratch.path()).output().unwrap();
 
     let out = String::from_utf8_lossy(&output.stdout);
     let err = String::from_utf8_lossy(&output.stderr);
