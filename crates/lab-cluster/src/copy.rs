@@ -47,15 +47,26 @@ pub enum InTheWay {
 /// # Errors
 /// Fails if the stream is incomplete or something can't be written.
 pub fn receive(input: impl Read, destination: &Path, name: &OsStr, in_the_way: InTheWay) -> io::Result<()> {
+    receive_and_list(input, destination, name, in_the_way, &mut Vec::new())
+}
+
+/// Like [`receive`], and adds each file to `written`, even if a later one fails.
+fn receive_and_list(
+    input: impl Read,
+    destination: &Path,
+    name: &OsStr,
+    in_the_way: InTheWay,
+    written: &mut Vec<PathBuf>,
+) -> io::Result<()> {
     let target = if destination.is_dir() { destination.join(name) } else { destination.to_owned() };
     let mut archive = tar::Archive::new(input.take(MAX_BYTES));
     let mut entries = archive.entries()?;
 
     let first = entries.next().ok_or(io::ErrorKind::UnexpectedEof)??;
     if first.header().entry_type().is_dir() {
-        receive_directory(entries, &target, in_the_way)
+        receive_directory(entries, &target, in_the_way, written)
     } else {
-        receive_file(first, &target)
+        receive_file(first, &target).map(|()| written.push(target))
     }
 }
 
@@ -73,7 +84,12 @@ fn receive_file(mut file: tar::Entry<'_, impl Read>, target: &Path) -> io::Resul
     partial.commit()
 }
 
-fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path, in_the_way: InTheWay) -> io::Result<()> {
+fn receive_directory(
+    entries: tar::Entries<'_, impl Read>,
+    target: &Path,
+    in_the_way: InTheWay,
+    written: &mut Vec<PathBuf>,
+) -> io::Result<()> {
     if !target.is_dir() {
         fs::create_dir(target)?;
     }
@@ -85,11 +101,14 @@ fn receive_directory(entries: tar::Entries<'_, impl Read>, target: &Path, in_the
         if entry.header().entry_type().is_dir() {
             // A read-only directory would refuse its own contents, so wait with its mode until the end.
             directories.push(entry);
-        } else if in_the_way == InTheWay::BackUp {
-            unpack_with_backup(&mut entry, target)?;
-        } else {
-            entry.unpack_in(target)?;
+            continue;
         }
+
+        match in_the_way {
+            InTheWay::BackUp => unpack_with_backup(&mut entry, target)?,
+            InTheWay::Replace => drop(entry.unpack_in(target)?),
+        }
+        written.push(target.join(entry.path()?));
     }
 
     for mut directory in directories.into_iter().rev() {
@@ -145,13 +164,17 @@ pub(crate) fn is_same_file(one: &Path, other: &Path) -> io::Result<bool> {
     Ok(may_be_equal && fs::read(one)? == fs::read(other)?)
 }
 
-/// The entry point of `swarmlab copy-stream`. The arguments are `send PATH` or `receive PATH NAME`.
-pub fn main(args: &[OsString]) -> ExitCode {
+/// The entry point of `swarmlab copy-stream`. The arguments are `send PATH` or `receive PATH NAME`. `record` gets the
+/// files that were received.
+pub fn main(args: &[OsString], record: impl FnOnce(&[PathBuf])) -> ExitCode {
     let (path, result) = match args {
         [verb, path] if verb == "send" => (path, send(path.as_ref(), io::stdout().lock())),
         [verb, path, name] if verb == "receive" => {
             let mut input = io::stdin().lock();
-            let received = receive(&mut input, path.as_ref(), name, InTheWay::Replace);
+            let mut written = Vec::new();
+            let received = receive_and_list(&mut input, path.as_ref(), name, InTheWay::Replace, &mut written);
+            record(&written);
+
             // Read the rest of the stream, so that the sender doesn't fail with a broken pipe.
             (path, received.and_then(|()| io::copy(&mut input, &mut io::sink()).map(drop)))
         }

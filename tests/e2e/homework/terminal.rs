@@ -134,3 +134,25 @@ fn copied_and_edited_files_are_handed_in_and_output_is_not() {
     fs::write(student.folder.join("hw-ada.zip"), zip).unwrap();
     student.gets_all_points();
 }
+
+#[test]
+fn copied_files_are_handed_in_whatever_other_shells_do_meanwhile() {
+    needs!(Namespaces);
+    let student = started();
+    let parts = student.teacher.join("parts");
+    fs::create_dir_all(parts.join(".git")).unwrap();
+    fs::write(parts.join(".git/HEAD"), "history\n").unwrap();
+
+    // The hooks around each of these commands look for changed files.
+    let mut shell = student.terminal();
+    shell.types(&"ls\n".repeat(100));
+    for (number, letter) in "green".chars().enumerate() {
+        fs::write(parts.join("letter"), letter.to_string()).unwrap();
+        student.ok(&["cp", parts.to_str().unwrap(), &format!("manager1:part{number}")]);
+    }
+
+    student.sh("manager1", "docker node update --label-add tea=$(cat part?/letter) manager1");
+    student.submit(&["--no-replay"]);
+    assert!(!student.sheet().contains("history"), "{}", student.sheet());
+    student.gets_all_points();
+}

@@ -66,9 +66,19 @@ fn other_names<'a>(name: &'a OsStr, suffix: &'a str) -> impl Iterator<Item = OsS
 /// # Errors
 /// Fails if the archive is damaged or something can't be written. The merge can then be repeated.
 pub fn merge(archive: impl Read, home: &Path, rules: &Rules) -> io::Result<Vec<SetAside>> {
+    merge_and_list(archive, home, rules, &mut Vec::new())
+}
+
+/// Like [`merge`], and adds each new file or directory to `written`, even if a later one fails.
+pub(super) fn merge_and_list(
+    archive: impl Read,
+    home: &Path,
+    rules: &Rules,
+    written: &mut Vec<PathBuf>,
+) -> io::Result<Vec<SetAside>> {
     let staging = tempfile::Builder::new().prefix(OWN_PREFIX).tempdir_in(home)?;
     tar::Archive::new(archive).unpack(staging.path())?;
-    let merge = Merge { staging: staging.path(), home, rules };
+    let mut merge = Merge { staging: staging.path(), home, rules, written };
 
     // Other names are chosen last, so that they can't take the name of another incoming file.
     let mut set_aside = Vec::new();
@@ -82,11 +92,12 @@ struct Merge<'a> {
     staging: &'a Path,
     home: &'a Path,
     rules: &'a Rules,
+    written: &'a mut Vec<PathBuf>,
 }
 
 impl Merge<'_> {
     /// Moves the files that can have their own names, and returns the others.
-    fn place_all(&self) -> io::Result<BTreeSet<PathBuf>> {
+    fn place_all(&mut self) -> io::Result<BTreeSet<PathBuf>> {
         let mut displaced = BTreeSet::new();
         let mut pending = vec![PathBuf::new()];
         while let Some(name) = pending.pop() {
@@ -103,7 +114,7 @@ impl Merge<'_> {
     }
 
     /// Returns whether the file is now in its place.
-    fn place(&self, name: &Path) -> io::Result<bool> {
+    fn place(&mut self, name: &Path) -> io::Result<bool> {
         let source = self.staging.join(name);
         let target = self.home.join(name);
         let may_move = match target.symlink_metadata() {
@@ -116,12 +127,12 @@ impl Merge<'_> {
         };
 
         if may_move {
-            fs::rename(source, target)?;
+            self.move_in(&source, target)?;
         }
         Ok(may_move)
     }
 
-    fn set_aside(&self, name: &Path) -> io::Result<Option<SetAside>> {
+    fn set_aside(&mut self, name: &Path) -> io::Result<Option<SetAside>> {
         if !self.has_own_content(name) {
             return Ok(None);
         }
@@ -131,10 +142,16 @@ impl Merge<'_> {
             |target: &Path| target.symlink_metadata().is_err() || is_same_file(&source, target).unwrap_or(false);
         let mut candidates = other_names(name.as_os_str(), &self.rules.suffix);
         let other = candidates.find(|other| is_free(&self.home.join(other))).unwrap_or_default();
-        fs::rename(&source, self.home.join(&other))?;
+        self.move_in(&source, self.home.join(&other))?;
 
         let shown = |name: &OsStr| name.to_string_lossy().escape_debug().to_string();
         Ok(Some(SetAside { from: shown(name.as_os_str()), to: shown(&other) }))
+    }
+
+    fn move_in(&mut self, source: &Path, target: PathBuf) -> io::Result<()> {
+        fs::rename(source, &target)?;
+        self.written.push(target);
+        Ok(())
     }
 
     /// Returns whether an incoming file or directory has anything that the book's commands wouldn't write again.

@@ -11,7 +11,7 @@ mod tests;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{self, ExitCode, Stdio};
 use std::time::Duration;
 
@@ -132,19 +132,21 @@ fn failed(source: impl Into<io::Error>) -> EngineError {
     EngineError::Host { what: "couldn't handle the files in /root", source: source.into() }
 }
 
-/// The entry point of `swarmlab home-files DIR REQUEST`.
-pub fn main(args: &[OsString]) -> ExitCode {
+/// The entry point of `swarmlab home-files DIR REQUEST`. `record` gets the files and directories that were put back.
+pub fn main(args: &[OsString], record: impl FnOnce(&[PathBuf])) -> ExitCode {
     let request = args.get(1).and_then(|request| serde_json::from_slice(request.as_encoded_bytes()).ok());
     let (Some(home), Some(request)) = (args.first(), request) else {
         eprintln!("swarmlab {MODE} is an internal command; don't run it directly");
         return ExitCode::from(UNKNOWN_REQUEST);
     };
 
-    let served = serve(home.as_ref(), request);
+    let mut written = Vec::new();
+    let served = serve(home.as_ref(), request, &mut written);
+    record(&written);
     served.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn serve(home: &Path, request: Request) -> io::Result<()> {
+fn serve(home: &Path, request: Request, written: &mut Vec<PathBuf>) -> io::Result<()> {
     let list = |paths: Option<Vec<String>>| {
         paths.map_or_else(|| listing::of_all(home), |paths| listing::of_paths(home, paths))
     };
@@ -152,7 +154,10 @@ fn serve(home: &Path, request: Request) -> io::Result<()> {
         Request::List(paths) => serde_json::to_writer(io::stdout(), &list(paths))?,
         Request::Mark(paths) => listing::mark_as_written(home, list(paths))?,
         Request::Pack => pack::pack(home, io::stdout().lock())?.iter().for_each(|omission| eprintln!("{omission}")),
-        Request::Merge(rules) => serde_json::to_writer(io::stdout(), &merge(io::stdin().lock(), home, &rules)?)?,
+        Request::Merge(rules) => {
+            let set_aside = merge::merge_and_list(io::stdin().lock(), home, &rules, written)?;
+            serde_json::to_writer(io::stdout(), &set_aside)?;
+        }
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ use classroom::sheet::input::Input;
 use serde::{Deserialize, Serialize};
 
 use lookup::Meanings;
-pub use writer::{main, record_file};
+pub use writer::{main, record_copies, record_file};
 
 /// The name of the internal subcommand `swarmlab journal`.
 pub const MODE: &str = "journal";

@@ -50,6 +50,21 @@ impl Snapshot {
         snapshot
     }
 
+    /// Takes a snapshot of only these files and directories, without the files that a scan ignores.
+    pub fn of(paths: &[PathBuf]) -> Self {
+        let mut snapshot = Self::default();
+        let files = paths.iter().filter(|path| !path.is_symlink()).filter_map(|path| path.canonicalize().ok());
+        let is_wanted = |path: &PathBuf| !path.iter().any(|name| name.to_str().is_none_or(is_ignored));
+
+        for path in files.filter(is_wanted).take(MAX_ENTRIES) {
+            match fs::metadata(&path) {
+                Ok(metadata) if metadata.is_file() => snapshot.add(&path, &metadata),
+                _ => snapshot.walk(&path),
+            }
+        }
+        snapshot
+    }
+
     /// Returns the paths of all files in the snapshot.
     pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
         self.0.keys().map(PathBuf::from)

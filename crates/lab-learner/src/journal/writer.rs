@@ -36,7 +36,7 @@ const PENDING: &str = "pending-";
 /// When this process first got SIGINT, or 0.
 static INTERRUPTED: AtomicU64 = AtomicU64::new(0);
 
-/// The entry point of `swarmlab journal`. The arguments are `run|terminal PROGRAM...`, `read OFFSET`, `before-copy`, `after-copy`, or
+/// The entry point of `swarmlab journal`. The arguments are `run|terminal PROGRAM...`, `read OFFSET`, or
 /// `begin|end PID STATUS HISTORY`. The shell's hooks use the last form before and after each command.
 pub fn main(args: &[OsString]) -> ExitCode {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
@@ -46,8 +46,6 @@ pub fn main(args: &[OsString]) -> ExitCode {
         }
         [verb, argv @ ..] if verb == "run" => return run(argv),
         [verb, program, args @ ..] if verb == "terminal" => return run_in_relay(program, args),
-        [verb] if verb == "before-copy" => Journal::open().and_then(|journal| journal.scan(&[], editor_is_open())),
-        [verb] if verb == "after-copy" => Journal::open().and_then(|journal| journal.scan(&[], true)),
         [verb, offset] if verb == "read" => read(offset.parse().unwrap_or(0)),
         [verb, pid, status, history] => Journal::open().and_then(|journal| {
             // The `end` hook runs when Bash shows a prompt, and there is no prompt between pasted lines. `begin`
@@ -73,13 +71,15 @@ pub fn record_file(path: &Path) -> io::Result<()> {
     if !Path::new(DIR).is_dir() {
         return Ok(());
     }
-    let journal = Journal::open()?;
-    let path = path.canonicalize()?;
-    journal.append_file(now(), &path.to_string_lossy(), AsOf::Now)?;
+    Journal::open()?.append_saved(&[path.canonicalize()?])
+}
 
-    let Some(mut snapshot) = load::<Snapshot>("snapshot") else { return Ok(()) };
-    snapshot.add(&path, &fs::metadata(&path)?);
-    store("snapshot", &snapshot)
+/// Like [`record_file`], for the files and directories that swarmlab has copied to this node. A failure is only a warning.
+pub fn record_copies(paths: &[PathBuf]) {
+    if !paths.is_empty() && Path::new(DIR).is_dir() {
+        let files = Vec::from_iter(Snapshot::of(paths).paths());
+        warn(Journal::open().and_then(|journal| journal.append_saved(&files)));
+    }
 }
 
 /// Prints the error, if any. Returns `true` on success.
@@ -325,13 +325,29 @@ impl Journal {
 
         let outputs = std::cell::LazyCell::new(outputs);
         let is_edited = |path: &Path| opened.iter().any(|own| own == path) || !outputs.contains(path);
+        self.append_files(after.changed_since(&before).filter(|path| may_have_saved && is_edited(path.as_ref())))?;
+        store("snapshot", &after)
+    }
+
+    /// Records files that are known to be the student's, so that no scan has to decide about them.
+    fn append_saved(&self, files: &[PathBuf]) -> io::Result<()> {
+        self.append_files(files.iter().filter_map(|path| path.to_str()))?;
+
+        let Some(mut snapshot) = load::<Snapshot>("snapshot") else { return Ok(()) };
+        for path in files {
+            // A program may have deleted it since.
+            let Ok(metadata) = fs::metadata(path) else { continue };
+            snapshot.add(path, &metadata);
+        }
+        store("snapshot", &snapshot)
+    }
+
+    fn append_files<'p>(&self, paths: impl Iterator<Item = &'p str>) -> io::Result<()> {
         let at = now();
-        for (index, path) in
-            after.changed_since(&before).filter(|path| may_have_saved && is_edited(path.as_ref())).enumerate()
-        {
+        for (index, path) in paths.enumerate() {
             self.append_file(at, path, if index == 0 { AsOf::Now } else { AsOf::LastLookup })?;
         }
-        store("snapshot", &after)
+        Ok(())
     }
 
     fn append_file(&self, at: u64, path: &str, moment: AsOf) -> io::Result<()> {

@@ -396,7 +396,7 @@ fn split_journal(output: &[u8]) -> Option<(Header, impl Iterator<Item = &[u8]>)>
 }
 
 /// Runs a command on a node. Returns `None` if the node has gone down.
-pub(super) fn run(cluster: &dyn Cluster, node: &str, argv: &[&str]) -> Option<ExecResult> {
+fn run(cluster: &dyn Cluster, node: &str, argv: &[&str]) -> Option<ExecResult> {
     let options =
         ExecOptions { timeout: READ_TIMEOUT, output_limit: journal::MAX_READ + 1024, ..ExecOptions::default() };
     cluster.exec(node, &Command::Argv(argv.iter().map(|word| (*word).to_owned()).collect()), &options).ok()

@@ -8,10 +8,9 @@ use std::path::PathBuf;
 use classroom::sheet::facts::Claim;
 use lab::{Command, LAB_NODE};
 
-use super::notes::{self, Notes};
+use super::notes::Notes;
 use super::transcript::Line;
 use crate::journal;
-use crate::own_files::is_up;
 use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::engine::{self, Cluster};
 use lab_runner::content::Content;
@@ -66,14 +65,6 @@ impl Recorder {
         self.collect_then(|notes| notes.claim(claim))
     }
 
-    fn tell_journals(&self, verb: &str) -> Result<(), CliError> {
-        self.collect()?;
-        for node in self.cluster.nodes().iter().filter(|node| is_up(&*self.cluster, &node.name)) {
-            notes::run(&*self.cluster, &node.name, &["swarmlab", journal::MODE, verb]);
-        }
-        Ok(())
-    }
-
     fn collect_then(&self, change: impl FnOnce(&mut Notes)) -> Result<(), CliError> {
         Notes::edit(&self.folder, |notes| {
             notes.follow(&*self.cluster);
@@ -90,10 +81,8 @@ pub fn record_or_warn(record: impl FnOnce(&Recorder) -> Result<(), CliError>) {
     }
 }
 
-/// Runs `copy`, which puts the student's files on the nodes, and records those as if they had been saved in an editor.
+/// Runs `copy`, which puts the student's files on the nodes, once the nodes' journals are on and can [record](journal::record_copies) them.
 pub fn recording_copies<T>(copy: impl FnOnce() -> T) -> T {
-    record_or_warn(|recorder| recorder.tell_journals("before-copy"));
-    let result = copy();
-    record_or_warn(|recorder| recorder.tell_journals("after-copy"));
-    result
+    record_or_warn(Recorder::collect);
+    copy()
 }
