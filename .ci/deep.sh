@@ -53,7 +53,7 @@ declare_jobs() {
 
   job all 4 '' stack_files_match_docker
   job 100 8 '' "${all_chapters[@]/#/labs_in_the_emulator:}"
-  job all 5 'after=release chapter' "${all_chapters[@]/#/answers_get_their_verdicts:}"
+  job 100 5 'after=release chapter' "${all_chapters[@]/#/answers_get_their_verdicts:}"
 }
 
 # Runs slow gates, or single jobs of them, and fails unless all pass.

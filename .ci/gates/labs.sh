@@ -26,7 +26,7 @@ checks_fail_then_pass() { "$release" verify --checks "$1"; }
 # Every step works after a pause, after a restart and out of order, if necessary with the repair that the lab offers.
 labs_at_a_persons_pace() { "$release" verify all "--$1"; }
 
-# Every exercise's wrong answers and alternatives, side by side, which keeps all CPUs busy.
+# Every exercise's wrong answers and alternatives.
 answers_get_their_verdicts() { "$release" verify --answers "$1"; }
 
 # Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
