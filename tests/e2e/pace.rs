@@ -195,20 +195,37 @@ fn a_stalled_replay_is_repeated_and_a_stalled_step_is_an_error() {
     }
 }
 
+const IN_TASK: &str = "docker exec $(docker ps -q)";
+
+/// Returns a chapter and a lab that keep the count in a container's memory, so that a restart loses it.
+fn forgetful_lab() -> (String, String) {
+    let chapter = CHAPTER.replace("> /dev/null", &format!("> /dev/null; {IN_TASK} sh -c 'echo 2 > /dev/shm/count'"));
+    let solution = "docker service ps -q -f desired-state=running shop | wc -l";
+    (chapter, LAB.replace(solution, &format!("{IN_TASK} cat /dev/shm/count")))
+}
+
+#[test]
+fn verify_asks_for_a_starting_state_even_if_a_saved_state_lacks_it_too() {
+    needs!(Namespaces);
+    let (chapter, lab) = forgetful_lab();
+    // Only a state that is slow to prepare is saved.
+    let account = one_author(&chapter.replace("echo green", "sleep 2; echo green"), &lab);
+    account.expect("start tea --at count", 0, &[]);
+    account.expect("stop --discard", 0, &[]);
+
+    account.expect("verify tea --resume", 1, &["from a saved snapshot", "no repair is offered; add a [[step.given]]"]);
+}
+
 #[test]
 fn verify_finds_steps_that_only_work_in_a_hurry_or_in_one_sitting() {
     needs!(Namespaces);
-    // The count is in a container's memory, so a restart loses it.
-    let in_task = "docker exec $(docker ps -q)";
-    let chapter = CHAPTER.replace("> /dev/null", &format!("> /dev/null; {in_task} sh -c 'echo 2 > /dev/shm/count'"));
-    let solution = "docker service ps -q -f desired-state=running shop | wc -l";
-    let lab = LAB.replace(solution, &format!("{in_task} cat /dev/shm/count"));
+    let (chapter, lab) = forgetful_lab();
     let account = one_author(&chapter, &lab);
     account.expect("verify tea --wait 10ms", 0, &["4 passed at once"]);
     account.expect("verify tea --resume", 1, &["count, after resuming: fails, and no repair is offered"]);
 
     let given = format!(
-        "given = [{{ kind = 'command', run = '{in_task} cat /dev/shm/count', words = 'There is a count.' }}]\nreset ="
+        "given = [{{ kind = 'command', run = '{IN_TASK} cat /dev/shm/count', words = 'There is a count.' }}]\nreset ="
     );
     account.write("course/labs/tea/lab.toml", lab.replace("reset =", &given));
     account.expect("record tea", 0, &[]);

@@ -75,10 +75,10 @@ impl Rehearsal {
         let Tally { repaired, problems, .. } = &mut self.tally;
         let attempt = format!("{}, {situation}", step.id);
         match (offer, second_failure) {
-            (_, Some(reason)) => problems.push(format!("{attempt}: fails after the repair: {reason}")),
-            (None, None) => {
+            (None, _) => {
                 problems.push(format!("{attempt}: fails, and no repair is offered; add a [[step.given]]: {reason}"))
             }
+            (Some(_), Some(reason)) => problems.push(format!("{attempt}: fails after the repair: {reason}")),
             (Some(offer), None) => repaired
                 .push(format!("{attempt}: {}", offer.differences.first().map_or(offer.headline, String::as_str))),
         }
