@@ -41,7 +41,7 @@ pub enum Problem {
 
 /// Returns a cluster's problems. The nodes that `injected` lists as down are left out.
 pub fn find(cluster: &dyn Cluster, injected: &FaultState) -> Vec<Problem> {
-    let up = cluster.nodes().iter().filter(|node| injected.nodes.iter().all(|down| down.name != node.name));
+    let up = cluster.nodes().iter().filter(|node| !injected.is_down(&node.name));
     let mut problems = Vec::from_iter(full_disk());
 
     // Ask all nodes concurrently, so that the timeouts of unresponsive daemons don't add up.

@@ -124,6 +124,13 @@ pub struct FaultState {
     pub nodes: Vec<DownNode>,
 }
 
+impl FaultState {
+    /// Returns whether a node is killed or paused.
+    pub fn is_down(&self, node: &str) -> bool {
+        self.nodes.iter().any(|down| down.name == node)
+    }
+}
+
 /// A node that is killed or paused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DownNode {

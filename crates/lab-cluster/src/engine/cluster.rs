@@ -393,8 +393,8 @@ impl SandboxCluster {
     /// Lets each node that is up keep its tasks at its next boot, if the engine supports that.
     fn write_checkpoints(&self) -> Result<(), SandboxError> {
         let Some(command) = self.daemon.checkpoint() else { return Ok(()) };
-        let down = self.sandbox.broken()?.nodes;
-        let mut up = self.record.nodes.iter().filter(|node| down.iter().all(|down| down.name != node.name));
+        let broken = self.sandbox.broken()?;
+        let mut up = self.record.nodes.iter().filter(|node| !broken.is_down(&node.name));
         up.try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, command.clone()))
     }
 

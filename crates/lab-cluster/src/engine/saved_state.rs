@@ -156,7 +156,7 @@ impl SavedState {
     /// Returns the nodes that are neither off nor paused.
     fn up<'c>(&self, cluster: &'c dyn Cluster) -> impl Iterator<Item = &'c str> {
         let nodes = cluster.nodes().iter().map(|node| node.name.as_str());
-        nodes.filter(|node| self.broken.nodes.iter().all(|down| down.name != *node))
+        nodes.filter(|node| !self.broken.is_down(node))
     }
 }
 

@@ -43,8 +43,8 @@ pub fn of_lab(active: &ActiveLab) -> Vec<String> {
 }
 
 fn of(cluster: &dyn Cluster, known: &Known) -> Vec<String> {
-    let down = cluster.broken().map(|broken| broken.nodes).unwrap_or_default();
-    let running_nodes = || cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name));
+    let broken = cluster.broken().unwrap_or_default();
+    let running_nodes = || cluster.nodes().iter().filter(|node| !broken.is_down(&node.name));
 
     let mut found = BTreeSet::new();
     for node in running_nodes() {

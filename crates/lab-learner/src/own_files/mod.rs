@@ -180,6 +180,5 @@ fn waiting_dir(chapter: &str) -> Result<PathBuf, CliError> {
 
 /// Returns whether the cluster has this node, and it's neither off nor paused.
 pub(crate) fn is_up(cluster: &dyn Cluster, node: &str) -> bool {
-    cluster.socket(node).is_ok()
-        && cluster.broken().is_ok_and(|broken| broken.nodes.iter().all(|down| down.name != node))
+    cluster.socket(node).is_ok() && cluster.broken().is_ok_and(|broken| !broken.is_down(node))
 }

@@ -156,8 +156,8 @@ struct Summary(BTreeSet<String>);
 impl Summary {
     fn of(cluster: &dyn Cluster, with_swarm: bool, wants_ports: impl Fn(&Self) -> bool) -> Self {
         let view = if with_swarm { View::of_any(cluster).unwrap_or_default() } else { View::default() };
-        let off = cluster.broken().unwrap_or_default().nodes;
-        let is_on = |name: &str| off.iter().all(|off| off.name != name);
+        let broken = cluster.broken().unwrap_or_default();
+        let is_on = |name: &str| !broken.is_down(name);
 
         let mut summary = Self(BTreeSet::new());
         for node in list(&view.nodes) {

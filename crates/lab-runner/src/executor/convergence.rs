@@ -239,8 +239,7 @@ impl View {
 fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> Option<String> {
     let name = text(node, "/Description/Hostname");
     let is_listed_as_ready = text(node, "/Status/State") == "ready";
-    let is_off = broken.nodes.iter().any(|down| down.name == name);
-    if is_off {
+    if broken.is_down(name) {
         return is_listed_as_ready.then(|| "the managers haven't yet noticed that a node is down".to_owned());
     }
 

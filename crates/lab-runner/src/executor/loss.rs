@@ -72,9 +72,8 @@ impl Executor<'_> {
 
 /// Returns the IDs of the powered-off nodes that the managers don't list as down yet.
 fn unnoticed_losses<'n>(nodes: &'n Value, broken: &FaultState) -> Vec<&'n str> {
-    let is_off = |name: &str| broken.nodes.iter().any(|down| down.name == name);
     convergence::list(nodes)
-        .filter(|node| is_off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
+        .filter(|node| broken.is_down(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
         .map(|node| text(node, "/ID"))
         .collect()
 }

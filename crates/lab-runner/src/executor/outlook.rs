@@ -24,8 +24,8 @@ pub(super) fn last_change(cluster: &dyn Cluster, now: Timestamp) -> Option<Times
         latest = task_changes(&view, latest).fold(latest, Timestamp::max);
     }
 
-    let down = cluster.broken().ok()?.nodes;
-    for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
+    let broken = cluster.broken().ok()?;
+    for node in cluster.nodes().iter().filter(|node| !broken.is_down(&node.name)) {
         let events = events::between(&cluster.socket(&node.name).ok()?, latest.min(now), now, TIMEOUT).ok()?;
         for event in events.iter().filter(|event| !accompanies_restart(event)) {
             latest = latest.max(Timestamp::from_nanosecond(event["timeNano"].as_i64()?.into()).ok()?);

@@ -57,7 +57,7 @@ impl Observation {
 
         let mut managers = Vec::new();
         for node in cluster.nodes().iter().map(|node| node.name.as_str()) {
-            let is_up = broken.nodes.iter().all(|down| down.name != node);
+            let is_up = !broken.is_down(node);
             match is_up.then(|| seen.add_node(cluster, node, paths)).flatten() {
                 Some(info) if info["Swarm"]["ControlAvailable"] == true => managers.push(node),
                 Some(_) => {}

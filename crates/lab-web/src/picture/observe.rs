@@ -94,7 +94,7 @@ impl Observation {
 
     /// Returns whether a node is powered off or frozen.
     pub fn is_off(&self, node: &str) -> bool {
-        self.broken.nodes.iter().any(|down| down.name == node)
+        self.broken.is_down(node)
     }
 
     /// Returns a node's entry in the swarm. A node that left and rejoined has two, and the ready one counts.

@@ -262,9 +262,9 @@ impl Notes {
     /// new node turns on recording there.
     pub fn follow(&mut self, cluster: &dyn Cluster) {
         let Some(exercise) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
-        let down = cluster.broken().unwrap_or_default().nodes;
+        let broken = cluster.broken().unwrap_or_default();
         // Skip nodes that are off or frozen. Their journals are kept, and are read once the nodes are running again.
-        for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
+        for node in cluster.nodes().iter().filter(|node| !broken.is_down(&node.name)) {
             while self.read_journal(cluster, &node.name, &exercise) {}
         }
     }
