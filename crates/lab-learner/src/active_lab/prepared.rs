@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use lab::{Lab, Step};
+use lab::{CheckKind, Lab, Step};
 use sha2::{Digest, Sha256};
 
 use lab_cluster::engine::{Cluster, EngineError};
@@ -25,12 +25,19 @@ const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The location of the cache entry for one sequence of steps. The entry may not exist yet.
 pub struct Entry(PathBuf);
 
-/// Returns whether a step after `steps` runs `docker events`. A daemon keeps its events only in memory, so a restored
-/// cluster would lack the ones that the step is about.
+/// Returns whether a step after `steps` needs earlier events. A daemon keeps its events only in memory, so a restored
+/// cluster would lack them.
 fn later_step_reads_events(lab: &Lab, steps: &[Step]) -> bool {
     let last = steps.iter().map(|step| step.number).max().unwrap_or(0);
-    let later = lab.steps.iter().filter(|step| step.number > last);
-    later.flat_map(Step::commands_to_run).any(|command| command.line.contains("docker events"))
+    lab.steps.iter().filter(|step| step.number > last).any(reads_earlier_events)
+}
+
+/// Returns whether a step's commands or its starting state read events. Its other checks are about what the step itself causes.
+fn reads_earlier_events(step: &Step) -> bool {
+    let reads_events = |line: &str| line.contains("docker events");
+    let in_given =
+        step.given.iter().any(|check| matches!(&check.kind, CheckKind::Command { run, .. } if reads_events(run)));
+    in_given || step.commands_to_run().iter().any(|command| reads_events(&command.line))
 }
 
 impl Entry {
@@ -143,5 +150,15 @@ mod tests {
         let lab = lab::parse("lab.md", chapter, "lab/lab.toml", &file).unwrap();
         assert!(Entry::of(&lab, &lab.steps[..1], None).is_none());
         assert!(!later_step_reads_events(&lab, &lab.steps));
+    }
+
+    #[test]
+    fn no_snapshot_is_used_before_a_starting_state_that_reads_events() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let lab = lab_runner::content::Content::Folder(root).source("chapter-12").unwrap().parse(false).unwrap();
+        let exercise = lab.steps.iter().position(|step| step.id == "throw-out").unwrap();
+
+        assert!(later_step_reads_events(&lab, &lab.steps[..exercise]));
+        assert!(!later_step_reads_events(&lab, &lab.steps[..=exercise]));
     }
 }
