@@ -4,6 +4,6 @@
 token=$(docker swarm join-token -q worker) || exit 1
 if grep -qsF "$token" agency-token; then echo valid
 elif ! grep -qs '^SWMTKN-1-' agency-token; then echo changed
-else { docker info --format '{{json .Swarm.Cluster.UpdatedAt}} refused'
-  date -u -d "@$(stat -c %.9Z agency-token)" '+"%Y-%m-%dT%H:%M:%S.%NZ" changed'; } | LC_ALL=C sort | awk 'END { print $2 }'
+else { docker info --format '{{json .Swarm.Cluster.CreatedAt}} changed{{println}}{{json .Swarm.Cluster.UpdatedAt}} changed'
+  date -u -r agency-token '+"%Y-%m-%dT%H:%M:%S.%NZ" refused'; } | LC_ALL=C sort | awk 'NR == 2 { print $2 }'
 fi
