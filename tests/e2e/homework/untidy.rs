@@ -124,10 +124,15 @@ fn random(exercise: &str, seed: u64) -> Rng {
 impl Trial {
     /// Enters the answer in a new student's lab, submits it, and compares the lab's verdict with the grader's.
     fn run(&self) -> Outcome {
-        let student = Student::with("", &[("it", &self.from)]);
+        let mut student = Student::with("", &[("it", &self.from)]);
+        // One wrong and one right answer in five start from a saved state, however quick the machine is.
+        let is_restored = matches!(self.seed % 5, 4 | 0);
+        if is_restored {
+            student.user.env.push(("SWARMLAB_SAVE_STATES", "always".into()));
+        }
+
         student.ok(&["start"]);
-        // A lab that is started again may come from a snapshot, which has to be the same lab.
-        if self.seed.is_multiple_of(5) {
+        if is_restored {
             let again = student.ok(&["start", "--fresh", "--yes"]);
             assert!(!again.contains("can't be restored"), "{again}");
         }

@@ -26,8 +26,11 @@ use lab_sandbox::state;
 /// A snapshot is saved only if preparing the lab took longer than this. For a lab that is quick to prepare, running the
 /// steps again is better, because a snapshot doesn't include the memory of running processes.
 const WORTH_SAVING: Duration = Duration::from_secs(2);
+/// If this variable is `always`, even quick steps are saved, as they would be on a slow machine.
+const SAVE_STATES: &str = "SWARMLAB_SAVE_STATES";
 /// How many times a snapshot is booted in the hope that its former leader wins the election.
 const ELECTION_ATTEMPTS: u32 = 3;
+
 /// Boots a stopped lab's cluster from its disks.
 pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError> {
     boot_cluster(active, &ClusterSpec { resume: true, ..spec(active, listen)? })?;
@@ -112,12 +115,16 @@ pub fn build(
     }
 
     if let Some(cache_entry) = cache_entry
-        && began.elapsed() > WORTH_SAVING
+        && is_worth_saving(began.elapsed())
         && let Err(error) = cache_entry.save(&*active.cluster()?, steps)
     {
         eprintln!("Couldn't save a snapshot of the lab to speed up the next start: {error}");
     }
     finish(active, steps)
+}
+
+fn is_worth_saving(preparation: Duration) -> bool {
+    preparation > WORTH_SAVING || std::env::var_os(SAVE_STATES).is_some_and(|value| value == "always")
 }
 
 /// Boots the lab from a cached snapshot. Returns `false`, with no cluster running, if there is no snapshot or it can't
