@@ -1,6 +1,7 @@
 //! Uses the workbench in a real browser, as a learner does. The gate `workbench_in_browsers` also runs the ignored tests, and all in other browsers.
 #![allow(clippy::unwrap_used)]
 
+mod conflicts;
 pub mod homework;
 mod random_walk;
 mod sittings;

@@ -234,8 +234,7 @@ async function write() {
     return;
   }
 
-  // Tools such as `cat` and `read` expect the last line to end in a newline.
-  const text = file.text.replace(/([^\n])$/, "$1\n").replaceAll("\n", file.crlf ? "\r\n" : "\n");
+  const text = withLineEndings(withFinalNewline(file.text), file.crlf);
   if (new Blob([text]).size > MAX_BYTES) {
     setEditor({ error: `Not saved: the editor's limit is ${MAX_BYTES / 1024} KiB.` });
     return;
@@ -247,10 +246,42 @@ async function write() {
   } else if (reply.is === "saved") {
     edit({ saved: file.text, version: reply.version });
     await list();
-  } else if (reply.is === "conflict" && (await ask(`${file.node} has another version of \`${file.path}\`.`, "Overwrite it"))) {
+  } else if (reply.is === "conflict" && (await mayOverwrite(file))) {
     edit({ version: reply.version });
     await write();
   }
+}
+
+/**
+ * Asks the reader only if saving would lose text. A file also gets a new version when a rebuilt lab restores it.
+ * @param {OpenFile} file
+ * @returns {Promise<boolean>}
+ */
+async function mayOverwrite({ node, path, text, saved, crlf }) {
+  const current = await call({ node, path });
+  const known = [saved, withFinalNewline(saved), withFinalNewline(text)].map((one) => withLineEndings(one, crlf));
+  if (current.is === "file" && known.includes(current.text)) {
+    return true;
+  }
+  return ask(`${node} has another version of \`${path}\`.`, "Overwrite it");
+}
+
+/**
+ * Tools such as `cat` and `read` expect the last line to end in a newline.
+ * @param {string} text
+ * @returns {string}
+ */
+function withFinalNewline(text) {
+  return text.replace(/([^\n])$/, "$1\n");
+}
+
+/**
+ * @param {string} text With LF line endings.
+ * @param {boolean} crlf
+ * @returns {string}
+ */
+function withLineEndings(text, crlf) {
+  return crlf ? text.replaceAll("\n", "\r\n") : text;
 }
 
 /** @param {OpenFile} file */
