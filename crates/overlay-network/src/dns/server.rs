@@ -197,17 +197,22 @@ async fn serve_udp(socket: Arc<UdpSocket>, state: &Arc<ServerState>) {
                 if ready.is_err() {
                     return;
                 }
-                answer_batch(&socket, state, &mut forwards);
-                tokio::task::yield_now().await;
+                if answer_batch(&socket, state, &mut forwards) {
+                    tokio::task::yield_now().await;
+                }
             }
         }
     }
 }
 
-/// Answers up to [`BATCH`] waiting queries. A query for an upstream server becomes a task in `forwards`.
-fn answer_batch(socket: &Arc<UdpSocket>, state: &Arc<ServerState>, forwards: &mut JoinSet<()>) {
+/// Answers up to [`BATCH`] waiting queries, and returns whether there may be more. A query for an upstream server becomes a
+/// task in `forwards`.
+fn answer_batch(socket: &Arc<UdpSocket>, state: &Arc<ServerState>, forwards: &mut JoinSet<()>) -> bool {
     for _ in 0..BATCH {
-        let Ok((query, client)) = received(socket) else { break };
+        let (query, client) = match received(socket) {
+            Ok(datagram) => datagram,
+            Err(error) => return error.kind() != io::ErrorKind::WouldBlock,
+        };
         let reply = match state.answer(&query, Transport::Udp) {
             Answer::Reply(reply) => Some(reply),
             Answer::Ignore => None,
@@ -223,6 +228,7 @@ fn answer_batch(socket: &Arc<UdpSocket>, state: &Arc<ServerState>, forwards: &mu
             let _ = socket.try_send_to(&reply, client);
         }
     }
+    true
 }
 
 async fn forward_udp(socket: Arc<UdpSocket>, state: Arc<ServerState>, query: Vec<u8>, client: SocketAddr) {
