@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use swarm_types::Cidr;
 
 use super::entries::{change_forwarding, change_neighbors};
-use super::{NetError, NetNamespace, io, netlink};
+use super::{NetError, NetNamespace, io, netlink, sysctl};
 use crate::plan::{BridgePort, LinkKind, LinkPlan, Namespace, RoutePlan, Step, VxlanPlan};
 
 impl NetNamespace {
@@ -41,7 +41,7 @@ impl NetNamespace {
         self.within(|| {
             for step in steps {
                 if let Step::Sysctl(key, value) = step {
-                    std::fs::write(format!("/proc/sys/{key}"), value).map_err(io(format!("set {key} to {value}")))?;
+                    sysctl::write(key, value).map_err(io(format!("set {key} to {value}")))?;
                 }
             }
             Ok(())

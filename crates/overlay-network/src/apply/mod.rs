@@ -23,6 +23,7 @@ mod packet_port;
 mod pin;
 pub(crate) mod program;
 pub(crate) mod remembered;
+pub(crate) mod sysctl;
 
 pub use compat::tap_remedy;
 pub use delay::{Delay, NETEM_REMEDY};

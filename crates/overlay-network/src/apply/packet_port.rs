@@ -92,7 +92,7 @@ fn bind(socket: &OwnedFd, name: &str) -> nix::Result<()> {
 }
 
 /// Returns an empty request about an existing interface, whose name therefore fits.
-fn request_for(name: &str) -> libc::ifreq {
+pub(super) fn request_for(name: &str) -> libc::ifreq {
     // SAFETY: `ifreq` is plain data, for which all zeros is a valid value.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     for (to, from) in request.ifr_name.iter_mut().zip(name.bytes()) {

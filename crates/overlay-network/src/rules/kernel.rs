@@ -119,7 +119,7 @@ impl NetNamespace {
                 let set_failed = |error| crate::apply::io(format!("set {key} to {value}"))(error);
                 match std::fs::read_to_string(&path) {
                     Ok(now) if now.trim() == value => {}
-                    Ok(_) => std::fs::write(&path, value).map_err(set_failed)?,
+                    Ok(_) => crate::apply::sysctl::write(key, value).map_err(set_failed)?,
                     Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                         tracing::debug!(%key, "skipping a sysctl that does not exist");
                     }
