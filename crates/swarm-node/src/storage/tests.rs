@@ -316,3 +316,29 @@ fn a_second_daemon_cannot_lock_the_directory() {
     let _held = DirLock::take(dir.path()).unwrap();
     assert!(DirLock::take(dir.path()).unwrap_err().to_string().contains("another daemon"));
 }
+
+#[test]
+fn an_empty_write_is_reported_only_after_the_earlier_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
+    let writer = RaftWriter::start(open(dir.path()).0, 1, sender).unwrap();
+    let empty = |number| Persist { number, ..Persist::default() };
+
+    let mut reported = 0;
+    for index in 1..=50 {
+        let last = index * 3;
+        writer.write(empty(last - 2));
+        writer.write(Persist { number: last - 1, ..entries(index, index) });
+        writer.write(empty(last));
+
+        while reported < last {
+            let Some((1, Written::Through(number))) = results.blocking_recv() else { panic!("a write failed") };
+            assert!(number > reported, "{number} came after {reported}");
+            reported = number;
+        }
+    }
+
+    drop(writer);
+    assert!(results.blocking_recv().is_none());
+    assert_eq!(open(dir.path()).1.entries.len(), 50);
+}
