@@ -41,30 +41,32 @@ impl Store {
 
     /// Adds a sample. Returns `false` if the series is new and the store is full.
     pub fn add(&mut self, labels: &Labels, at: i64, value: f64) -> bool {
-        if !self.series.contains_key(labels) {
-            if self.series.len() >= MAX_SERIES {
-                return false;
-            }
-            self.series.insert(labels.clone(), VecDeque::new());
+        let sample = Sample { at, value: Some(value) };
+        if let Some(samples) = self.series.get_mut(labels) {
+            Self::push(samples, sample, self.retention);
+        } else if self.series.len() < MAX_SERIES {
+            self.series.insert(labels.clone(), VecDeque::from([sample]));
+        } else {
+            return false;
         }
-        self.push(labels, Sample { at, value: Some(value) });
         true
     }
 
     /// Marks a series as stale from time `at`.
     pub fn end(&mut self, labels: &Labels, at: i64) {
-        if self.series.get(labels).and_then(VecDeque::back).is_some_and(|last| last.value.is_some()) {
-            self.push(labels, Sample { at, value: None });
+        if let Some(samples) = self.series.get_mut(labels)
+            && samples.back().is_some_and(|last| last.value.is_some())
+        {
+            Self::push(samples, Sample { at, value: None }, self.retention);
         }
     }
 
-    fn push(&mut self, labels: &Labels, sample: Sample) {
-        let Some(samples) = self.series.get_mut(labels) else { return };
+    fn push(samples: &mut VecDeque<Sample>, sample: Sample, retention: i64) {
         // Drop out-of-order samples, which occur if the clock is set back.
         if samples.back().is_some_and(|last| last.at >= sample.at) {
             return;
         }
-        while samples.front().is_some_and(|first| first.at < sample.at.saturating_sub(self.retention)) {
+        while samples.front().is_some_and(|first| first.at < sample.at.saturating_sub(retention)) {
             samples.pop_front();
         }
         samples.push_back(sample);

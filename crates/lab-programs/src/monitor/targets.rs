@@ -1,8 +1,8 @@
 //! Target discovery from static addresses, DNS and a swarm's managers. Swarm targets get the same labels as with
 //! Prometheus's `dockerswarm_sd_configs`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -30,6 +30,15 @@ enum DiscoveryError {
     NotAList { path: &'static str },
 }
 
+/// The labels of a target's series, by the text that names them in a scrape.
+pub type Series = HashMap<Arc<str>, Arc<Labels>>;
+
+/// A manager's response bodies, by path.
+type Responses = BTreeMap<&'static str, Vec<u8>>;
+
+/// For each of a job's swarm configurations, by index, the last responses and the targets that follow from them.
+pub type SwarmCache = BTreeMap<usize, (Responses, Vec<Target>)>;
+
 /// A scrape target.
 #[derive(Debug, Clone, Default)]
 pub struct Target {
@@ -40,7 +49,7 @@ pub struct Target {
     /// The labels that are added to all series scraped from this target.
     pub labels: Labels,
     /// The series from the last scrape.
-    pub series: BTreeSet<Labels>,
+    pub series: Arc<Series>,
     /// The time of the last scrape, in milliseconds since the Unix epoch. The next field, `took`, is how many seconds
     /// that scrape lasted.
     pub scraped: i64,
@@ -63,8 +72,8 @@ impl Targets {
     }
 
     /// Discovers a job's targets. Targets that were already known keep their list of series.
-    pub fn find(&self, job: &Job) -> Vec<Target> {
-        let mut found = discover(job);
+    pub fn find(&self, job: &Job, cache: &mut SwarmCache) -> Vec<Target> {
+        let mut found = discover(job, cache);
         let known = self.all();
         for target in &mut found {
             if let Some(old) = known.iter().find(|old| old.labels == target.labels) {
@@ -84,7 +93,7 @@ impl Targets {
 }
 
 /// Collects a job's targets from its static, DNS and swarm configurations.
-fn discover(job: &Job) -> Vec<Target> {
+fn discover(job: &Job, cache: &mut SwarmCache) -> Vec<Target> {
     let mut found: Vec<Labels> = Vec::new();
 
     for config in &job.static_configs {
@@ -106,14 +115,14 @@ fn discover(job: &Job) -> Vec<Target> {
         }
     }
 
-    for swarm in &job.dockerswarm_sd_configs {
-        match of_swarm(swarm) {
-            Ok(all) => found.extend(all),
+    let mut targets: Vec<Target> = found.into_iter().filter_map(|labels| target(job, labels)).collect();
+    for (index, swarm) in job.dockerswarm_sd_configs.iter().enumerate() {
+        match ask(swarm).and_then(|responses| of_swarm(job, swarm, responses, cache.entry(index).or_default())) {
+            Ok(all) => targets.extend(all),
             Err(why) => eprintln!("job {}: {}: {why}", job.job_name, swarm.host),
         }
     }
 
-    let mut targets: Vec<Target> = found.into_iter().filter_map(|labels| target(job, labels)).collect();
     targets.sort_by(|a, b| a.labels.cmp(&b.labels));
     targets.dedup_by(|a, b| a.labels == b.labels);
     targets
@@ -139,20 +148,36 @@ fn target(job: &Job, mut labels: Labels) -> Option<Target> {
     Some(Target { address, path, labels, ..Target::default() })
 }
 
-fn ask(swarm: &Swarm, path: &'static str) -> Result<Vec<Value>, DiscoveryError> {
-    match Docker::from_host(&swarm.host)?.get(path, TIMEOUT)? {
-        Value::Array(all) => Ok(all),
-        _ => Err(DiscoveryError::NotAList { path }),
-    }
+fn ask(swarm: &Swarm) -> Result<Responses, DiscoveryError> {
+    let paths: &[&str] = match swarm.role {
+        Role::Nodes => &["/nodes"],
+        Role::Tasks => &["/nodes", "/services", "/tasks"],
+    };
+    let docker = Docker::from_host(&swarm.host)?;
+    paths.iter().map(|path| Ok((*path, docker.bytes(path, TIMEOUT)?))).collect()
 }
 
-fn of_swarm(swarm: &Swarm) -> Result<Vec<Labels>, DiscoveryError> {
-    let nodes: BTreeMap<String, Labels> =
-        ask(swarm, "/nodes")?.iter().map(|node| (text(&node["ID"]), node_labels(node))).collect();
-    match swarm.role {
-        Role::Nodes => Ok(nodes.into_values().map(|labels| node_target(labels, swarm.port)).collect()),
-        Role::Tasks => task_targets(swarm, &nodes),
+fn list(responses: &Responses, path: &'static str) -> Result<Vec<Value>, DiscoveryError> {
+    responses.get(path).and_then(|body| serde_json::from_slice(body).ok()).ok_or(DiscoveryError::NotAList { path })
+}
+
+/// Returns a swarm's targets. It parses the responses only if they differ from the `last` ones.
+fn of_swarm(
+    job: &Job,
+    swarm: &Swarm,
+    responses: Responses,
+    last: &mut (Responses, Vec<Target>),
+) -> Result<Vec<Target>, DiscoveryError> {
+    if responses != last.0 {
+        let nodes: BTreeMap<String, Labels> =
+            list(&responses, "/nodes")?.iter().map(|node| (text(&node["ID"]), node_labels(node))).collect();
+        let found = match swarm.role {
+            Role::Nodes => nodes.into_values().map(|labels| node_target(labels, swarm.port)).collect(),
+            Role::Tasks => task_targets(swarm, &responses, &nodes)?,
+        };
+        *last = (responses, found.into_iter().filter_map(|labels| target(job, labels)).collect());
     }
+    Ok(last.1.clone())
 }
 
 fn node_target(mut labels: Labels, port: u16) -> Labels {
@@ -162,12 +187,16 @@ fn node_target(mut labels: Labels, port: u16) -> Labels {
 }
 
 /// Returns a target for each address and port of each task.
-fn task_targets(swarm: &Swarm, nodes: &BTreeMap<String, Labels>) -> Result<Vec<Labels>, DiscoveryError> {
+fn task_targets(
+    swarm: &Swarm,
+    responses: &Responses,
+    nodes: &BTreeMap<String, Labels>,
+) -> Result<Vec<Labels>, DiscoveryError> {
     let services: BTreeMap<String, Value> =
-        ask(swarm, "/services")?.into_iter().map(|service| (text(&service["ID"]), service)).collect();
+        list(responses, "/services")?.into_iter().map(|service| (text(&service["ID"]), service)).collect();
 
     let mut found = Vec::new();
-    for task in ask(swarm, "/tasks")? {
+    for task in list(responses, "/tasks")? {
         let service = services.get(&text(&task["ServiceID"])).unwrap_or(&Value::Null);
         let node = nodes.get(&text(&task["NodeID"])).cloned().unwrap_or_default();
         let common = task_labels(&task, service, node);
@@ -290,6 +319,23 @@ mod tests {
         ] {
             assert_eq!(labels.get(&format!("{SWARM}{name}")), value, "{name}");
         }
+    }
+
+    #[test]
+    fn a_swarms_targets_follow_its_responses() {
+        let job: Job =
+            serde_saphyr::from_str("{job_name: a, dockerswarm_sd_configs: [{host: 'unix:///a', role: nodes}]}")
+                .unwrap();
+        let mut last = Default::default();
+        let mut address = |nodes: Value| {
+            let responses = Responses::from([("/nodes", nodes.to_string().into_bytes())]);
+            Some(of_swarm(&job, &job.dockerswarm_sd_configs[0], responses, &mut last).ok()?.pop()?.address)
+        };
+
+        for ip in ["10.77.0.11", "10.77.0.11", "10.77.0.12"] {
+            assert_eq!(address(json!([{"Status": {"Addr": ip}}])), Some(format!("{ip}:80")));
+        }
+        assert_eq!([json!({}), json!({}), json!([])].map(address), [None, None, None]);
     }
 
     #[test]
