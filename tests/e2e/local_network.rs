@@ -53,7 +53,10 @@ fn containers_on_a_user_defined_network_reach_each_other() {
 
 fn web_joins_and_leaves_a_second_network(c: &Cluster) {
     let docker = |text: &str| c.ok(&line(text));
+    let front_page = || docker("exec web FETCH http://localhost/");
     docker("network connect --alias late other web");
+    let second_address = docker("inspect -f '{{.NetworkSettings.Networks.other.IPAddress}}' web");
+    assert!(front_page().contains(&second_address));
     assert!(docker("exec web ls /sys/class/net").contains("eth1"));
     reach(c, "run --rm --network other TOOLS FETCH http://late/");
     c.refused(&line("network connect other web"), 1, "endpoint with name web already exists in network other");
@@ -64,6 +67,7 @@ fn web_joins_and_leaves_a_second_network(c: &Cluster) {
     );
 
     docker("network disconnect other web");
+    assert!(!front_page().contains(&second_address));
     assert!(!docker("exec web ls /sys/class/net").contains("eth1"));
     reach(c, "run --rm --network own TOOLS FETCH http://web/"); // The first network is still connected.
     assert_eq!(docker("network rm other"), "other");

@@ -4,8 +4,9 @@ use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::deadline::Deadline;
 use crate::http::{self, BodyError, Url};
 use crate::resolve::Resolver;
 
@@ -80,18 +81,18 @@ pub(crate) fn send(
     client_request: ClientRequest<'_>,
     limit: Duration,
 ) -> io::Result<(u16, Vec<u8>)> {
-    let end = Instant::now() + limit;
+    let end = Deadline::after(Some(limit));
     // A socket reports a timeout as `WouldBlock`.
-    let late = |error| if Instant::now() >= end { io::ErrorKind::TimedOut.into() } else { error };
+    let late = |error| if end.has_passed() { io::ErrorKind::TimedOut.into() } else { error };
     open(server, client_request, limit).and_then(|reply| read_body(reply, end)).map_err(late)
 }
 
 /// Sends a request and leaves the response body for the caller to read. `limit` applies to connecting and to each read
 /// and write.
 pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit: Duration) -> io::Result<Reply> {
-    let end = Instant::now() + limit;
+    let end = Deadline::after(Some(limit));
     let (mut stream, host, port) = connect(server, end)?;
-    stream.limit(Some(time_left(end)))?;
+    stream.limit(end.left())?;
 
     let mut headers = vec!["User-Agent: swarmlab".to_owned()];
     headers.extend_from_slice(client_request.headers);
@@ -108,7 +109,7 @@ pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit:
 }
 
 /// Connects to a server. Also returns the host and port that the request should name.
-fn connect(server: Server<'_>, end: Instant) -> io::Result<(Box<dyn Stream>, String, u16)> {
+fn connect(server: Server<'_>, end: Deadline) -> io::Result<(Box<dyn Stream>, String, u16)> {
     match server {
         Server::Socket(path) => Ok((Box::new(UnixStream::connect(path)?), "docker".to_owned(), 80)),
         Server::Through(open_stream) => Ok((Box::new(open_stream()?), "docker".to_owned(), 80)),
@@ -116,15 +117,10 @@ fn connect(server: Server<'_>, end: Instant) -> io::Result<(Box<dyn Stream>, Str
             let (host, port) = address(authority)?;
             let found = Resolver::new().addresses(&host, None);
             let ip = found.first().ok_or_else(|| io::Error::other(format!("could not resolve host {host}")))?;
-            let stream = TcpStream::connect_timeout(&SocketAddr::new(*ip, port), time_left(end))?;
+            let stream = TcpStream::connect_timeout(&SocketAddr::new(*ip, port), end.cap(Duration::MAX))?;
             Ok((Box::new(stream), host, port))
         }
     }
-}
-
-/// Returns the time until `end`, but never zero, which sockets reject as a timeout.
-fn time_left(end: Instant) -> Duration {
-    end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1))
 }
 
 /// Parses `host`, `host:port` or `[::1]:port`.
@@ -136,11 +132,11 @@ fn address(server: &str) -> io::Result<(String, u16)> {
     Ok((host.to_owned(), port))
 }
 
-fn read_body(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
+fn read_body(mut reply: Reply, end: Deadline) -> io::Result<(u16, Vec<u8>)> {
     let mut body = Vec::new();
     let copied = http::copy(&mut reply.reader, reply.body, |bytes| {
         // Check the overall deadline, or a server that trickles bytes would block us forever.
-        if Instant::now() > end {
+        if end.has_passed() {
             return Err(io::ErrorKind::TimedOut.into());
         }
         if body.len() + bytes.len() > MAX_BODY {

@@ -6,10 +6,13 @@
 //! The images themselves, with their names, files and configuration, are defined in the `builtin` module of
 //! `container-runtime`.
 
+mod addresses;
 mod applets;
 mod board;
 mod compat;
+mod connections;
 mod console;
+mod deadline;
 mod docker;
 mod fetch;
 mod http;
@@ -21,7 +24,6 @@ mod redeploy;
 mod registry;
 mod resolve;
 mod server;
-mod threads;
 mod web;
 
 use std::io;

@@ -16,8 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use crate::connections::Connections;
 use crate::resolve::Resolver;
-use crate::server::{self, Connections};
+use crate::server;
 
 /// The timeout for connecting to a backend before trying the next one.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);

@@ -13,6 +13,8 @@ use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use nix::sys::socket::{setsockopt, sockopt};
 
+use crate::deadline::{Deadline, TimedReader};
+
 /// The timeout for each query to one server.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of attempts per server.
@@ -86,12 +88,18 @@ pub(crate) struct Resolver {
     search: Vec<String>,
     ndots: usize,
     hosts: String,
+    deadline: Deadline,
 }
 
 impl Resolver {
     pub fn new() -> Self {
         let read = |path| std::fs::read(path).map(|text| String::from_utf8_lossy(&text).into_owned());
         Self::of(&read("/etc/resolv.conf").unwrap_or_default(), read("/etc/hosts").unwrap_or_default())
+    }
+
+    /// Treats servers that haven't responded by `deadline` as silent.
+    pub fn until(self, deadline: Deadline) -> Self {
+        Self { deadline, ..self }
     }
 
     /// Creates a resolver from the contents of `/etc/resolv.conf` and `/etc/hosts`.
@@ -141,7 +149,7 @@ impl Resolver {
         for _ in 0..ROUNDS {
             let mut timed_out = Vec::new();
             for server in servers {
-                match ask(SocketAddr::new(server, 53), name, kind) {
+                match ask(SocketAddr::new(server, 53), name, kind, self.deadline) {
                     Ok(reply) if matches!(reply.code, SERVFAIL | REFUSED) => error_response = Some((server, reply)),
                     Ok(reply) => return Some((server, reply)),
                     // A receive timeout is reported as `WouldBlock`.
@@ -208,16 +216,16 @@ pub(super) fn arpa(address: IpAddr) -> String {
 }
 
 /// Queries one server over UDP, and retries over TCP if the response is truncated.
-fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
+fn ask(server: SocketAddr, name: &str, kind: Kind, deadline: Deadline) -> io::Result<Reply> {
     let id = RandomState::new().build_hasher().finish() as u16;
     let query = question(id, name, kind)
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, format!("'{name}' is not a valid DNS name")))?;
 
-    let reply = ask_over_udp(server, &query)?;
-    if reply.truncated { ask_over_tcp(server, &query) } else { Ok(reply) }
+    let reply = ask_over_udp(server, &query, deadline.cap(TIMEOUT))?;
+    if reply.truncated { ask_over_tcp(server, &query, deadline.cap(TIMEOUT)) } else { Ok(reply) }
 }
 
-fn ask_over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Reply> {
+fn ask_over_udp(server: SocketAddr, query: &[u8], timeout: Duration) -> io::Result<Reply> {
     let any: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(server)?;
@@ -230,7 +238,7 @@ fn ask_over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Reply> {
     };
     socket.send(query)?;
 
-    let until = Instant::now() + TIMEOUT;
+    let until = Instant::now() + timeout;
     let mut buffer = [0; 4096];
     loop {
         let left = until.saturating_duration_since(Instant::now());
@@ -247,14 +255,15 @@ fn ask_over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Reply> {
     }
 }
 
-fn ask_over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Reply> {
-    let mut stream = TcpStream::connect_timeout(&server, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
+fn ask_over_tcp(server: SocketAddr, query: &[u8], timeout: Duration) -> io::Result<Reply> {
+    let deadline = Deadline::after(Some(timeout));
+    let mut stream = TcpStream::connect_timeout(&server, timeout)?;
 
     let mut framed = u16::try_from(query.len()).unwrap_or(0).to_be_bytes().to_vec();
     framed.extend(query);
     stream.write_all(&framed)?;
 
+    let mut stream = TimedReader(stream, deadline);
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
     let mut bytes = vec![0; u16::from_be_bytes(length).into()];
@@ -372,7 +381,7 @@ mod tests {
             stream.write_all(&reply).unwrap();
         });
 
-        let reply = ask(server, "alias", Kind::A).unwrap();
+        let reply = ask(server, "alias", Kind::A, Deadline::default()).unwrap();
         assert_eq!((reply.records.len(), reply.truncated), (3, false));
     }
 

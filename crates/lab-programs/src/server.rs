@@ -1,24 +1,16 @@
-//! Code shared by the servers in this crate: stop signals, listening, one thread per connection, and HTTP/1.1 with one
-//! request per connection.
+//! Code shared by the servers in this crate: stop signals, listening, and HTTP/1.1 with one request per connection.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use nix::sys::signal::{SigSet, Signal};
-
-use crate::threads::Threads;
 
 /// The maximum sizes of a request's head and body, in bytes.
 const MAX_HEAD: u64 = 16 << 10;
 const MAX_BODY: u64 = 64 << 10;
 /// The timeout for each read from and write to a client.
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long to wait after `accept` fails for lack of descriptors or memory, so that other connections can finish.
-pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Debug, thiserror::Error)]
 #[error("failed to block signals: {0}")]
@@ -46,69 +38,6 @@ pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'sta
 pub(crate) fn listen(port: u16) -> Result<TcpListener, ListenError> {
     let bound = TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)));
     bound.map_err(|source| ListenError { port, source })
-}
-
-/// A bounded set of open connections, each served by its own thread.
-#[derive(Debug)]
-pub(crate) struct Connections {
-    max: usize,
-    threads: Threads,
-    open: Arc<AtomicUsize>,
-}
-
-/// A guard that counts one open connection until it is dropped, even if its thread panics.
-struct Open(Arc<AtomicUsize>);
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
-    }
-}
-
-impl Connections {
-    /// Allows up to `max` concurrent connections, each with a thread stack of `stack` bytes.
-    pub fn new(max: usize, stack: usize) -> Self {
-        Self { max, threads: Threads::new(stack), open: Arc::default() }
-    }
-
-    /// Returns the number of open connections.
-    pub fn open(&self) -> usize {
-        self.open.load(Ordering::SeqCst)
-    }
-
-    /// Accepts connections forever. Calls `refuse` for those over the limit.
-    pub fn serve(
-        &self,
-        listener: &TcpListener,
-        refuse: impl Fn(&TcpStream),
-        answer: impl Fn(&TcpStream) + Clone + Send + 'static,
-    ) {
-        for stream in listener.incoming() {
-            let Ok(stream) = stream else {
-                std::thread::sleep(ACCEPT_BACKOFF);
-                continue;
-            };
-            if let Err(stream) = self.begin(stream, answer.clone()) {
-                refuse(&stream);
-            }
-        }
-    }
-
-    /// Serves a connection on a thread of its own. If the connection limit has been reached, the connection is handed back in
-    /// `Err`. If the thread can't be spawned, the connection is closed.
-    pub fn begin(&self, stream: TcpStream, answer: impl FnOnce(&TcpStream) + Send + 'static) -> Result<(), TcpStream> {
-        let counted = Open(self.open.clone());
-        if self.open.fetch_add(1, Ordering::SeqCst) >= self.max {
-            return Err(stream);
-        }
-        let _ = self.threads.run(move || {
-            // The drop order matters: the connection must close before it stops being counted.
-            let _counted = counted;
-            let stream = stream;
-            answer(&stream);
-        });
-        Ok(())
-    }
 }
 
 /// The request line and headers of a request.
@@ -304,38 +233,6 @@ mod tests {
             assert_eq!((head.target.as_str(), head.header("host")), ("/ä?a={\"b\"}", Some("x")), "{text}");
         }
         assert_eq!(read_head(&mut &b"hello\n\n"[..]).unwrap(), Err(400));
-    }
-
-    #[test]
-    fn a_connection_is_counted_until_its_handler_returns_or_panics() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let connect = || TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let accept = || listener.accept().unwrap().0;
-        let max_connections = 1;
-        let connections = Connections::new(max_connections, 128 << 10);
-        let admits_another = || {
-            let _client = connect();
-            connections.begin(accept(), |_| ()).is_ok()
-        };
-
-        // The only slot goes to a handler that waits for `go` to be dropped, and then panics.
-        let (go, wait) = std::sync::mpsc::channel::<()>();
-        let mut client = connect();
-        let stream = accept();
-        let answer = move |_: &TcpStream| {
-            let _ = wait.recv();
-            panic!("deliberate panic in the handler");
-        };
-        assert!(connections.begin(stream, answer).is_ok());
-        assert!(!admits_another(), "the connection is over the limit");
-        assert_eq!(connections.open(), 1);
-
-        drop(go);
-        assert_eq!(client.read(&mut [0]).unwrap(), 0, "the connection should be closed");
-        while connections.open() > 0 {
-            std::thread::yield_now();
-        }
-        assert!(admits_another());
     }
 
     #[test]

@@ -18,17 +18,19 @@ use std::io::{self, Read};
 use std::net::{IpAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use prometheus::{Histogram, HistogramOpts, IntCounterVec, Opts, Registry, TextEncoder};
 use serde_json::json;
 
+use crate::addresses::Addresses;
+use crate::connections::{self, Connections};
 use crate::fetch::{self, Server as Upstream};
-use crate::server::{self, Connections, ListenError, Request, SignalError};
-use crate::variable;
+use crate::server::{self, ListenError, Request, SignalError};
+use crate::{lock, variable};
 
 /// The maximum number of connections. It is enough for a lab's load test. Each connection has its own thread, so
 /// without a limit, clients could exhaust the memory.
@@ -43,13 +45,15 @@ const MAX_PAGE_SIZE: u64 = 1 << 20;
 /// How long open connections may take to finish after a stop signal. Docker kills the server after ten seconds.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
+/// Set once the server listens.
+static LISTENER: OnceLock<TcpListener> = OnceLock::new();
+
 struct Server {
     version: String,
     unhealthy: bool,
     started: Instant,
-    connections: Connections,
+    addresses: Mutex<Addresses>,
     served: AtomicUsize,
-    stopping: Arc<AtomicBool>,
     /// The upstream server that is queried for each request to `/`.
     upstream: Option<String>,
     metrics: Metrics,
@@ -161,12 +165,11 @@ fn run(options: Options) -> Result<(), StartError> {
     let Options { version, port, unhealthy, delay, crash_after, exit_code } = options;
     let metrics = Metrics::new()?;
 
-    let stopping = Arc::new(AtomicBool::new(false));
-    let stop_flag = stopping.clone();
-    server::exit_on_stop_signal(move |signal| shut_down(signal, &stop_flag, port))?;
+    server::exit_on_stop_signal(shut_down)?;
 
     sleep_secs(delay);
     let listener = server::listen(port)?;
+    let listener = LISTENER.get_or_init(|| listener);
     println!("web {version} listening on port {port}");
     if let Some(seconds) = crash_after {
         std::thread::spawn(move || crash(seconds, exit_code));
@@ -176,29 +179,22 @@ fn run(options: Options) -> Result<(), StartError> {
         version,
         unhealthy,
         started: Instant::now(),
-        connections: Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES),
+        addresses: Mutex::default(),
         served: AtomicUsize::new(0),
-        stopping,
         upstream: variable("SWARMLAB_WEB_ASKS"),
         metrics,
     });
     spawn_udp_server(&server, port);
-    answer_connections(&server, listener);
 
-    while server.connections.open() > 0 {
-        sleep_secs(0.01);
-    }
+    let connections = Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES);
+    connections.serve(listener, server::too_many, |stream| drop(serve(&server, stream)));
     Ok(())
 }
 
 /// Tells the server to stop, and gives it time to exit. Returns the exit code for when it hasn't.
-fn shut_down(signal: Signal, stopping: &AtomicBool, port: u16) -> i32 {
+fn shut_down(signal: Signal) -> i32 {
     println!("stopping: {signal}");
-    stopping.store(true, Ordering::SeqCst);
-
-    // Connect to our own port to wake the thread that is blocked in `accept`. If the server isn't listening yet, exit
-    // immediately.
-    if TcpStream::connect(("127.0.0.1", port)).is_ok() {
+    if LISTENER.get().is_some_and(|listener| connections::stop(listener).is_ok()) {
         std::thread::sleep(SHUTDOWN_GRACE);
     }
     0
@@ -222,34 +218,6 @@ fn spawn_udp_server(server: &Arc<Server>, port: u16) {
         }
         // Keep running, because most labs only need TCP.
         Err(e) => eprintln!("web: failed to listen on UDP port {port}: {e}"),
-    }
-}
-
-/// Accepts connections until a stop signal arrives, then accepts only those that are already queued.
-fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
-    loop {
-        // Once the listener is non-blocking, `accept` fails when the queue is empty, which ends the loop.
-        let stopping = server.stopping.load(Ordering::SeqCst);
-        if stopping && listener.set_nonblocking(true).is_err() {
-            return;
-        }
-
-        let stream = match listener.accept() {
-            Ok((stream, _)) => stream,
-            Err(_) if stopping => return,
-            Err(_) => {
-                std::thread::sleep(server::ACCEPT_BACKOFF);
-                continue;
-            }
-        };
-
-        let answering = server.clone();
-        let accepted = server.connections.begin(stream, move |stream| {
-            let _ = serve(&answering, stream);
-        });
-        if let Err(stream) = accepted {
-            server::too_many(&stream);
-        }
     }
 }
 
@@ -391,7 +359,7 @@ fn identity(server: &Server, local: &str, peer: &str, served: usize) -> serde_js
         "hostname": nix::unistd::gethostname().map(|h| h.to_string_lossy().into_owned()).unwrap_or_default(),
         "slot": var("SWARMLAB_TASK_SLOT"),
         "node": var("SWARMLAB_NODE"),
-        "addresses": addresses(),
+        "addresses": lock(&server.addresses).current(),
         "local": local,
         "client": peer,
         "requests": served,
@@ -410,23 +378,6 @@ fn plain_value(value: &serde_json::Value) -> String {
         serde_json::Value::Array(items) => items.iter().filter_map(|item| item.as_str()).collect::<Vec<_>>().join(" "),
         other => other.to_string(),
     }
-}
-
-fn addresses() -> Vec<String> {
-    let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
-    let mut all = Vec::new();
-    for interface in interfaces.filter(|interface| interface.interface_name != "lo") {
-        let Some(address) = interface.address else { continue };
-        if let Some(ipv4) = address.as_sockaddr_in() {
-            all.push(ipv4.ip().to_string());
-        } else if let Some(ipv6) = address.as_sockaddr_in6() {
-            all.push(ipv6.ip().to_string());
-        }
-    }
-
-    all.sort();
-    all.dedup();
-    all
 }
 
 /// Runs `lab-image probe URL`, the health check client. Succeeds if the status is 200.
@@ -465,8 +416,6 @@ fn fetch_url(args: &[String]) -> Result<(u16, Vec<u8>), ProbeError> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use std::io::Write;
-
     use super::*;
 
     fn server() -> Server {
@@ -474,9 +423,8 @@ mod tests {
             version: "2.0".into(),
             unhealthy: false,
             started: Instant::now(),
-            connections: Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES),
+            addresses: Mutex::default(),
             served: AtomicUsize::new(0),
-            stopping: Arc::default(),
             upstream: None,
             metrics: Metrics::new().unwrap(),
         }
@@ -487,31 +435,6 @@ mod tests {
         for option in ["--delay", "--crash-after"] {
             let read = Options::read(vec![option.to_owned(), "nan".to_owned()]);
             assert!(matches!(read, Err(UsageError::NotANumber(name)) if name == option));
-        }
-    }
-
-    #[test]
-    fn shutdown_serves_open_connections_and_refuses_new_ones() {
-        let server = Arc::new(server());
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        let accepting = {
-            let server = server.clone();
-            std::thread::spawn(move || answer_connections(&server, listener))
-        };
-
-        let mut open: Vec<TcpStream> = (0..3).map(|_| TcpStream::connect(address).unwrap()).collect();
-        server.stopping.store(true, Ordering::SeqCst);
-        // One more connection wakes the thread if it's blocked in `accept`.
-        open.push(TcpStream::connect(address).unwrap());
-        accepting.join().unwrap();
-        assert!(TcpStream::connect(address).is_err());
-
-        for mut stream in open {
-            stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).unwrap();
-            assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
         }
     }
 

@@ -13,16 +13,14 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use super::{Argument, Arguments, reason};
+use crate::deadline::{Deadline, TimedReader};
 use crate::http::{self, Head, Url};
 use crate::installed::{exec_installed, exec_or_explain};
 use crate::resolve::{Kind, Resolver};
-use crate::threads::Threads;
 
-const STACK_BYTES: usize = 1 << 20;
 const USAGE: &str = "usage: curl [-sSfiI46] [-m SECONDS] [--connect-timeout SECONDS] [--unix-socket PATH] \
                      [--rate N/UNIT] [-H HEADER] [-o FILE] [-w FORMAT] URL...";
 
@@ -133,7 +131,7 @@ struct Transfer {
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let mut options = match read(args.clone()) {
+    let options = match read(args.clone()) {
         Ok(options) => options,
         Err(what) => {
             exec_or_explain("curl", &args, &format!("curl: {what}\n{USAGE}"));
@@ -147,14 +145,12 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     // The last transfer decides the exit code.
     let mut exit = 0;
     let mut next_start = Instant::now();
-    let threads = Threads::new(STACK_BYTES);
-    let mut outputs = std::mem::take(&mut options.outputs).into_iter();
-    let urls = std::mem::take(&mut options.urls);
-    for url in &urls {
+    let mut outputs = options.outputs.iter().map(String::as_str);
+    for url in &options.urls {
         std::thread::sleep(next_start.saturating_duration_since(Instant::now()));
         next_start = Instant::now() + options.period;
 
-        let (transfer, result) = run(&threads, &options, url, outputs.next());
+        let (transfer, result) = run(&options, url, outputs.next());
         if let Err(error) = &result {
             exit = error.exit_code();
             if !options.silent || options.show_error {
@@ -234,35 +230,30 @@ fn period(rate: &str) -> Option<Duration> {
 }
 
 /// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
-fn run(threads: &Threads, options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), CurlError>) {
-    let (done, result) = mpsc::channel();
-    let thread_options = options.clone();
-    let url = url.to_owned();
-    let started = threads.run(move || {
-        let mut transfer = Transfer::default();
-        let result = transmit(&thread_options, &url, output.as_deref(), &mut transfer);
-        let _ = done.send((transfer, result));
-    });
-    if let Err(error) = started {
-        return (Transfer::default(), Err(CurlError::Send(error)));
+fn run(options: &Options, url: &str, output: Option<&str>) -> (Transfer, Result<(), CurlError>) {
+    let deadline = Deadline::after(options.max_time);
+    let mut transfer = Transfer::default();
+    match transmit(options, url, output, deadline, &mut transfer) {
+        Err(_) if deadline.has_passed() => (Transfer::default(), Err(CurlError::Timeout)),
+        result => (transfer, result),
     }
-
-    let finished = match options.max_time {
-        Some(limit) => result.recv_timeout(limit).ok(),
-        None => result.recv().ok(),
-    };
-    finished.unwrap_or((Transfer::default(), Err(CurlError::Timeout)))
 }
 
 /// Requests `url`, and writes the response to the file `output` or to stdout.
-fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut Transfer) -> Result<(), CurlError> {
+fn transmit(
+    options: &Options,
+    url: &str,
+    output: Option<&str>,
+    deadline: Deadline,
+    transfer: &mut Transfer,
+) -> Result<(), CurlError> {
     let url = url::parse(url)?;
-    let stream = connect(options, &url, transfer)?;
+    let stream = connect(options, &url, deadline, transfer)?;
     let method = if options.head { "HEAD" } else { "GET" };
     let request = http::request(method, &url, &options.headers);
     (&stream).write_all(request.as_bytes()).map_err(CurlError::Send)?;
 
-    let mut reader = io::BufReader::new(&stream);
+    let mut reader = io::BufReader::new(TimedReader(&stream, deadline));
     let Head { code, text, body } = http::read_head(&mut reader, method).map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => CurlError::EmptyReply,
         io::ErrorKind::InvalidData => CurlError::InvalidReply(error),
@@ -275,8 +266,6 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
     }
 
     let mut sink: Box<dyn Write> = match output {
-        // Don't hold the stdout lock during the transfer. If the transfer times out, the main thread must still be able
-        // to print.
         None | Some("-") => Box::new(io::stdout()),
         Some(path) => Box::new(File::create(path).map_err(CurlError::Output)?),
     };
@@ -296,7 +285,7 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
 
 /// Connects to the Unix socket if one was given. Otherwise, tries the host's addresses in the order that the DNS server
 /// returned them.
-fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File, CurlError> {
+fn connect(options: &Options, url: &Url, deadline: Deadline, transfer: &mut Transfer) -> Result<File, CurlError> {
     if let Some(path) = &options.unix_socket {
         return match UnixStream::connect(path) {
             Ok(stream) => Ok(OwnedFd::from(stream).into()),
@@ -305,9 +294,9 @@ fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File
     }
 
     let mut last_error = None;
-    for ip in Resolver::new().addresses(&url.host, options.only) {
+    for ip in Resolver::new().until(deadline).addresses(&url.host, options.only) {
         let address = SocketAddr::new(ip, url.port);
-        let connected = match options.connect_timeout {
+        let connected = match options.connect_timeout.into_iter().chain(deadline.left()).min() {
             Some(limit) => TcpStream::connect_timeout(&address, limit),
             None => TcpStream::connect(address),
         };

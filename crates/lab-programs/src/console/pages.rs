@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use super::changes::{self, Change, Inapplicable};
 use super::hub::Hub;
 use super::logs::Lines;
+use crate::connections::Connections;
 use crate::docker::{ApiError, Docker, query};
 use crate::fetch::{self, ClientRequest};
 use crate::http;
-use crate::server::{self, Connections, Request};
+use crate::server::{self, Request};
 
 /// The maximum number of concurrent connections.
 const MAX_CLIENTS: usize = 64;

@@ -10,8 +10,9 @@ use super::labels::Labels;
 use super::promql::{EvalError, ParseError, Query, Value};
 use super::samples::format_value;
 use super::{Monitor, config, now};
+use crate::connections::Connections;
 use crate::lock;
-use crate::server::{self, Connections, Request};
+use crate::server::{self, Request};
 
 const PAGE: &str = include_str!("page.html");
 /// The maximum number of concurrent connections.

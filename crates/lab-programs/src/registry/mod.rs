@@ -35,8 +35,9 @@ use settings::{Settings, SettingsError};
 use uploads::Uploads;
 use users::Users;
 
+use crate::connections::Connections;
 use crate::http::host_and_port;
-use crate::server::{self, Connections, Head, SignalError};
+use crate::server::{self, Head, SignalError};
 
 /// The maximum number of concurrent connections. Each engine pulls three layers at a time and pushes five.
 const MAX_CLIENTS: usize = 256;

@@ -136,7 +136,7 @@ fn server(reply: &'static str) -> String {
 }
 
 fn to_null(options: &Options, url: &str) -> (Transfer, Result<(), Failure>) {
-    let (transfer, result) = run(&Threads::new(STACK_BYTES), options, url, Some("/dev/null".into()));
+    let (transfer, result) = run(options, url, Some("/dev/null"));
     (transfer, result.map_err(failure))
 }
 
@@ -163,8 +163,27 @@ fn transfers_end_with_curls_codes() {
 fn a_transfer_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let options = Options { max_time: Some(Duration::from_millis(50)), ..Options::default() };
-    let (_, result) = run(&Threads::new(STACK_BYTES), &options, &listener.local_addr().unwrap().to_string(), None);
+    let (_, result) = run(&options, &listener.local_addr().unwrap().to_string(), None);
     assert_eq!(result.map_err(failure), Err((28, "Operation timed out".into())));
+}
+
+#[test]
+fn an_endless_response_times_out() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        io::copy(&mut b"HTTP/1.1 200 OK\r\n\r\n".chain(io::repeat(b'x')), &mut stream)
+    });
+
+    let options = Options { max_time: Some(Duration::from_millis(50)), ..Options::default() };
+    assert_eq!(to_null(&options, &url).1, Err((28, "Operation timed out".into())));
+}
+
+#[test]
+fn a_time_limit_may_exceed_the_clocks_range() {
+    let options = Options { max_time: Some(Duration::MAX), ..Options::default() };
+    assert_eq!(to_null(&options, &server("HTTP/1.1 200 OK\r\n\r\n")).1, Ok(()));
 }
 
 proptest! {
