@@ -2,8 +2,8 @@
 //!
 //! A record is a 16-byte header (magic, stream, flags, length, time in nanoseconds) followed by one line, or by part of
 //! a line longer than 16 KiB. Files have increasing numbers and the oldest are deleted, so a file is never renamed
-//! while it is being read. Each run of the container starts a new file, so a record truncated by a crash is always the
-//! last in its file.
+//! while it is being read. A restarted container continues its last file, unless a crash has truncated a record there. Such a
+//! record is therefore always the last in its file.
 //!
 //! The reader in this module doesn't wait for new data. A client that follows the log waits for a notification from the
 //! shim instead.
@@ -59,10 +59,12 @@ pub(crate) struct LogWriter {
 impl LogWriter {
     pub(crate) fn open(dir: &Path, limits: LogLimits) -> Result<LogWriter> {
         fs::create_dir_all(dir).context(|| format!("failed to create {}", dir.display()))?;
-        let seq = files(dir).last().map_or(1, |s| s + 1);
+        let last = files(dir).last().copied().unwrap_or(0);
+        let (seq, size) = intact_size(&path(dir, last)).map_or((last + 1, 0), |size| (last, size));
+
         let file = create(dir, seq).context(|| format!("failed to open a log in {}", dir.display()))?;
         let mut w =
-            LogWriter { dir: dir.into(), seq, file, size: 0, limits, pending: Default::default(), record: Vec::new() };
+            LogWriter { dir: dir.into(), seq, file, size, limits, pending: Default::default(), record: Vec::new() };
         w.prune();
         Ok(w)
     }
@@ -131,6 +133,16 @@ impl LogWriter {
             let _ = fs::remove_file(path(&self.dir, *old));
         }
     }
+}
+
+/// Returns the size of a log file in bytes, if it consists of whole records.
+fn intact_size(path: &Path) -> Option<u64> {
+    let mut file = BufReader::new(File::open(path).ok()?);
+    let mut size = 0;
+    while let Some((_, length)) = read_record(&mut file, /* payload */ false).ok()? {
+        size += length;
+    }
+    (size == file.get_ref().metadata().ok()?.len()).then_some(size)
 }
 
 fn path(dir: &Path, seq: u32) -> PathBuf {
@@ -319,6 +331,30 @@ mod tests {
 
     fn all(r: &mut LogReader) -> Vec<String> {
         std::iter::from_fn(|| r.next().unwrap()).map(|e| String::from_utf8(e.bytes).unwrap()).collect()
+    }
+
+    #[test]
+    fn restarts_delete_nothing_and_still_count_towards_the_size_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let limits = LogLimits { max_size: 10 * (HEADER as u64 + 4), max_files: 2 };
+        for run in 1..=21 {
+            LogWriter::open(dir.path(), limits.clone()).unwrap().write(Stream::Stdout, b"run\n", 0).unwrap();
+            assert_eq!(all(&mut LogReader::open(dir.path())).len(), if run <= 20 { run } else { 11 });
+        }
+    }
+
+    #[test]
+    fn a_restart_continues_after_a_record_that_was_cut_anywhere() {
+        let record = HEADER as u64 + 4;
+        for length in record..2 * record {
+            let dir = tempfile::tempdir().unwrap();
+            let run = |text| LogWriter::open(dir.path(), LogLimits::default()).unwrap().write(Stream::Stdout, text, 0);
+            run("one\ncut\n".as_bytes()).unwrap();
+            create(dir.path(), 1).unwrap().set_len(length).unwrap();
+
+            run("two\n".as_bytes()).unwrap();
+            assert_eq!(all(&mut LogReader::open(dir.path())), ["one\n", "two\n"]);
+        }
     }
 
     #[test]
