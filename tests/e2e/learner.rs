@@ -415,7 +415,7 @@ fn own_work_is_not_discarded_without_confirmation() {
 }
 
 #[test]
-fn resumed_lab_has_a_leader() {
+fn resumed_lab_has_a_leader_and_ready_nodes() {
     needs!(Namespaces);
     let chapter = "# Three\n\n```console {step=look}\nmanager1$ docker node ls -q | wc -l\n3\n```\n";
     let lab = "format_version = 1\ntitle = \"Three\"\n[cluster]\nmanagers = 3\n[[step]]\nid = \"look\"\n[[step.check]]\n\
@@ -424,7 +424,8 @@ fn resumed_lab_has_a_leader() {
     learner.says("start 7", 0);
     learner.says("stop", 0);
     learner.says("start", 0);
-    assert_eq!(learner.docker("node ls -q").lines().count(), 3);
+    let nodes = learner.docker("node ls");
+    assert_eq!(nodes.matches(" Ready ").count(), 3, "{nodes}");
     contains(&learner.says("check look", 0), &["pass  Three."]);
     learner.says("stop --discard", 0);
     learner.leaves_nothing();

@@ -16,6 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for nodes to reconnect. An agent's backoff is at most 8 s.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Describes one change that is still in progress in the swarm and that affects `step`. Returns `None` if the swarm has
 /// converged or can't be queried.
@@ -63,15 +65,28 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Arc<Value>)> {
     })
 }
 
-/// Waits until a restarted cluster has elected a leader. Returns immediately if no leader can be elected.
+/// Waits until a restarted cluster has elected a leader, and the nodes that can reconnect to it have done so. Before that, their
+/// logs can't be read and they get no tasks. Returns immediately if no leader can be elected.
 pub fn await_leader(cluster: &dyn Cluster) {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     let mut announced = false;
-    while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < deadline {
+    while nodes(cluster).is_none() {
+        if !can_elect(cluster) || Instant::now() >= deadline {
+            return;
+        }
         if !announced {
             announced = true;
             eprintln!("Waiting for the managers to elect a leader ...");
         }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+
+    let Ok(broken) = cluster.broken() else { return };
+    let deadline = Instant::now() + RECONNECT_TIMEOUT;
+    while Instant::now() < deadline
+        && let Some((_, nodes)) = nodes(cluster)
+        && list(&nodes).any(|node| is_reconnecting(cluster, &broken, node))
+    {
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -244,9 +259,7 @@ fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> 
     }
 
     if !is_listed_as_ready {
-        // A node that is cut off by a network fault won't come back on its own.
-        let will_return = broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID"));
-        return will_return.then(|| format!("{name} is reconnecting"));
+        return is_reconnecting(cluster, broken, node).then(|| format!("{name} is reconnecting"));
     }
 
     let is_manager = node.pointer("/ManagerStatus").is_some();
@@ -255,6 +268,13 @@ fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> 
         "worker" if is_manager => Some(format!("{name} is being demoted")),
         _ => None,
     }
+}
+
+/// Returns whether a node isn't ready, but will come back on its own. One that a network fault cuts off won't.
+fn is_reconnecting(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> bool {
+    let name = text(node, "/Description/Hostname");
+    let can_connect = broken.faults.is_empty() && !broken.is_down(name);
+    text(node, "/Status/State") != "ready" && can_connect && is_member(cluster, name, text(node, "/ID"))
 }
 
 /// The number of exited tasks in one slot that counts as a crash loop.
