@@ -79,7 +79,7 @@ fn play(series: &[&str], mut tick: impl FnMut(&mut Store, i64)) -> Result<Store,
 
 fn parse(text: &str) -> Option<(Labels, Vec<f64>)> {
     let (name, terms) = text.rsplit_once('}')?;
-    let (labels, _) = scrape::series(&format!("{name}}}"))?;
+    let (labels, _) = scrape::series(&format!("{name}}}")).filter(|(_, rest)| rest.is_empty())?;
 
     let mut values = Vec::new();
     for term in terms.split_whitespace() {
