@@ -1,10 +1,13 @@
 //! One time limit for several blocking operations.
 
 use std::io::{self, Read};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd};
+use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
+use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockType, UnixAddr, connect, send, socket};
 
 /// The time at which to give up. By default, there is none.
 #[derive(Debug, Clone, Copy, Default)]
@@ -28,6 +31,40 @@ impl Deadline {
     pub fn cap(self, timeout: Duration) -> Duration {
         self.left().map_or(timeout, |left| left.min(timeout))
     }
+
+    /// Waits for one of `events`. After the deadline, it fails with `TimedOut` even if the descriptor is ready.
+    fn wait(self, descriptor: impl AsFd, events: PollFlags) -> io::Result<()> {
+        let mut watched = [PollFd::new(descriptor.as_fd(), events)];
+        if self.has_passed() || ppoll(&mut watched, self.left().map(Into::into), None)? == 0 {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        Ok(())
+    }
+
+    /// Connects to a Unix socket, which blocks while the server's backlog is full.
+    pub fn connect_unix(self, path: &str) -> io::Result<UnixStream> {
+        let stream = UnixStream::from(socket(AddressFamily::Unix, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?);
+        // Linux applies the send timeout to `connect`.
+        stream.set_write_timeout(self.left())?;
+
+        match connect(stream.as_raw_fd(), &UnixAddr::new(path)?) {
+            Ok(()) => Ok(stream),
+            Err(Errno::EAGAIN) => Err(io::ErrorKind::TimedOut.into()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Writes all of `bytes` to a socket, or fails with `TimedOut` if the peer hasn't made room by the deadline.
+    pub fn send_all(self, socket: impl AsFd, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match send(socket.as_fd().as_raw_fd(), bytes, MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_NOSIGNAL) {
+                Ok(sent) => bytes = &bytes[sent..],
+                Err(Errno::EAGAIN) => self.wait(&socket, PollFlags::POLLOUT)?,
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
 }
 
 /// A reader that fails with `TimedOut` at the deadline, even if data keeps arriving.
@@ -36,11 +73,8 @@ pub(crate) struct TimedReader<R>(pub R, pub Deadline);
 impl<R: Read + AsFd> Read for TimedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Self(source, deadline) = self;
-        if let Some(left) = deadline.left() {
-            let mut readable = [PollFd::new(source.as_fd(), PollFlags::POLLIN)];
-            if deadline.has_passed() || ppoll(&mut readable, Some(left.into()), None)? == 0 {
-                return Err(io::ErrorKind::TimedOut.into());
-            }
+        if deadline.0.is_some() {
+            deadline.wait(&source, PollFlags::POLLIN)?;
         }
         source.read(buffer)
     }

@@ -11,7 +11,6 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -229,7 +228,8 @@ fn period(rate: &str) -> Option<Duration> {
     Duration::from_secs(seconds).checked_div(count.parse().ok()?)
 }
 
-/// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
+/// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept. As in curl, the
+/// limit doesn't interrupt a write to the output.
 fn run(options: &Options, url: &str, output: Option<&str>) -> (Transfer, Result<(), CurlError>) {
     let deadline = Deadline::after(options.max_time);
     let mut transfer = Transfer::default();
@@ -251,7 +251,7 @@ fn transmit(
     let stream = connect(options, &url, deadline, transfer)?;
     let method = if options.head { "HEAD" } else { "GET" };
     let request = http::request(method, &url, &options.headers);
-    (&stream).write_all(request.as_bytes()).map_err(CurlError::Send)?;
+    deadline.send_all(&stream, request.as_bytes()).map_err(CurlError::Send)?;
 
     let mut reader = io::BufReader::new(TimedReader(&stream, deadline));
     let Head { code, text, body } = http::read_head(&mut reader, method).map_err(|error| match error.kind() {
@@ -287,8 +287,9 @@ fn transmit(
 /// returned them.
 fn connect(options: &Options, url: &Url, deadline: Deadline, transfer: &mut Transfer) -> Result<File, CurlError> {
     if let Some(path) = &options.unix_socket {
-        return match UnixStream::connect(path) {
+        return match deadline.connect_unix(path) {
             Ok(stream) => Ok(OwnedFd::from(stream).into()),
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(CurlError::Timeout),
             Err(source) => Err(CurlError::Connect { server: path.clone(), source }),
         };
     }

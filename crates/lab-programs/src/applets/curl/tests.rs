@@ -168,6 +168,25 @@ fn a_transfer_times_out() {
 }
 
 #[test]
+fn a_server_that_neither_reads_nor_accepts_times_out() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("socket");
+    let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+    nix::sys::socket::listen(&listener, nix::sys::socket::Backlog::new(0).unwrap()).unwrap();
+    let options = Options {
+        max_time: Some(Duration::from_millis(50)),
+        unix_socket: Some(path.to_str().unwrap().into()),
+        headers: vec![format!("X: {}", "x".repeat(4 << 20))],
+        ..Options::default()
+    };
+
+    // The first connection fills the backlog.
+    for blocked in ["send", "connect"] {
+        assert_eq!(to_null(&options, "web").1, Err((28, "Operation timed out".into())), "{blocked}");
+    }
+}
+
+#[test]
 fn an_endless_response_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = listener.local_addr().unwrap().to_string();
