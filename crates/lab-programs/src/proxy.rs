@@ -12,7 +12,6 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -60,10 +59,10 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     };
     println!("proxy listening on port {port}; backends: {}", backends.join(" "));
 
-    let proxy = Arc::new(Proxy { backends, next: AtomicUsize::new(0) });
+    let proxy = Proxy { backends, next: AtomicUsize::new(0) };
     let connections = Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES);
     // Connections over the limit are closed without a response.
-    connections.serve(&listener, |_| (), move |stream| proxy.serve(stream));
+    connections.serve(&listener, |_| (), |stream| proxy.serve(stream));
     ExitCode::SUCCESS
 }
 

@@ -7,7 +7,7 @@
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
@@ -238,14 +238,10 @@ fn ask_over_udp(server: SocketAddr, query: &[u8], timeout: Duration) -> io::Resu
     };
     socket.send(query)?;
 
-    let until = Instant::now() + timeout;
+    let deadline = Deadline::after(Some(timeout));
     let mut buffer = [0; 4096];
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        socket.set_read_timeout(Some(left))?;
+    while !deadline.has_passed() {
+        socket.set_read_timeout(deadline.left())?;
         let length = socket.recv(&mut buffer)?;
 
         // Ignore malformed responses and responses to earlier queries.
@@ -253,6 +249,7 @@ fn ask_over_udp(server: SocketAddr, query: &[u8], timeout: Duration) -> io::Resu
             return Ok(reply);
         }
     }
+    Err(io::ErrorKind::TimedOut.into())
 }
 
 fn ask_over_tcp(server: SocketAddr, query: &[u8], timeout: Duration) -> io::Result<Reply> {

@@ -5,7 +5,6 @@
 
 use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::Duration;
 
@@ -64,11 +63,10 @@ impl AppState {
 }
 
 /// Serves requests forever.
-pub fn serve(state: &Arc<AppState>, listener: &TcpListener) {
+pub fn serve(state: &AppState, listener: &TcpListener) {
     let connections = Connections::new(MAX_CLIENTS, 1 << 20);
-    let state = state.clone();
     // Ignore I/O errors, because they mean that the client has disconnected.
-    connections.serve(listener, server::too_many, move |stream| drop(answer(&state, stream)));
+    connections.serve(listener, server::too_many, |stream| drop(answer(state, stream)));
 }
 
 /// Security headers for every response. They forbid caching, framing and loading resources from other origins.

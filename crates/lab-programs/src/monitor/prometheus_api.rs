@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, PoisonError};
+use std::sync::PoisonError;
 
 use serde_json::{Value as Json, json};
 
@@ -40,11 +40,10 @@ enum BadRequest {
 }
 
 /// Serves requests forever.
-pub fn serve(monitor: &Arc<Monitor>, listener: &TcpListener) {
+pub fn serve(monitor: &Monitor, listener: &TcpListener) {
     let connections = Connections::new(MAX_CLIENTS, 2 << 20);
-    let monitor = monitor.clone();
     // Ignore I/O errors, because they mean that the client has disconnected.
-    connections.serve(listener, server::too_many, move |stream| drop(answer(&monitor, stream)));
+    connections.serve(listener, server::too_many, |stream| drop(answer(monitor, stream)));
 }
 
 fn answer(monitor: &Monitor, stream: &TcpStream) -> std::io::Result<()> {

@@ -103,6 +103,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn text_between_the_labels_and_the_values_is_rejected() {
+        assert!(try_query("up", &[r#"up{node="a"} 1+0x9"#]).is_ok());
+        for series in [r#"up{node="a"} b} 1+0x9"#, r#"up{node="a"}} 1+0x9"#, "up 1} 1+0x9"] {
+            assert!(matches!(try_query("up", &[series]), Err(TrialError::Series(_))), "{series}");
+        }
+    }
+
+    #[test]
     fn a_rule_file_may_use_comments_templates_and_optional_keys() {
         let yaml = "---
 groups:

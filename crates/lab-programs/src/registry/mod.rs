@@ -147,11 +147,10 @@ fn listen(address: &str) -> io::Result<TcpListener> {
 }
 
 /// Serves requests forever.
-fn serve(registry: &Arc<Registry>, listener: &TcpListener, tls: Option<Arc<ServerConfig>>) {
+fn serve(registry: &Registry, listener: &TcpListener, tls: Option<Arc<ServerConfig>>) {
     let connections = Connections::new(MAX_CLIENTS, 1 << 20);
-    let registry = registry.clone();
     // Ignore I/O errors, because they affect only this client's connection.
-    connections.serve(listener, server::too_many, move |stream| drop(connection(&registry, stream, tls.clone())));
+    connections.serve(listener, server::too_many, move |stream| drop(connection(registry, stream, tls.clone())));
 }
 
 fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
