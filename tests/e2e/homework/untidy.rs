@@ -9,6 +9,7 @@ mod page;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use fastrand::Rng;
 use lab::{Example, ExampleKind, StepKind};
@@ -33,6 +34,7 @@ struct Trial {
     nodes: Vec<String>,
     seed: u64,
     answer: Example,
+    was_restored: AtomicBool,
 }
 
 /// `SWARMLAB_CHAPTERS=2,11/fence` chooses chapters or exercises, and `SWARMLAB_SEEDS=1,2` seeds. An even seed gives wrong answers.
@@ -48,6 +50,12 @@ fn every_mark_is_the_verdict_of_the_lab() {
     assert!(!trials.is_empty());
     assert_eq!(count(Outcome::WrongMark) + count(Outcome::Broken), 0);
     assert!(count(Outcome::TeacherAsked) * 100 <= trials.len(), "at most 1% of the answers may need the teacher");
+
+    // Some exercises can't start from a saved state, so a selection may have none that does.
+    let restored = trials.iter().filter(|trial| trial.was_restored.load(Ordering::Relaxed)).count();
+    let is_selection = ["SWARMLAB_CHAPTERS", "SWARMLAB_SEEDS"].iter().any(|name| std::env::var_os(name).is_some());
+    println!("{restored} of them started from a saved state");
+    assert!(is_selection || restored > 0);
 }
 
 /// Runs the trials in parallel, and returns how often each outcome occurred.
@@ -102,7 +110,7 @@ fn trials(seed: u64) -> Vec<Trial> {
 
             let answer = random(&from, seed).choice(answers).unwrap();
             if is_chosen(&from) {
-                trials.push(Trial { from, nodes: lab.cluster.nodes(), seed, answer });
+                trials.push(Trial { from, nodes: lab.cluster.nodes(), seed, answer, was_restored: false.into() });
             }
         }
     }
@@ -135,6 +143,7 @@ impl Trial {
         if is_restored {
             let again = student.ok(&["start", "--fresh", "--yes"]);
             assert!(!again.contains("can't be restored"), "{again}");
+            self.was_restored.store(again.contains("Restored the state"), Ordering::Relaxed);
         }
 
         let random = random(&self.from, self.seed);
