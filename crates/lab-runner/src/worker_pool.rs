@@ -1,7 +1,8 @@
 //! Runs many jobs in parallel, each with its own cluster.
 //!
 //! Jobs spend most of their time waiting for a swarm, so the pool runs more jobs than there are CPUs, and adds more
-//! while the CPUs are idle. Booting a cluster is CPU-bound, so a semaphore separately limits how many boot at once.
+//! while the CPUs are idle. Booting clusters compete for the CPUs and for the kernel's RTNL lock, so a semaphore
+//! separately limits how many boot at once.
 
 use std::collections::VecDeque;
 use std::fs;
