@@ -13,6 +13,7 @@ use lab_cluster::engine::{
 use lab_learner::active_lab::homework::released::cluster_called;
 use lab_learner::active_lab::playground;
 use lab_runner::error::CliError;
+use lab_runner::executor::convergence;
 use lab_sandbox::disks::DiskStore;
 
 /// The default cluster name.
@@ -337,6 +338,9 @@ fn up(args: &UpArgs) -> Result<(), CliError> {
     }
 
     let cluster = engine::by_name(&engine)?.boot(&spec, &mut |progress| print_progress(&spec.name, progress))?;
+    if spec.resume {
+        convergence::await_resumed(&*cluster);
+    }
     print_banner(&spec);
 
     if spec.lifetime == Lifetime::Foreground {

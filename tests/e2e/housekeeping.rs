@@ -51,6 +51,17 @@ fn a_playground_lasts_until_it_is_deleted() {
 }
 
 #[test]
+fn a_resumed_playground_has_a_leader_and_ready_nodes() {
+    needs!(Namespaces);
+    let Playground(account) = &Playground(Account::new(users().pop().unwrap()));
+    account.expect("cluster up play --managers 3 --workers 1", 0, &[]);
+    account.expect("cluster stop play", 0, &[]);
+
+    account.expect("cluster up play", 0, &["Resumed play"]);
+    account.expect("shell --cluster play -- docker node ls --format {{.Status}}", 0, &[&"Ready\n".repeat(4)]);
+}
+
+#[test]
 fn another_login_reaches_and_stops_the_lab() {
     needs!(Namespaces);
     let account = Account::new(users().pop().unwrap());

@@ -34,9 +34,7 @@ const ELECTION_ATTEMPTS: u32 = 3;
 /// Boots a stopped lab's cluster from its disks.
 pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError> {
     boot_cluster(active, &ClusterSpec { resume: true, ..spec(active, listen)? })?;
-    let cluster = active.cluster()?;
-    convergence::await_leader(&*cluster);
-    convergence::await_first_health_checks(&*cluster);
+    convergence::await_resumed(&*active.cluster()?);
     Ok(())
 }
 

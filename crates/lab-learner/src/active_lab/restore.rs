@@ -133,7 +133,7 @@ pub fn start_down_nodes(active: &ActiveLab, step: &Step) -> Result<(), CliError>
         });
     }
     if !down_nodes.is_empty() {
-        convergence::await_leader(&*cluster);
+        convergence::await_leader_and_nodes(&*cluster);
     }
     Ok(())
 }

@@ -65,9 +65,15 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Arc<Value>)> {
     })
 }
 
+/// Waits until a cluster that was booted from its disks answers commands and requests as it did before.
+pub fn await_resumed(cluster: &dyn Cluster) {
+    await_leader_and_nodes(cluster);
+    await_first_health_checks(cluster);
+}
+
 /// Waits until a restarted cluster has elected a leader, and the nodes that can reconnect to it have done so. Before that, their
 /// logs can't be read and they get no tasks. Returns immediately if no leader can be elected.
-pub fn await_leader(cluster: &dyn Cluster) {
+pub fn await_leader_and_nodes(cluster: &dyn Cluster) {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     let mut announced = false;
     while nodes(cluster).is_none() {
@@ -92,7 +98,7 @@ pub fn await_leader(cluster: &dyn Cluster) {
 }
 
 /// Waits briefly until the containers of a resumed cluster have passed a health check. They get no traffic before that.
-pub fn await_first_health_checks(cluster: &dyn Cluster) {
+fn await_first_health_checks(cluster: &dyn Cluster) {
     let deadline = Instant::now() + lab::PROPAGATION;
     let is_starting = |node: &str| {
         let containers = view::read(&cluster.socket(node).ok()?, "/containers/json", TIMEOUT).ok()?;
