@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
@@ -42,13 +43,13 @@ impl Deadline {
     }
 
     /// Connects to a Unix socket, which blocks while the server's backlog is full.
-    pub fn connect_unix(self, path: &str) -> io::Result<UnixStream> {
+    pub fn connect_unix(self, path: impl AsRef<Path>) -> io::Result<UnixStream> {
         let stream = UnixStream::from(socket(AddressFamily::Unix, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?);
         // Linux applies the send timeout to `connect`.
         stream.set_write_timeout(self.left())?;
 
-        match connect(stream.as_raw_fd(), &UnixAddr::new(path)?) {
-            Ok(()) => Ok(stream),
+        match connect(stream.as_raw_fd(), &UnixAddr::new(path.as_ref())?) {
+            Ok(()) => stream.set_write_timeout(None).map(|()| stream),
             Err(Errno::EAGAIN) => Err(io::ErrorKind::TimedOut.into()),
             Err(error) => Err(error.into()),
         }

@@ -111,7 +111,7 @@ pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit:
 /// Connects to a server. Also returns the host and port that the request should name.
 fn connect(server: Server<'_>, end: Deadline) -> io::Result<(Box<dyn Stream>, String, u16)> {
     match server {
-        Server::Socket(path) => Ok((Box::new(UnixStream::connect(path)?), "docker".to_owned(), 80)),
+        Server::Socket(path) => Ok((Box::new(end.connect_unix(path)?), "docker".to_owned(), 80)),
         Server::Through(open_stream) => Ok((Box::new(open_stream()?), "docker".to_owned(), 80)),
         Server::Host(authority) => {
             let (host, port) = address(authority)?;
@@ -166,6 +166,20 @@ mod tests {
         assert_eq!(read("[fd00::1]:81"), ("[fd00::1]".to_owned(), 81));
         assert_eq!(read("[fd00::1]"), ("[fd00::1]".to_owned(), 80));
         assert!(address("stock:high").is_err());
+    }
+
+    #[test]
+    fn a_unix_socket_with_a_full_backlog_times_out() {
+        use nix::sys::socket::{Backlog, listen};
+
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("full.sock");
+        let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+        listen(&listener, Backlog::new(0).unwrap()).unwrap();
+        let _queued = UnixStream::connect(&path).unwrap();
+
+        let error = get(Server::Socket(&path), "/", Duration::from_millis(50)).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 
     #[test]

@@ -10,12 +10,12 @@
 
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::connections::Connections;
+use crate::deadline::Deadline;
 use crate::resolve::Resolver;
 use crate::server;
 
@@ -108,7 +108,7 @@ impl Proxy {
 
 /// Connects to a Unix socket. `TcpStream` can wrap it, because read, write and shutdown are the same system calls.
 fn connect_unix(path: &str) -> std::io::Result<TcpStream> {
-    Ok(OwnedFd::from(UnixStream::connect(path)?).into())
+    Ok(OwnedFd::from(Deadline::after(Some(CONNECT_TIMEOUT)).connect_unix(path)?).into())
 }
 
 /// Tries each address once, starting with the one whose turn it is. Adds those that fail to `skipped`.
