@@ -181,11 +181,12 @@ fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
             net.ip(&format!("link set vxlan0 up\naddress add {inside}/24 dev vxlan0"));
         };
 
+        // The rules come first, because a new interface sends IPv6 announcements through the tunnel by itself.
+        node.net.node(&rules(vec![]));
         let own = node_address(true);
         let other = outside_address(true);
         tunnel(&node.net, own, other, "10.9.9.1");
         tunnel(&node.outside, other, own, "10.9.9.2");
-        node.net.node(&rules(vec![]));
         let through = ([10, 9, 9, 2], PORT).into();
         assert_eq!(node.net.connect(through).unwrap().server, "outside");
 
