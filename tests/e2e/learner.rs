@@ -171,6 +171,12 @@ path = "/root/leader"
 expect = "manager1"
 riddle = true
 words = "The file names the leader."
+[[step.wrong]]
+name = "role"
+run = "worker1$ echo Leader > /root/leader"
+fails = 1
+when = "Leader"
+say = "That is a status."
 "#;
 
 fn learners() -> impl Iterator<Item = Learner> {
@@ -349,6 +355,10 @@ fn a_riddles_answer_stays_hidden(learner: &Learner) {
     let printed = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
     contains(&printed, &["not yet: The file names the leader.", "no answer yet, or a wrong one"]);
     assert!(!printed.contains("manager1"), "{printed}");
+
+    learner.sh("worker1", "echo Leader > /root/leader");
+    let printed = learner.says("check riddle", 1);
+    assert_eq!(printed.matches("That is a status.").count(), 1, "{printed}");
 }
 
 #[test]

@@ -201,7 +201,9 @@ impl Pretty {
         }
 
         let hint = lab::HintParts::of(check.hint.as_deref().unwrap_or_default());
-        for (label, text) in [("why", hint.advice), ("look", hint.command)] {
+        // A riddle shows its advice in place of what was seen.
+        let advice = hint.advice.filter(|advice| *advice != check.seen);
+        for (label, text) in [("why", advice), ("look", hint.command)] {
             if let Some(text) = text {
                 self.detail(label, text);
             }
