@@ -183,7 +183,7 @@ fn fixtures(
 fn open_kept_lab(content: &Content, lab: &Lab, engine: &str) -> Result<(), CliError> {
     ProgressFile::edit(|progress_file| progress_file.enter(Open::of(content, lab, engine)))?;
     let name = cluster_name(&lab.id);
-    lab_learner::active_lab::restore::start_daemon(&name)?;
+    lab_learner::daemon_startup::start(&name)?;
     eprintln!(
         "The cluster `{name}` is still running. Run `swarmlab shell` to use it, or `swarmlab stop` to shut it down."
     );

@@ -531,6 +531,24 @@ fn node_shell_offers_lab_commands_but_no_host_commands() {
     }
 }
 
+#[test]
+fn the_lab_daemon_listens_when_start_returns() {
+    needs!(Namespaces);
+    let learner = learners().last().unwrap();
+    // The daemon reads the chapter before it listens, so a long one delays it.
+    let long_chapter = format!("{CHAPTER}\n{}", "Some *more* `text`.\n\n".repeat(20_000));
+    fs::write(learner.home.join("book/src/chapter-7.md"), long_chapter).unwrap();
+    let socket = learner.user.state().join("lab-chapter-7/nodes/worker1/inside/lab.sock");
+
+    learner.says("start 7", 0);
+    std::os::unix::net::UnixStream::connect(&socket).unwrap();
+
+    // A daemon that has died leaves its socket behind.
+    fs::remove_file(&socket).unwrap();
+    drop(std::os::unix::net::UnixListener::bind(&socket).unwrap());
+    contains(&learner.says("shell worker1 -- swarmlab status", 2), &["the lab didn't respond"]);
+}
+
 fn only_lab_commands_work_on_a_node(learner: &Learner) {
     let inside = |line: &str, code: i32| learner.says(&format!("shell worker1 -- swarmlab {line}"), code);
     contains(&inside("status", 0), &["chapter-7: A lab", "0 of 6 steps finished"]);

@@ -9,6 +9,7 @@ pub mod active_lab;
 pub mod class;
 pub mod consent;
 pub mod daemon;
+pub mod daemon_startup;
 pub mod ending;
 pub mod hand;
 pub mod journal;

@@ -17,11 +17,10 @@ use super::prepared::Entry;
 use crate::own_files::is_up;
 use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::engine::{self, ClusterSpec, ImageAccess, ImageSource, Lifetime, Progress};
-use lab_cluster::{background, home};
+use lab_cluster::home;
 use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
 use lab_runner::executor::{Event, Executor, RestoreError, Snapshot, StartError, boot, cluster_spec};
-use lab_sandbox::state;
 
 /// A snapshot is saved only if preparing the lab took longer than this. For a lab that is quick to prepare, running the
 /// steps again is better, because a snapshot doesn't include the memory of running processes.
@@ -54,14 +53,7 @@ fn boot_cluster(active: &ActiveLab, spec: &ClusterSpec) -> Result<(), CliError> 
             eprintln!("The cluster is up after {:.1} s.", elapsed.as_secs_f32());
         }
     })?;
-    start_daemon(&spec.name)
-}
-
-/// Starts the lab daemon for a cluster. The daemon exits when the cluster stops.
-pub fn start_daemon(cluster: &str) -> Result<(), CliError> {
-    let dir = state::base_dir().map_err(engine::EngineError::from)?.join(cluster);
-    let start = || background::command("attendant", &dir)?.current_dir("/").spawn();
-    start().map(drop).map_err(CliError::io("cannot start the lab daemon"))
+    crate::daemon_startup::start(&spec.name)
 }
 
 /// Replaces the cluster with one on which `steps` have been run. `next` is the step that the learner wants to do next.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use lab::{Check, Command, Lab, ProgressEvent, Step, StepKind, StepState};
 
 use super::homework::{Recorder, record_or_warn, recording_copies};
-pub use super::rebuild::{resume, start_daemon};
+pub use super::rebuild::resume;
 use super::{ActiveLab, rebuild, user_objects};
 use crate::consent::Consent;
 use crate::own_files::{self, MINE, OwnFiles};

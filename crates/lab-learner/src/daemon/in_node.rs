@@ -2,7 +2,7 @@
 //! lab daemon. For other commands, the learner is told to run them outside the node.
 
 use std::ffi::OsString;
-use std::io::{BufRead, BufReader, IsTerminal, Write};
+use std::io::{BufRead, BufReader, ErrorKind, IsTerminal, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::ExitCode;
@@ -35,8 +35,14 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
         return Some(ExitCode::from(2));
     }
 
-    Some(forward_to_daemon(words).unwrap_or_else(|_| {
-        eprintln!("swarmlab: {node} isn't part of a chapter's lab, so there is nothing to check here");
+    Some(forward_to_daemon(words).unwrap_or_else(|error| {
+        if error.kind() == ErrorKind::NotFound {
+            eprintln!("swarmlab: {node} isn't part of a chapter's lab, so there is nothing to check here");
+        } else {
+            eprintln!(
+                "swarmlab: the lab didn't respond; try again, or leave this node and run the command on your own machine"
+            );
+        }
         ExitCode::from(2)
     }))
 }
@@ -58,9 +64,5 @@ fn forward_to_daemon(words: Vec<String>) -> std::io::Result<ExitCode> {
             Response::Exit(code) => return Ok(ExitCode::from(code)),
         }
     }
-
-    eprintln!(
-        "swarmlab: the lab didn't respond; try again, or leave this node and run the command on your own machine"
-    );
-    Ok(ExitCode::from(2))
+    Err(ErrorKind::UnexpectedEof.into())
 }

@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::active_lab::ActiveLab;
 use crate::active_lab::homework::Notes;
+use crate::daemon_startup::signal_readiness;
 use crate::journal::lookup;
 use crate::watcher::pace::MIN_INTERVAL;
 use crate::watcher::{self, Background};
@@ -50,6 +51,11 @@ fn run(dir: &Path) -> Result<(), CliError> {
 
     let active = ActiveLab::open(None)?;
     control_socket::open(dir, &active.lab.cluster.nodes());
+    if matches!(active.content, Content::Assignment(_)) {
+        serve_lookups(dir, active.clone());
+    }
+    signal_readiness().map_err(CliError::io("cannot report that the lab daemon is ready"))?;
+
     let followed = active.clone();
     std::thread::spawn(move || crate::class::follow(&followed));
 
@@ -59,7 +65,6 @@ fn run(dir: &Path) -> Result<(), CliError> {
     };
 
     // The commands that a student types produce no cluster events, so recording them requires polling.
-    serve_lookups(dir, active.clone());
     let before_poll = &|cluster: &dyn Cluster| record_commands(&folder, cluster);
     watcher::follow_in_background(active, Background { before_poll, every: Some(MIN_INTERVAL) });
     Ok(())
