@@ -6,12 +6,11 @@ mod bad_pulls;
 
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::image::{archive, layer, program, sha256};
-use crate::support::{Cluster, CommandResult, Fault, Hub, User, users};
+use crate::support::{Cluster, CommandResult, Fault, Hub, User, users, write_program};
 
 /// Machine code that calls `pause()` in a loop.
 const WAIT: [u8; 12] = [0xb8, 34, 0, 0, 0, 0x0f, 0x05, 0xeb, 0xf7, 0x90, 0x90, 0x90];
@@ -46,8 +45,7 @@ impl Machine {
     }
 
     fn write(&self, name: &str, content: impl AsRef<[u8]>) {
-        fs::write(self.home.join(name), content).unwrap();
-        fs::set_permissions(self.home.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        write_program(&self.home.join(name), content.as_ref());
     }
 
     /// Runs `swarmlab`, which must exit with `code` and print `words`. Returns all its output.

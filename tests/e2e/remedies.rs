@@ -2,11 +2,10 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use crate::private_machine;
-use crate::support::{CommandResult, Learner, Terminal};
+use crate::support::{CommandResult, Learner, Terminal, write_program};
 
 const CHAPTER: &str =
     "# A lab\n\n```console {step=look}\nmanager1$ docker run --rm --entrypoint echo swarmlab/web:1.0 hi\nhi\n```\n";
@@ -26,8 +25,7 @@ status=$?; kill $! 2>/dev/null; exit $status
 fn without_namespaces(learner: &Learner, line: &str) -> Command {
     let sudo = learner.home.join("sudo");
     if !sudo.exists() {
-        fs::write(&sudo, "#!/bin/sh\necho \"$*\" >/mnt/asked; cat /mnt/done\n").unwrap();
-        fs::set_permissions(sudo, fs::Permissions::from_mode(0o755)).unwrap();
+        write_program(&sudo, "#!/bin/sh\necho \"$*\" >/mnt/asked; cat /mnt/done\n".as_bytes());
     }
 
     let swarmlab = learner.command(&[]);

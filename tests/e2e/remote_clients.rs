@@ -13,7 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 
 use crate::serve::Book;
-use crate::support::{Cluster, CommandResult, User};
+use crate::support::{Cluster, CommandResult, User, write_program};
 
 /// Creates a CA and certificates for the engine and a client. Writes the client's files, and returns the engine's
 /// configuration.
@@ -128,9 +128,7 @@ DOCKER_HOST=unix://{socket} exec {binary} docker "$@"
 "#
     );
 
-    let ssh = dir.join("ssh");
-    std::fs::write(&ssh, script).unwrap();
-    std::fs::set_permissions(&ssh, std::fs::Permissions::from_mode(0o755)).unwrap();
+    write_program(&dir.join("ssh"), script.as_bytes());
 }
 
 /// A user who selects an engine with environment variables.

@@ -7,6 +7,7 @@ mod browser;
 mod cluster;
 mod hub;
 mod learner;
+mod program;
 mod site;
 mod terminal;
 mod traffic;
@@ -17,6 +18,7 @@ pub use browser::{Browser, Message, Socket};
 pub use cluster::{Cluster, CommandResult, words};
 pub use hub::{Fault, Hub};
 pub use learner::Learner;
+pub use program::write_program;
 pub use site::Site;
 pub use terminal::Terminal;
 pub use traffic::{Shares, poll};
@@ -75,10 +77,7 @@ fn install() -> Arc<tempfile::TempDir> {
     let path = dir.path().join("swarmlab");
     let is_public = fs::metadata(binary()).unwrap().permissions().mode() & 0o055 == 0o055;
     if !is_public || fs::hard_link(binary(), &path).is_err() {
-        // Copy the binary in a separate process. If this process wrote the file, a child that another test spawns could
-        // inherit the write descriptor, and executing a file that is open for writing fails with "Text file busy".
-        let status = Command::new("install").args(["-m", "755"]).arg(binary()).arg(&path).status().unwrap();
-        assert!(status.success(), "copying the binary: {status}");
+        write_program(&path, fs::File::open(binary()).unwrap());
     }
 
     *shared = Arc::downgrade(&dir);
@@ -102,7 +101,7 @@ impl User {
     /// Replaces the binary with a new file, as a rebuild does.
     pub fn replace_binary(&self) {
         let next = self.home.path().join("next");
-        fs::copy(self.binary(), &next).unwrap();
+        write_program(&next, fs::File::open(self.binary()).unwrap());
         fs::rename(next, self.binary()).unwrap();
     }
 
