@@ -173,6 +173,25 @@ fn a_lab_keeps_its_tasks_through_a_stall_and_a_stop() {
 }
 
 #[test]
+fn a_published_port_answers_on_every_node_as_soon_as_a_lab_resumes() {
+    needs!(Namespaces);
+    let account = one_author(CHAPTER, &LAB.replace("workers = 1", "workers = 4"));
+    let nodes = ["manager1", "worker1", "worker2", "worker3", "worker4"];
+    let ask_all = format!("for node in {}; do curl -fsm 0.9 $node:8080 & done | grep -c ^version", nodes.join(" "));
+    account.expect("start tea", 0, &[]);
+    let create = "docker service create -q --name shop -p 8080:80 --no-healthcheck swarmlab/web:1.0 > /dev/null";
+    sh(&account, "manager1", create);
+    account.expect_on_manager(&ask_all, "5");
+
+    // The nodes find each other in a different order every time.
+    for round in 1..=5 {
+        account.expect("stop", 0, &[]);
+        account.expect("start", 0, &[]);
+        assert_eq!(sh(&account, "manager1", &ask_all), "5\n", "resume {round}");
+    }
+}
+
+#[test]
 fn a_stalled_replay_is_repeated_and_a_stalled_step_is_an_error() {
     needs!(Namespaces);
     // This solution fails if it takes too long.

@@ -13,7 +13,7 @@ use lab::{LAB_NODE, Step};
 use serde_json::Value;
 
 use super::convergence::{View, in_progress, is_outside_swarm, list, text};
-use super::{Executor, StepFailure};
+use super::{Executor, StepFailure, endpoints};
 use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
 use lab_sandbox::{SandboxError, state};
 
@@ -204,16 +204,14 @@ impl Summary {
     /// Adds those of the `running` containers that a node has learned of by gossip, and so can route traffic to.
     fn add_endpoints(&mut self, cluster: &dyn Cluster, node: &str, running: &BTreeSet<String>) {
         let Ok(socket) = cluster.socket(node) else { return };
-        let get = |path: &str| api::call(&socket, "GET", path, None, API_TIMEOUT).unwrap_or_default();
+        let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
 
-        let containers = get("/containers/json");
         let lasting = list(&containers).filter(|container| running.contains(text(container, "/Names/0")));
         let attached = lasting.filter_map(|container| container["NetworkSettings"]["Networks"].as_object()).flatten();
         for name in BTreeSet::from_iter(attached.map(|(name, _)| name.as_str()).chain(["ingress"])) {
-            let network = get(&format!("/networks/{name}?verbose=true"));
-            let tasks =
-                network["Services"].as_object().into_iter().flatten().flat_map(|(_, service)| list(&service["Tasks"]));
-            let names = tasks.map(|task| format!("/{}", text(task, "/Name"))).filter(|task| running.contains(task));
+            let known = endpoints::known_to(&socket, name).unwrap_or_default();
+            let names =
+                known.iter().map(|endpoint| format!("/{}", endpoint.name)).filter(|task| running.contains(task));
             self.0.extend(names.map(|task| format!("{node} reaches {task} in {name}")));
         }
     }

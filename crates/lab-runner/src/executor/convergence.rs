@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use lab::{Check, Location, Probe, Step};
 use serde_json::Value;
 
+use super::endpoints;
 pub use crate::json::{list, text};
 use lab_cluster::engine::{Cluster, FaultState, Role, view};
 
@@ -69,6 +70,7 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Arc<Value>)> {
 pub fn await_resumed(cluster: &dyn Cluster) {
     await_leader_and_nodes(cluster);
     await_first_health_checks(cluster);
+    await_gossip(cluster);
 }
 
 /// Waits until a restarted cluster has elected a leader, and the nodes that can reconnect to it have done so. Before that, their
@@ -109,6 +111,19 @@ fn await_first_health_checks(cluster: &dyn Cluster) {
         while Instant::now() < deadline && is_starting(&node.name) == Some(true) {
             std::thread::sleep(Duration::from_millis(100));
         }
+    }
+}
+
+/// Waits briefly until the nodes of a resumed cluster can route traffic to each other's tasks.
+fn await_gossip(cluster: &dyn Cluster) {
+    // Gossip doesn't cross a network fault, and a manager without a quorum takes seconds to describe a network.
+    if !can_elect(cluster) {
+        return;
+    }
+
+    let deadline = Instant::now() + lab::PROPAGATION;
+    while !endpoints::have_spread(cluster) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod background;
 mod chapter;
 mod cluster_snapshot;
 pub mod convergence;
+mod endpoints;
 mod judge;
 mod loss;
 mod names;
