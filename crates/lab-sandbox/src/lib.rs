@@ -47,6 +47,7 @@ mod memory_layers;
 mod mounts;
 mod neighbors;
 mod node_init;
+mod node_program;
 mod node_root;
 pub mod own_machine;
 pub mod probe;
