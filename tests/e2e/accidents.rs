@@ -75,7 +75,7 @@ fn a_crashed_daemon_is_reported_until_a_restart_succeeds() {
         await_replicas(&c, "1/1");
         let container = c.ok("manager1 ps -q");
 
-        // While its configuration is damaged, the killed daemon (code 137) fails every restart (code 1).
+        // While its configuration is damaged, the killed daemon (signal 9) fails every restart (code 1).
         let path = c.socket("manager1").with_file_name("daemon.json");
         let config = std::fs::read(&path).unwrap();
         std::fs::write(&path, "damaged").unwrap();
@@ -83,7 +83,7 @@ fn a_crashed_daemon_is_reported_until_a_restart_succeeds() {
         await_fault_list(&c, "manager1: the daemon isn't responding");
         eventually("the log shows the crash and a failed start", || {
             let log = c.user.ok(&["logs", "--cluster", "c", "manager1"]);
-            if log.contains("exited with code 137;") && log.contains("exited with code 1;") { Ok(()) } else { Err(log) }
+            if log.contains("status=9/KILL") && log.contains("status=1/FAILURE") { Ok(()) } else { Err(log) }
         });
 
         std::fs::write(&path, config).unwrap();

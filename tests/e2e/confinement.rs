@@ -64,7 +64,7 @@ fn node_root_cannot_reach_the_daemon() {
         // `containers` is an empty directory for monitoring stacks to mount, even while a container exists.
         let list = "-mindepth 1 -maxdepth 2 -printf '%P\\n' | sort";
         for find in
-            [format!("find /var/lib/swarmlab {list}"), privileged(&format!("find /host/var/lib/swarmlab {list}"))]
+            [format!("find /var/lib/swarmlab/ {list}"), privileged(&format!("find /host/var/lib/swarmlab/ {list}"))]
         {
             assert_eq!(root(&c.user, "manager1", &find).trim(), "containers\nvolumes");
         }

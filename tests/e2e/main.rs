@@ -30,6 +30,7 @@ mod fault;
 mod forward;
 mod frozen;
 mod homework;
+mod host;
 mod hostile;
 mod housekeeping;
 mod image;

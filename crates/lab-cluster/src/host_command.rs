@@ -171,6 +171,14 @@ pub enum FaultAction {
         #[command(flatten)]
         riddle: Riddle,
     },
+    /// Give a node a small disk for everything but /root, or resize it; the first time, this restarts the node
+    Disk {
+        /// The node
+        node: String,
+        /// The size, from 8M to 1G
+        #[arg(value_parser = disk_size)]
+        size: u64,
+    },
     /// Remove all network faults, or only those that involve a node
     Heal {
         /// The node
@@ -233,7 +241,28 @@ fn percent(text: &str) -> Result<f64, InvalidPercent> {
     }
 }
 
-const SUPPORTED: &str = "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...`, \
+/// The error for a disk size that is malformed or out of range.
+#[derive(Debug, thiserror::Error)]
+#[error("expected a size from 8M to 1G, such as 32M")]
+struct InvalidDiskSize;
+
+/// Parses a size in MiB or GiB, and returns bytes. A small disk is in memory, which sets the upper limit.
+fn disk_size(text: &str) -> Result<u64, InvalidDiskSize> {
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let number = u64::from(number.parse::<u16>().map_err(|_| InvalidDiskSize)?);
+    let mebibytes = match unit.to_ascii_lowercase().as_str() {
+        "m" | "mb" | "mib" => number,
+        "g" | "gb" | "gib" => number << 10,
+        _ => 0,
+    };
+    (8..=1024).contains(&mebibytes).then_some(mebibytes << 20).ok_or(InvalidDiskSize)
+}
+
+fn describe_small_disk(node: &str, bytes: u64) -> String {
+    format!("{node}: has a disk of {} MiB", bytes >> 20)
+}
+
+const SUPPORTED: &str = "`swarmlab fault kill|pause|start|block|partition|loss|delay|disk|heal|ls ...`, \
      `swarmlab backup take|restore NODE` and `curl [-sSf] localhost:PORT`";
 
 /// The reason why a `lab$` command is invalid. It displays as a single line that says what was expected.
@@ -304,7 +333,7 @@ impl FaultAction {
     /// Returns the nodes that the command names.
     pub fn nodes(&self) -> Vec<&str> {
         match self {
-            Self::Pause { node } | Self::Start { node } => vec![node],
+            Self::Pause { node } | Self::Start { node } | Self::Disk { node, .. } => vec![node],
             Self::Kill { nodes, .. } | Self::Delay { nodes, .. } => nodes.iter().map(String::as_str).collect(),
             Self::Block { node, peer, .. } | Self::Loss { node, peer, .. } => {
                 std::iter::once(node).chain(peer).map(String::as_str).collect()
@@ -325,6 +354,9 @@ impl FaultAction {
             }
             Self::Pause { node } => cluster.pause_node(node).map(|()| format!("{node}: frozen\n")),
             Self::Start { node } => cluster.start_node(node).map(|()| format!("{node}: running\n")),
+            Self::Disk { node, size } => {
+                cluster.limit_disk(node, *size).map(|()| describe_small_disk(node, *size) + "\n")
+            }
             Self::Heal { node } => heal(cluster, node.as_deref()),
             Self::Ls { format } => list(cluster, *format, false),
             Self::Block { .. } | Self::Partition { .. } | Self::Loss { .. } | Self::Delay { .. } => {
@@ -436,6 +468,9 @@ pub fn list(cluster: &dyn Cluster, format: Format, hides_nodes: bool) -> Result<
     if format == Format::Json {
         let nodes = if hides_nodes { &[][..] } else { &broken.nodes };
         let mut document = serde_json::json!({ "format_version": 1, "faults": broken.faults, "nodes": nodes });
+        if !broken.small_disks.is_empty() {
+            document["small_disks"] = serde_json::json!(broken.small_disks);
+        }
         if !problems.is_empty() {
             document["problems"] = serde_json::json!(problems);
         }
@@ -444,7 +479,9 @@ pub fn list(cluster: &dyn Cluster, format: Format, hides_nodes: bool) -> Result<
 
     let nodes =
         broken.nodes.iter().map(|down| if hides_nodes { HIDDEN_NODE.to_owned() } else { describe_down_node(down) });
-    let lines = broken.faults.iter().map(Fault::to_string).chain(nodes).chain(problems.iter().map(Problem::to_string));
+    let disks = broken.small_disks.iter().map(|(node, bytes)| describe_small_disk(node, *bytes));
+    let injected = broken.faults.iter().map(Fault::to_string).chain(nodes).chain(disks);
+    let lines = injected.chain(problems.iter().map(Problem::to_string));
     let text: String = lines.map(|line| line + "\n").collect();
     Ok(if text.is_empty() { "Nothing is broken.\n".to_owned() } else { text })
 }
@@ -512,6 +549,8 @@ mod tests {
             ("swarmlab fault loss worker1 101", "expected a percentage greater than 0 and at most 100"),
             ("swarmlab fault loss worker1 NaN", "expected a percentage greater than 0 and at most 100"),
             ("swarmlab fault delay worker1 0", "0"),
+            ("swarmlab fault disk worker1 32", "expected a size from 8M to 1G"),
+            ("swarmlab fault disk worker1 2G", "expected a size from 8M to 1G"),
             ("curl", "<URL>"),
             ("curl -o file localhost:80", "-o"),
             ("curl http://example.org/", "must use plain HTTP and point to localhost"),

@@ -30,6 +30,11 @@ pub enum Problem {
         /// The node.
         node: String,
     },
+    /// A node is on, but its daemon was stopped or failed to start.
+    DaemonStopped {
+        /// The node.
+        node: String,
+    },
     /// An error has stopped a node's part in the swarm.
     SwarmError {
         /// The node.
@@ -41,8 +46,9 @@ pub enum Problem {
 
 /// Returns a cluster's problems. The nodes that `injected` lists as down are left out.
 pub fn find(cluster: &dyn Cluster, injected: &FaultState) -> Vec<Problem> {
-    let up = cluster.nodes().iter().filter(|node| !injected.is_down(&node.name));
+    let up = cluster.nodes().iter().filter(|node| !injected.is_silent(&node.name));
     let mut problems = Vec::from_iter(full_disk());
+    problems.extend(injected.stopped_daemons.iter().map(|node| Problem::DaemonStopped { node: node.clone() }));
 
     // Ask all nodes concurrently, so that the timeouts of unresponsive daemons don't add up.
     std::thread::scope(|scope| {
@@ -89,6 +95,9 @@ impl fmt::Display for Problem {
                 f,
                 "{node}: the daemon isn't responding; see `swarmlab logs {node}` (in a playground, add --cluster NAME)"
             ),
+            Self::DaemonStopped { node } => {
+                write!(f, "{node}: Docker isn't running; see `systemctl status docker` there")
+            }
             Self::SwarmError { node, error } => write!(f, "{node}: {error}"),
         }
     }

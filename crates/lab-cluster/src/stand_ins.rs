@@ -1,12 +1,20 @@
-//! Stand-ins for programs that tutorials use, but whose real versions can't work in a node. `sudo` runs its command, and
+//! Stand-ins for programs that administrators use, but whose real versions can't work in a node. Most do the same job, and
 //! the others name the lab's equivalent.
+
+mod init;
+mod journal;
+mod journalctl;
+mod power;
+mod systemctl;
+mod time_spec;
+mod unit_status;
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 /// The programs' names.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 16] = [
     "apk",
     "apt",
     "apt-get",
@@ -18,6 +26,10 @@ pub const NAMES: [&str; 12] = [
     "service",
     "systemctl",
     "journalctl",
+    "reboot",
+    "poweroff",
+    "halt",
+    "shutdown",
     "sudo",
 ];
 
@@ -25,9 +37,11 @@ pub const NAMES: [&str; 12] = [
 pub fn main(name: &str, args: &[OsString]) -> ExitCode {
     let advice = match name {
         "sudo" => return sudo(args),
+        "systemctl" => return systemctl::main(args),
+        "service" => return systemctl::service(args),
+        "journalctl" => return journalctl::main(args),
+        "reboot" | "poweroff" | "halt" | "shutdown" => return power::main(name, args),
         "docker-machine" | "scp" | "ssh" => remote_access(name, args),
-        "service" | "systemctl" => service_manager(),
-        "journalctl" => daemon_log(),
         _ => "a node uses your own machine's programs, so install the package there, or run it in a container.".into(),
     };
     eprintln!("{name} isn't available here: {advice}");
@@ -72,26 +86,4 @@ fn node_of<'a>(hosts: &'a str, destination: &str) -> Option<&'a str> {
 
     let mut nodes = hosts.lines().filter_map(|line| line.split_once('\t')).filter(|(_, name)| *name != "localhost");
     nodes.find(|(address, name)| [*address, *name].contains(&host)).map(|(_, name)| name)
-}
-
-fn service_manager() -> String {
-    let node = this_node();
-    format!(
-        "Docker starts with the node, and `docker info` shows its state. To stop it and start it again, use a terminal \
-         on your own machine:\n  \
-         swarmlab fault kill {node}\n  \
-         swarmlab fault start {node}\n\
-         In a playground, add --cluster NAME."
-    )
-}
-
-fn daemon_log() -> String {
-    let node = this_node();
-    format!(
-        "to read Docker's log, run `swarmlab logs {node}` on your own machine. In a playground, add --cluster NAME."
-    )
-}
-
-fn this_node() -> String {
-    nix::unistd::gethostname().map_or_else(|_| "NODE".to_owned(), |name| name.to_string_lossy().into_owned())
 }

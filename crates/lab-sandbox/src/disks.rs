@@ -1,6 +1,6 @@
 //! Stores the disks of a learner's lab so that they survive logout and reboot.
 //!
-//! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. The disk
+//! A lab's *disk directory* holds each node's [disks](state::DISKS) and log, the backup, the file [`KEPT`] and a lock. The disk
 //! directory is normally under `$XDG_STATE_HOME` (the *persistent directory*), and the sandbox mounts the disks from
 //! there.
 //!
@@ -346,7 +346,7 @@ pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
         state::remove(&to.join("nodes"))?;
         attempts.next().ok_or(error)?;
     }
-    copy_backup(dir, to)?;
+    copy_if_present(dir, to, state::BACKUP)?;
     state::keep_only_disks(to)
 }
 
@@ -364,12 +364,16 @@ pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), Sandb
             Users::Machine | Users::Caller => mapped_root::copy_as_mapped_root(&from, &to)?,
         }
     }
-    copy_backup(snapshot, target)
+
+    for node in &spec.nodes {
+        copy_if_present(&state::node_dir(snapshot, &node.name), &state::node_dir(target, &node.name), state::LOG)?;
+    }
+    copy_if_present(snapshot, target, state::BACKUP)
 }
 
-fn copy_backup(from: &Path, to: &Path) -> Result<(), SandboxError> {
-    match fs::copy(from.join(state::BACKUP), to.join(state::BACKUP)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("copy the backup")(error)),
+fn copy_if_present(from: &Path, to: &Path, name: &str) -> Result<(), SandboxError> {
+    match fs::copy(from.join(name), to.join(name)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error(format!("copy {name}"))(error)),
         _ => Ok(()),
     }
 }

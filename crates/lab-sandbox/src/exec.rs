@@ -26,8 +26,8 @@ pub struct SpawnSpec<'a> {
     pub who: Who,
     /// If set, the program runs in a new terminal of this size (rows, columns), and `files` is ignored.
     pub tty: Option<(u16, u16)>,
-    /// Whether the program keeps running after the [`Running`] is dropped. A [`Who::Daemon`] is then also restarted
-    /// whenever it exits.
+    /// Whether the program keeps running after the [`Running`] is dropped. A [`Who::Daemon`] then becomes the
+    /// node's [service](crate::service), which starts if it's enabled. Its exit isn't reported.
     pub keep: bool,
     /// The program's file descriptors 0, 1, 2 and so on. Ignored if `tty` is set.
     pub files: Vec<BorrowedFd<'a>>,

@@ -4,6 +4,9 @@
 //!
 //! It runs a single poll loop and must have no other thread when it forks.
 
+mod node_disks;
+mod node_reports;
+
 use std::fs;
 use std::io::Read;
 use std::net::Ipv4Addr;
@@ -27,11 +30,12 @@ use overlay_network::{Cidr, Mac, NetNamespace};
 use crate::cgroup::{self, Hierarchy};
 use crate::fault::{self, Fault, NodeFaults, Protocol};
 use crate::forwarded::Forwards;
+use crate::node_init::{Lasting, Parent};
 use crate::process_tree::signal_tree;
 use crate::protocol::{DownNode, FaultState, Readable, Reply, Request};
 use crate::{
-    NodeSpec, SandboxError, SandboxSpec, backup, internet, io_error, memory_layers, neighbors, node_init, process,
-    protocol, root, share,
+    NodeSpec, SandboxError, SandboxSpec, backup, internet, io_error, neighbors, node_init, process, protocol, root,
+    share,
 };
 
 /// The bridge that connects the nodes.
@@ -77,6 +81,11 @@ struct Node {
     state: State,
     /// The node's packet delay and the PID of the process that implements it. Only used if the kernel has no netem.
     delay_line: Option<(Delay, Pid)>,
+    /// The socket on which the node's init process reports, while the node has power.
+    reports: Option<OwnedFd>,
+    is_daemon_down: bool,
+    /// The size of the node's small disk, if it has one.
+    disk_bytes: Option<u64>,
 }
 
 struct Init<'a> {
@@ -97,6 +106,7 @@ struct Starting {
     pid: Pid,
     go: OwnedFd,
     ready: fs::File,
+    reports: OwnedFd,
 }
 
 impl<'a> Init<'a> {
@@ -182,7 +192,7 @@ impl<'a> Init<'a> {
     fn start_all(&mut self) -> Result<(), SandboxError> {
         let mut started = Vec::new();
         for node in self.spec.local_nodes() {
-            started.push(self.clone_node(node)?);
+            started.push(self.clone_node(node, self.first_boot(node)?)?);
         }
 
         for (index, (node, starting)) in self.spec.local_nodes().zip(&started).enumerate() {
@@ -193,7 +203,15 @@ impl<'a> Init<'a> {
 
         for (node, starting) in self.spec.local_nodes().zip(started) {
             await_status(node, &starting, process::READY)?;
-            self.nodes.push(Node { spec: node.clone(), pid: starting.pid, state: State::Running, delay_line: None });
+            self.nodes.push(Node {
+                spec: node.clone(),
+                pid: starting.pid,
+                state: State::Running,
+                delay_line: None,
+                reports: Some(starting.reports),
+                is_daemon_down: false,
+                disk_bytes: None,
+            });
         }
         self.pin_neighbors()
     }
@@ -208,10 +226,16 @@ impl<'a> Init<'a> {
         self.runtime.block_on(neighbors::pin(&live)).map_err(network_error)
     }
 
-    fn restart(&mut self, index: usize) -> Result<(), SandboxError> {
+    /// Returns what a node has when it's switched on.
+    fn first_boot(&self, node: &NodeSpec) -> Result<Lasting, SandboxError> {
+        // Create the socket at a path that the node can't see, so that nothing in the node can replace it.
+        Ok(Lasting { listener: listen(self.spec, Some(node))?, daemon: None })
+    }
+
+    fn restart(&mut self, index: usize, lasting: Lasting) -> Result<(), SandboxError> {
         let spec = self.nodes[index].spec.clone();
         self.end_delay_line(index);
-        let starting = self.clone_node(&spec)?;
+        let starting = self.clone_node(&spec, lasting)?;
         self.nodes[index].pid = starting.pid;
 
         await_status(&spec, &starting, process::NETWORK_READY)?;
@@ -222,17 +246,20 @@ impl<'a> Init<'a> {
 
         release(&starting)?;
         await_status(&spec, &starting, process::READY)?;
-        self.nodes[index].state = State::Running;
+        let node = &mut self.nodes[index];
+        node.state = State::Running;
+        node.reports = Some(starting.reports);
+        node.is_daemon_down = false;
         self.pin_neighbors()
     }
 
     /// Forks a node's init process into new namespaces, puts it in its cgroups, and lets it start.
-    fn clone_node(&self, node: &NodeSpec) -> Result<Starting, SandboxError> {
+    fn clone_node(&self, node: &NodeSpec, lasting: Lasting) -> Result<Starting, SandboxError> {
         // The child waits for a byte from `go`, and this process reads the child's progress from `ready`.
         let (go_read, go) = process::pipe()?;
         let (ready, ready_write) = process::pipe()?;
-        // Create the socket at a path that the node can't see, so that nothing in the node can replace it.
-        let listener = listen(self.spec, Some(node))?;
+        let (reports, reports_write) = protocol::pair()?;
+        let parent = Parent { go: go_read, ready: ready_write, reports: reports_write };
 
         let mut flags = libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
         if self.spec.trusted {
@@ -240,8 +267,8 @@ impl<'a> Init<'a> {
             // `Host::start` creates them later.
             flags |= libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
         }
-        let run = || node_init::main(self.spec, node, self.hierarchies.as_deref(), listener, go_read, ready_write);
-        let (pid, (go, ready)) = process::fork_into(flags, (go, ready), run)
+        let run = || node_init::main(self.spec, node, self.hierarchies.as_deref(), lasting, parent);
+        let (pid, (go, ready, reports)) = process::fork_into(flags, (go, ready, reports), run)
             .map_err(io_error(format!("create the namespaces of node {}", node.name)))?;
 
         if let Some(hierarchies) = &self.hierarchies {
@@ -252,7 +279,7 @@ impl<'a> Init<'a> {
             cgroup::enter(&groups, pid.as_raw())?;
         }
 
-        let starting = Starting { pid, go, ready };
+        let starting = Starting { pid, go, ready, reports };
         release(&starting)?;
         Ok(starting)
     }
@@ -308,6 +335,7 @@ impl<'a> Init<'a> {
         loop {
             let mut fds = vec![self.signals.as_fd(), self.listener.as_fd()];
             fds.extend(clients.iter().map(AsFd::as_fd));
+            fds.extend(self.nodes.iter().flat_map(|node| &node.reports).map(AsFd::as_fd));
             if attached {
                 fds.push(runner.as_fd());
             }
@@ -330,6 +358,10 @@ impl<'a> Init<'a> {
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
 
+            // A report comes first, and a reboot changes the descriptors, so poll again before serving clients.
+            if self.on_reports(&ready) {
+                continue;
+            }
             let must_shut_down = self.on_clients(&mut clients, &ready);
             if must_shut_down {
                 return;
@@ -429,12 +461,8 @@ impl<'a> Init<'a> {
             Request::StartNode { node } => self.start_node(node),
             Request::BackUp { node } => self.copy_backup(node, files, backup::pack),
             Request::Restore { node } => self.copy_backup(node, files, backup::unpack),
-            Request::SaveLayers { powers_off } => {
-                if *powers_off {
-                    (0..self.nodes.len()).try_for_each(|index| self.kill_node(index))?;
-                }
-                memory_layers::save(Path::new(root::STATE), self.spec).map(|()| Reply::Done)
-            }
+            Request::SaveLayers { powers_off } => self.save_memory(*powers_off),
+            Request::LimitDisk { node, bytes } => self.limit_disk(node, *bytes),
             Request::Fault { fault } => self.add_fault(fault),
             Request::Heal { node } => {
                 if let Some(node) = node {
@@ -442,24 +470,35 @@ impl<'a> Init<'a> {
                 }
                 self.set_faults(fault::heal(&self.faults, node.as_deref()))
             }
-            Request::Faults => {
-                let down = |node: &Node| DownNode { name: node.spec.name.clone(), paused: node.state == State::Paused };
-                Ok(Reply::Faults(FaultState {
-                    faults: self.faults.clone(),
-                    nodes: self.nodes.iter().filter(|node| node.state != State::Running).map(down).collect(),
-                }))
-            }
+            Request::Faults => Ok(Reply::Faults(self.fault_state())),
             Request::Forwards => Ok(Reply::Forwards(self.forwards.as_ref().map(|(_, forwards)| forwards.clone()))),
             Request::Shutdown => Ok(Reply::Done),
             Request::Detach => Err(SandboxError::Remote(
                 "only the process that started the sandbox can move it to the background".into(),
             )),
-            Request::Spawn { .. } | Request::Signal { .. } | Request::Socket { .. } | Request::SetForwards { .. } => {
-                Err(SandboxError::Remote(
-                    "the sandbox's init process can't run programs; send the request to a node instead".into(),
-                ))
-            }
+            Request::Spawn { .. }
+            | Request::Signal { .. }
+            | Request::Service { .. }
+            | Request::Socket { .. }
+            | Request::SetForwards { .. } => Err(SandboxError::Remote(
+                "the sandbox's init process can't run programs; send the request to a node instead".into(),
+            )),
         }
+    }
+
+    fn fault_state(&self) -> FaultState {
+        let mut state = FaultState { faults: self.faults.clone(), ..FaultState::default() };
+        for node in &self.nodes {
+            let name = &node.spec.name;
+            if node.state != State::Running {
+                state.nodes.push(DownNode { name: name.clone(), paused: node.state == State::Paused });
+            }
+            if node.state != State::Dead && node.is_daemon_down {
+                state.stopped_daemons.push(name.clone());
+            }
+            state.small_disks.extend(node.disk_bytes.map(|bytes| (name.clone(), bytes)));
+        }
+        state
     }
 
     fn pause_node(&mut self, node: &str) -> Result<Reply, SandboxError> {
@@ -485,30 +524,10 @@ impl<'a> Init<'a> {
                 Ok(Reply::Started { fresh: false })
             }
             State::Dead => {
-                self.restart(index)?;
+                self.restart(index, self.first_boot(&self.nodes[index].spec)?)?;
                 Ok(Reply::Started { fresh: true })
             }
         }
-    }
-
-    /// Runs `copy` between the data directory of a node that is switched off and the archive in `files`.
-    fn copy_backup(
-        &self,
-        node: &str,
-        mut files: Vec<OwnedFd>,
-        copy: fn(&str, &Path, fs::File) -> Result<(), SandboxError>,
-    ) -> Result<Reply, SandboxError> {
-        if self.nodes[self.index(node)?].state != State::Dead {
-            let why =
-                format!("{node} must be switched off for a backup or restore: run `swarmlab fault kill {node}` first");
-            return Err(SandboxError::Refused(why));
-        }
-
-        let archive = files.pop().ok_or_else(|| {
-            SandboxError::Remote("the backup or restore request arrived without the backup file".into())
-        })?;
-        let data = super::state::node_dir(Path::new(root::STATE), node).join("data");
-        copy(node, &data, archive.into()).map(|()| Reply::Done)
     }
 
     fn add_fault(&mut self, fault: &Fault) -> Result<Reply, SandboxError> {
@@ -630,6 +649,7 @@ impl<'a> Init<'a> {
         // This returns once every process in the node's PID namespace is gone.
         while waitpid(node.pid, None) == Err(Errno::EINTR) {}
         node.state = State::Dead;
+        node.reports = None;
         let name = node.spec.name.clone();
         self.end_delay_line(index);
 

@@ -24,6 +24,7 @@
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
 mod backup;
+mod bashrc;
 mod budget;
 mod cgroup;
 mod connection;
@@ -46,6 +47,8 @@ mod mapped_root;
 mod memory_layers;
 mod mounts;
 mod neighbors;
+mod new_root;
+mod node_etc;
 mod node_init;
 mod node_program;
 mod node_root;
@@ -57,7 +60,11 @@ mod program;
 mod protocol;
 mod restart;
 mod root;
+mod saved_copy;
+pub mod service;
+mod service_manager;
 pub mod share;
+mod small_disk;
 pub mod state;
 #[cfg(feature = "docker")]
 pub mod switch;
@@ -76,17 +83,17 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+pub use bashrc::is_plain_bashrc;
 pub use budget::Budget;
 pub use connection::InitConnection;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local, NotForwarded};
 pub use mapped_root::{has_mapped_root, spawn_as_mapped_root};
-pub use node_root::is_plain_bashrc;
 pub use program::{allows_programs, build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
-pub use root::{DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_MARKER, NODE_STATE};
+pub use root::{DAEMON_STATE, HOST_DIR, HOST_FILES, IMAGE_LAYERS, NODE_MARKER, NODE_STATE};
 
 /// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -403,10 +410,26 @@ impl Sandbox {
         archive.commit_synced().map_err(io_error("save the backup"))
     }
 
-    /// Completes the disks with the layers that are in memory, if any. `powers_off` first ends all nodes' processes, without
+    /// Completes the disks with the layers and small disks that are in memory, if any. `powers_off` first ends all nodes' processes, without
     /// which the copy is consistent only if the lab is idle.
     pub fn save_layers(&self, powers_off: bool) -> Result<(), SandboxError> {
-        if self.spec()?.layers_in_memory { self.request(&Request::SaveLayers { powers_off }).map(drop) } else { Ok(()) }
+        let uses_memory = self.spec()?.layers_in_memory || !self.broken()?.small_disks.is_empty();
+        if uses_memory { self.request(&Request::SaveLayers { powers_off }).map(drop) } else { Ok(()) }
+    }
+
+    /// Gives a node that is powered off a disk of this size, or resizes the small disk that a node has.
+    pub fn limit_disk(&self, node: &str, bytes: u64) -> Result<(), SandboxError> {
+        self.request(&Request::LimitDisk { node: node.into(), bytes }).map(drop)
+    }
+
+    /// Asks a node's init process about its daemon, as `systemctl` does.
+    pub fn ask_service(&self, node: &str, request: service::Request) -> Result<service::Reply, SandboxError> {
+        let socket = protocol::connect(&self.node_dir(node).join("init.sock"))
+            .map_err(io_error(format!("connect to the init process of {node}")))?;
+        protocol::send(socket.as_fd(), &Request::Service { request }, &[])?;
+
+        let down = || SandboxError::NodeDown { node: node.to_owned(), why: "it closed the connection".into() };
+        protocol::recv_timeout(socket.as_fd(), BOOT_TIMEOUT)?.map(|(reply, _)| reply).ok_or_else(down)
     }
 
     /// Restores the backup to a node that is powered off.

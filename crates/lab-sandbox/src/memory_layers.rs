@@ -1,7 +1,7 @@
-//! Keeps a node's images and containers in memory if its disk is on overlayfs, as in a Docker container.
+//! Keeps a node's images, containers and `/etc` in memory if its disk is on overlayfs, as in a Docker container.
 //!
 //! overlayfs can't be the writable layer of another overlay, and can't store a whiteout. The rest of the disk works there,
-//! so the swarm's state, volumes and `/root` stay on it. The layers are copied to the disk when the lab stops, and after a
+//! so the swarm's state, volumes and other files stay on it. The layers are copied to the disk when the lab stops, and after a
 //! power loss they are as of that copy.
 
 use std::fs;
@@ -11,10 +11,10 @@ use nix::mount::MsFlags;
 
 use crate::mounts::{bind, make_dir, mount_tmpfs};
 use crate::tree_copy::copy_tree;
-use crate::{NodeSpec, SandboxError, SandboxSpec, budget, io_error, state};
+use crate::{NodeSpec, SandboxError, SandboxSpec, budget, io_error, saved_copy, state};
 
-/// The subdirectories of a daemon's data that have layers.
-const LAYERS: [&str; 2] = ["containers", "images"];
+/// The directories that have layers, each with the disk that it's on.
+const LAYERS: [(&str, &str); 3] = [(state::DATA, "containers"), (state::DATA, "images"), (state::SYSTEM, state::ETC)];
 /// The subdirectory of a daemon's data with their copies.
 const SAVED: &str = "saved-layers";
 
@@ -47,22 +47,20 @@ pub fn choose(spec: &SandboxSpec, base: &Path, snapshot: Option<&Path>) -> Sandb
 /// Puts the saved layers where a daemon expects them, in the copy of a node's `data` that is in memory as a whole.
 #[allow(clippy::disallowed_methods, reason = "moves whole directories")]
 pub fn unpack(data: &Path) -> std::io::Result<()> {
-    for name in LAYERS.iter().filter(|name| data.join(SAVED).join(name).exists()) {
-        state::remove_tree(&data.join(name))?;
-        fs::rename(data.join(SAVED).join(name), data.join(name))?;
+    for (disk, name) in LAYERS.iter().filter(|(_, name)| data.join(SAVED).join(name).exists()) {
+        let place = data.with_file_name(disk).join(name);
+        state::remove_tree(&place)?;
+        fs::rename(data.join(SAVED).join(name), place)?;
     }
     Ok(())
 }
 
 fn data(disks: &Path, node: &NodeSpec) -> PathBuf {
-    state::node_dir(disks, &node.name).join(state::DISKS[0])
+    state::node_dir(disks, &node.name).join(state::DATA)
 }
 
-/// Returns the latest complete copy. While a new one takes its place, that has another name.
 fn saved(disks: &Path, node: &NodeSpec) -> Option<PathBuf> {
-    let current = data(disks, node).join(SAVED);
-    let previous = current.with_extension("previous");
-    [current, previous].into_iter().find(|dir| dir.is_dir())
+    saved_copy::latest(&data(disks, node).join(SAVED))
 }
 
 /// Covers each node's directories of layers with copies on a tmpfs. `state` is the sandbox's view of its state directory.
@@ -71,15 +69,16 @@ pub fn mount(state: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     mount_tmpfs(&memory, "mode=755")?;
 
     for node in spec.local_nodes() {
-        let data = data(state, node);
-        let source = saved(state, node).unwrap_or_else(|| data.clone());
         make_dir(&memory.join(&node.name))?;
 
-        for name in LAYERS {
+        for (disk, name) in LAYERS {
+            let place = state::node_dir(state, &node.name).join(disk).join(name);
+            let saved = saved(state, node).map(|saved| saved.join(name)).filter(|saved| saved.is_dir());
             let copy = memory.join(&node.name).join(name);
-            make_dir(&data.join(name))?;
-            copy_tree(&source.join(name), &copy).map_err(io_error("load a node's images and containers"))?;
-            bind(&copy, &data.join(name), MsFlags::empty())?;
+            make_dir(&place)?;
+            copy_tree(saved.as_ref().unwrap_or(&place), &copy)
+                .map_err(io_error("load a node's images and containers"))?;
+            bind(&copy, &place, MsFlags::empty())?;
         }
     }
     Ok(())
@@ -88,24 +87,10 @@ pub fn mount(state: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
 /// Copies the layers to the nodes' disks.
 pub fn save(state: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     for node in spec.local_nodes() {
-        replace_copy(&budget::disks(state).join(&node.name), &data(state, node).join(SAVED))
+        saved_copy::replace(&budget::disks(state).join(&node.name), &data(state, node).join(SAVED))
             .map_err(io_error(format!("save the images and containers of {}", node.name)))?;
     }
     Ok(())
-}
-
-#[allow(clippy::disallowed_methods, reason = "moves whole directories")]
-fn replace_copy(memory: &Path, current: &Path) -> std::io::Result<()> {
-    let [next, previous] = ["next", "previous"].map(|extension| current.with_extension(extension));
-    state::remove_tree(&next)?;
-    copy_tree(memory, &next)?;
-
-    if current.exists() {
-        state::remove_tree(&previous)?;
-        fs::rename(current, &previous)?;
-    }
-    fs::rename(next, current)?;
-    state::remove_tree(&previous)
 }
 
 #[cfg(test)]

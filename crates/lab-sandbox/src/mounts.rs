@@ -114,10 +114,6 @@ pub fn ensure_dir(path: &Path) -> Result<(), SandboxError> {
     if path.is_dir() { Ok(()) } else { make_dir(path) }
 }
 
-pub fn link(target: &str, path: &str) -> Result<(), SandboxError> {
-    link_at(Path::new(target), Path::new(path))
-}
-
 pub fn link_at(target: &Path, path: &Path) -> Result<(), SandboxError> {
     symlink(target, path).map_err(io_error(format!("link {}", path.display())))
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::CString;
 use std::io::Read;
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
 use nix::errno::Errno;
 use nix::libc;
@@ -33,7 +33,11 @@ pub struct Program<'a> {
 impl Program<'_> {
     /// Forks and executes the program, and waits until the exec has succeeded or failed. Returns the PID and, if `tty`
     /// asks for a terminal, its master side.
-    pub fn start(&self, tty: Option<(u16, u16)>, files: &[OwnedFd]) -> Result<(Pid, Option<OwnedFd>), SandboxError> {
+    pub fn start(
+        &self,
+        tty: Option<(u16, u16)>,
+        files: &[BorrowedFd<'_>],
+    ) -> Result<(Pid, Option<OwnedFd>), SandboxError> {
         let name = self.argv.first().map(String::as_str).unwrap_or_default();
         let environment = self.environment();
         let argv = c_strings(self.argv.iter().map(String::as_str))?;

@@ -3,6 +3,7 @@
 //! Each JSON message is one packet on a `SOCK_SEQPACKET` Unix socket, with file descriptors attached. Packets keep a
 //! message and its descriptors together and need no framing.
 
+use std::collections::BTreeMap;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::path::{Path, PathBuf};
@@ -19,14 +20,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::{Fault, Protocol};
 use crate::forwarded::Forwards;
-use crate::{SandboxError, io_error, json_error};
+use crate::{SandboxError, io_error, json_error, service};
 
 /// The maximum message size, below the kernel's default socket buffer size. Longer command lines are refused.
 const MAX_MESSAGE: usize = 160 * 1024;
 /// The maximum number of descriptors per message: stdin, stdout, stderr and a few more.
 const MAX_FILES: usize = 8;
 
-/// A request. `Spawn` and `Signal` go to a node's init process, and the other requests go to the sandbox's init
+/// A request. `Spawn`, `Signal` and `Service` go to a node's init process, and the other requests go to the sandbox's init
 /// process.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
@@ -45,6 +46,8 @@ pub enum Request {
     },
     /// Signals the program and its session.
     Signal { signal: i32 },
+    /// Controls the node's daemon. The answer is a [`service::Reply`].
+    Service { request: service::Request },
     /// Kills all processes of a node.
     KillNode { node: String },
     /// Stops all processes of a node with SIGSTOP.
@@ -55,8 +58,10 @@ pub enum Request {
     BackUp { node: String },
     /// Restores the attached archive to a powered-off node.
     Restore { node: String },
-    /// Copies the layers that are in memory to the disks, after powering the nodes off if `powers_off` is set.
+    /// Copies the layers and small disks that are in memory to the disks, after powering the nodes off if `powers_off` is set.
     SaveLayers { powers_off: bool },
+    /// Gives a powered-off node a small disk of this size, or resizes the one that a node has.
+    LimitDisk { node: String, bytes: u64 },
     /// Injects a network fault.
     Fault { fault: Fault },
     /// Removes the faults that involve a node, or all faults.
@@ -73,6 +78,23 @@ pub enum Request {
     Detach,
     /// Shuts the sandbox down.
     Shutdown,
+}
+
+/// A program's command line and surroundings.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Invocation {
+    pub argv: Vec<String>,
+    pub env: Vec<(String, String)>,
+    pub cwd: PathBuf,
+}
+
+/// A message from a node's init process to the sandbox's.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum NodeReport {
+    /// Whether the daemon serves nobody until someone starts it.
+    DaemonDown(bool),
+    /// The node is ready to lose power. Its `init.sock` is attached, followed by the daemon's files.
+    ShutDown { power: service::Power, daemon: Option<Invocation> },
 }
 
 /// The role of a program in a node, which determines its namespaces.
@@ -122,12 +144,28 @@ pub struct FaultState {
     pub faults: Vec<Fault>,
     /// The nodes that are killed or paused.
     pub nodes: Vec<DownNode>,
+    /// The nodes that have power, but whose daemon was stopped or failed to start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped_daemons: Vec<String>,
+    /// The size in bytes of each small disk, by node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub small_disks: BTreeMap<String, u64>,
 }
 
 impl FaultState {
     /// Returns whether a node is killed or paused.
     pub fn is_down(&self, node: &str) -> bool {
         self.nodes.iter().any(|down| down.name == node)
+    }
+
+    /// Returns whether a node's daemon was stopped or failed to start.
+    pub fn has_stopped_daemon(&self, node: &str) -> bool {
+        self.stopped_daemons.iter().any(|name| name == node)
+    }
+
+    /// Returns whether a node answers no API request and sends no heartbeat, because it or its daemon is down.
+    pub fn is_silent(&self, node: &str) -> bool {
+        self.is_down(node) || self.has_stopped_daemon(node)
     }
 }
 

@@ -40,6 +40,8 @@ pub const DAEMON_STATE: &str = "/run/swarmlab-daemon";
 pub const IMAGE_LAYERS: &str = "/swarmlab/layers";
 /// The mount point of the directory that the user shares with the nodes.
 pub const HOST_DIR: &str = "/shared";
+/// Where a check's command finds the files that a node's users keep outside `/root`, read-only.
+pub const HOST_FILES: &str = "/swarmlab/host";
 /// The mount point of the cgroup hierarchies.
 pub const CGROUP: &str = "/sys/fs/cgroup";
 
@@ -175,7 +177,7 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
             super::tree_copy::copy_tree(&disk, &sized).map_err(io_error("copy the snapshot to a node's disk"))?;
             bind(&sized, &disk, MsFlags::empty())?;
         }
-        memory_layers::unpack(&disks.join(&node.name).join(state::DISKS[0]))
+        memory_layers::unpack(&disks.join(&node.name).join(state::DATA))
             .map_err(io_error("restore a node's layers"))?;
     }
     Ok(())

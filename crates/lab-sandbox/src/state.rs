@@ -28,8 +28,18 @@ const MARKER: &str = ".swarmlab-cluster";
 pub const BACKUP: &str = "backup.tar";
 /// The spec that the sandbox was booted with.
 pub const SPEC: &str = "sandbox.json";
-/// The subdirectories that make up a node's disk: the daemon's data and `/root`.
-pub const DISKS: [&str; 2] = ["data", "home"];
+/// The subdirectories that make up a node's disk.
+pub const DISKS: [&str; 3] = [DATA, HOME, SYSTEM];
+/// The daemon's data.
+pub const DATA: &str = "data";
+/// `/root`.
+pub const HOME: &str = "home";
+/// The node's other files. Releases up to 0.4.0 didn't keep them.
+pub const SYSTEM: &str = "system";
+/// The subdirectory of [`SYSTEM`] with the changes to `/etc`.
+pub const ETC: &str = "etc";
+/// The daemon's log. It's kept with the node's disks, where the node can't see it.
+pub const LOG: &str = "daemon.log";
 /// The subdirectory that a node sees at [`NODE_STATE`](super::NODE_STATE). The node's logs, configuration files and
 /// sockets are stored outside this subdirectory. The node therefore can't tamper with them, and processes outside the
 /// sandbox can safely open them.
@@ -74,8 +84,8 @@ pub fn base_dir() -> Result<PathBuf, SandboxError> {
 }
 
 /// Returns the subdirectories that are visible in a node: its [`DISKS`] and [`INSIDE`].
-pub fn seen(node: &Path) -> [PathBuf; 3] {
-    [DISKS[0], DISKS[1], INSIDE].map(|name| node.join(name))
+pub fn seen(node: &Path) -> [PathBuf; 4] {
+    [DATA, HOME, SYSTEM, INSIDE].map(|name| node.join(name))
 }
 
 /// Returns a node's directory in the sandbox directory `dir`.
@@ -117,6 +127,14 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     for node in &spec.nodes {
         for folder in seen(&node_dir(&dir, &node.name)) {
             create_node_dir(&folder)?;
+        }
+    }
+    if let Some(disks) = &spec.disks
+        && spec.share.is_none()
+    {
+        for node in &spec.nodes {
+            let [log, link] = [disks, &dir].map(|top| node_dir(top, &node.name).join(LOG));
+            std::os::unix::fs::symlink(log, link).map_err(io_error("link the daemon's log"))?;
         }
     }
     for mount_point in [dir.join("root"), budget::disks(&dir)] {
@@ -201,7 +219,7 @@ pub fn discard(base: &Path, name: &str) -> Result<(), SandboxError> {
     if is_kept(&dir) { remove(&dir) } else { Ok(()) }
 }
 
-/// Removes a stopped sandbox's sockets, logs and records, and keeps its disks and backup.
+/// Removes a stopped sandbox's sockets and records, and keeps its disks, daemon logs and backup.
 pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
     // The cgroups still exist if the guard process, which normally removes them, was killed together with the sandbox.
     cgroup::remove_recorded(dir);
@@ -209,7 +227,9 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
 
     let nodes = dir.join("nodes");
     remove_all_but(dir, &["nodes", "lock", MARKER, BACKUP, KEPT, container_disks::MARKER])
-        .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| remove_all_but(&node?.path(), &DISKS)))
+        .and_then(|()| {
+            fs::read_dir(&nodes)?.try_for_each(|node| remove_all_but(&node?.path(), &[DATA, HOME, SYSTEM, LOG]))
+        })
         .map_err(io_error(format!("clean up {}", dir.display())))
 }
 
@@ -459,6 +479,7 @@ mod tests {
         let (dir, lock) = create(base, &resuming).unwrap();
         fs::write(&note, "mine").unwrap();
         fs::write(dir.join("nodes/manager1/daemon.log"), "old").unwrap();
+        fs::write(dir.join("nodes/manager1/daemon.json"), "old").unwrap();
         fs::write(dir.join(KEPT), "").unwrap();
         assert!(running(base, "lab"));
         assert!(!is_kept(&dir), "only a sandbox that has stopped counts as kept");
@@ -471,10 +492,11 @@ mod tests {
         assert!(list(base).is_empty());
         assert!(reap(base).is_empty(), "a kept sandbox isn't reaped");
 
-        // Resuming keeps the disks, but not the logs. Without `KEPT`, the cleanup removes everything.
+        // Resuming keeps the disks and the logs, and nothing else. Without `KEPT`, the cleanup removes everything.
         let (_, lock) = create(base, &resuming).unwrap();
         assert_eq!(fs::read_to_string(&note).unwrap(), "mine");
-        assert!(!dir.join("nodes/manager1/daemon.log").exists());
+        assert!(dir.join("nodes/manager1/daemon.log").exists());
+        assert!(!dir.join("nodes/manager1/daemon.json").exists());
         assert!(dir.join(KEPT).exists(), "a boot that fails or loses power must not cost the disks");
         fs::remove_file(dir.join(KEPT)).unwrap();
         clean_up(&dir).unwrap();

@@ -187,9 +187,10 @@ impl Switch {
     ) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
         let done = (Reply::Done, Vec::new());
         match request {
-            Request::KillNode { node } | Request::PauseNode { node } | Request::StartNode { node } => {
-                self.forward(node, request)
-            }
+            Request::KillNode { node }
+            | Request::PauseNode { node }
+            | Request::StartNode { node }
+            | Request::LimitDisk { node, .. } => self.forward(node, request),
             Request::BackUp { node } | Request::Restore { node } => self.forward_with(node, request, files),
             // The first node's machine provides the lab's gateway, so the socket is opened there.
             Request::Socket { .. } => self.forward(&self.machines[0].node, request),
@@ -205,12 +206,15 @@ impl Switch {
                 Ok((Reply::Forwards(forwards.as_ref().map(|(_, report)| report.clone())), Vec::new()))
             }
             Request::Shutdown => Ok(done),
-            // Nodes in containers keep their layers with the rest of their disks.
-            Request::SaveLayers { .. } => Ok(done),
+            Request::SaveLayers { .. } => self
+                .machines
+                .iter()
+                .try_for_each(|machine| self.forward(&machine.node, request).map(drop))
+                .map(|()| done),
             Request::Detach => Err(SandboxError::Remote(
                 "only the process that started the sandbox can move it to the background".into(),
             )),
-            Request::Spawn { .. } | Request::Signal { .. } => Err(SandboxError::Remote(
+            Request::Spawn { .. } | Request::Signal { .. } | Request::Service { .. } => Err(SandboxError::Remote(
                 "the process that coordinates the lab's nodes can't run programs; send the request to a node instead"
                     .into(),
             )),
@@ -224,6 +228,8 @@ impl Switch {
                 // Every machine has the same list of faults.
                 all.faults = state.faults;
                 all.nodes.extend(state.nodes);
+                all.stopped_daemons.extend(state.stopped_daemons);
+                all.small_disks.extend(state.small_disks);
             }
         }
         Ok(all)

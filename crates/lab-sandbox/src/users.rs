@@ -48,7 +48,7 @@ impl Users {
     /// directory have moved.
     pub fn of(dir: &Path, spec: &SandboxSpec) -> Self {
         let disks = spec.disks.as_deref().unwrap_or(dir);
-        let data = spec.local_nodes().next().map(|node| state::node_dir(disks, &node.name).join(state::DISKS[0]));
+        let data = spec.local_nodes().next().map(|node| state::node_dir(disks, &node.name).join(state::DATA));
         let owner = data.and_then(|data| fs::metadata(data).ok()).map(|data| data.uid());
         let used = owner.filter(|uid| {
             (FIRST_RESERVED_ID..FIRST_RESERVED_ID + MAX_RANGES * IDS_PER_SANDBOX).contains(uid)

@@ -48,6 +48,12 @@ pub use state_dir::{ClaimError, claim_paths};
 /// when the API socket is ready.
 const READY_FD: &str = "SWARMLAB_READY_FD";
 
+/// The environment variable that holds the path of a socket on which to announce the same, as in sd_notify(3).
+const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
+
+/// The environment variable that holds the descriptor of `docker.socket`, which a lab's node keeps open between daemons.
+const HOST_SOCKET_FD: &str = "SWARMLAB_HOST_SOCKET_FD";
+
 /// The environment variable that holds the log filter, such as `swarm_node=debug`.
 const LOG_FILTER: &str = "SWARMLAB_LOG";
 
@@ -192,6 +198,7 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| DaemonError::Signal("SIGTERM", error))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| DaemonError::Signal("SIGINT", error))?;
     let inherited_listener = config.listener.map(take_listener).transpose()?;
+    let host_listener = descriptor_in(HOST_SOCKET_FD).map(take_listener).transpose()?;
 
     claim_paths(&config.state_dir, &config.socket)?;
 
@@ -236,7 +243,8 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
 
     let outcome = tokio::select! {
         served = serve::api(listener, api.clone(), |_| {}) => served.map_err(DaemonError::Api),
-        served = serve_if_any(inherited_listener, api) => served.map_err(DaemonError::InheritedApi),
+        served = serve_if_any(host_listener, api.clone(), |_| {}) => served.map_err(DaemonError::InheritedApi),
+        served = serve_if_any(inherited_listener, api, audit::log) => served.map_err(DaemonError::InheritedApi),
         // After a panic in the event loop, only a new daemon can serve the swarm.
         _ = &mut event_loop => return Err(DaemonError::NodeCrashed),
         _ = terminate.recv() => Ok(()),
@@ -291,9 +299,9 @@ async fn trim_memory() {
 }
 
 /// Serves the API on `listener`. Never completes if `listener` is `None`.
-async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>) -> io::Result<()> {
+async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>, observe: serve::Observer) -> io::Result<()> {
     match listener {
-        Some(listener) => serve::api(listener, api, audit::log).await,
+        Some(listener) => serve::api(listener, api, observe).await,
         None => std::future::pending().await,
     }
 }
@@ -327,9 +335,17 @@ fn listen(socket: &Path) -> Result<UnixListener, DaemonError> {
     Ok(listener)
 }
 
+fn descriptor_in(variable: &str) -> Option<RawFd> {
+    std::env::var(variable).ok()?.parse().ok()
+}
+
 /// Tells the parent process that the API is ready.
 fn signal_ready() {
-    let Some(fd) = std::env::var(READY_FD).ok().and_then(|text| text.parse::<RawFd>().ok()) else { return };
+    if let Some(path) = std::env::var_os(NOTIFY_SOCKET) {
+        let _ = std::os::unix::net::UnixDatagram::unbound().and_then(|socket| socket.send_to(b"READY=1", path));
+    }
+
+    let Some(fd) = descriptor_in(READY_FD) else { return };
     if fd <= 2 {
         return;
     }

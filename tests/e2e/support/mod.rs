@@ -22,7 +22,7 @@ pub use program::write_program;
 pub use site::Site;
 pub use terminal::Terminal;
 pub use traffic::{Shares, poll};
-pub use wait::eventually;
+pub use wait::{eventually, within};
 
 use std::ffi::OsString;
 use std::fs;

@@ -115,11 +115,8 @@ fn administration_commands_work_or_name_the_labs_equivalent() {
         ("ssh -i key root@worker1 true", "swarmlab shell worker1"),
         ("scp file worker1:/tmp", "swarmlab cp FILE worker1:PATH"),
         ("docker-machine ssh worker1", "swarmlab shell worker1"),
-        ("sudo systemctl restart docker", "swarmlab fault start manager1"),
-        ("service docker stop", "swarmlab fault kill manager1"),
         ("sudo -i", "already root"),
         ("sudo su -", "already root"),
-        ("sudo journalctl -u docker", "swarmlab logs manager1"),
     ] {
         let output = c.user.sh("manager1", &format!("! {line} 2>&1"));
         assert!(output.contains(advice), "{line}: {output}");

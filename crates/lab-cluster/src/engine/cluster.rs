@@ -302,14 +302,14 @@ impl SandboxCluster {
     fn start_daemons(&self, powered_off: &[String], progress: &mut dyn FnMut(Progress)) -> Result<(), EngineError> {
         let mut starting = Vec::new();
         for node in self.record.nodes.iter().filter(|node| !powered_off.contains(&node.name)) {
-            starting.push((node, daemon::start(&*self.daemon, &self.sandbox, node)?));
+            starting.push((node, daemon::install(&*self.daemon, &self.sandbox, node)?));
         }
 
         let (done, finished) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
-            for (node, daemon) in starting {
+            for (node, has_daemon) in starting {
                 let done = done.clone();
-                scope.spawn(move || done.send((node, self.finish_node(node, daemon))));
+                scope.spawn(move || done.send((node, self.finish_node(node, has_daemon))));
             }
             drop(done);
 
@@ -370,9 +370,8 @@ impl SandboxCluster {
         Ok(())
     }
 
-    fn finish_node(&self, node: &NodePlan, daemon: Option<daemon::Starting>) -> Result<(), EngineError> {
-        if let Some(daemon) = daemon {
-            daemon.await_ready()?;
+    fn finish_node(&self, node: &NodePlan, has_daemon: bool) -> Result<(), EngineError> {
+        if has_daemon && daemon::await_ready(&self.sandbox, &node.name)? {
             self.daemon.provision(node, &self.socket_path(&node.name))?;
         }
         Ok(())
@@ -394,13 +393,12 @@ impl SandboxCluster {
     fn write_checkpoints(&self) -> Result<(), SandboxError> {
         let Some(command) = self.daemon.checkpoint() else { return Ok(()) };
         let broken = self.sandbox.broken()?;
-        let mut up = self.record.nodes.iter().filter(|node| !broken.is_down(&node.name));
+        let mut up = self.record.nodes.iter().filter(|node| !broken.is_silent(&node.name));
         up.try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, command.clone()))
     }
 
     fn remove_checkpoints(&self, disk_dir: &Path) -> Result<(), SandboxError> {
-        let [data_disk, _] = state::DISKS;
-        let mut disks = self.record.nodes.iter().map(|node| state::node_dir(disk_dir, &node.name).join(data_disk));
+        let mut disks = self.record.nodes.iter().map(|node| state::node_dir(disk_dir, &node.name).join(state::DATA));
         disks.try_for_each(|disk| state::remove(&disk.join(node_daemon::CHECKPOINT)))
     }
 
@@ -439,13 +437,12 @@ impl Cluster for SandboxCluster {
 
     fn daemon_log(&self, node: &str) -> Result<Option<PathBuf>, EngineError> {
         self.node(node)?;
-        Ok(Some(self.sandbox.node_dir(node).join("daemon.log")).filter(|log| log.exists()))
+        Ok(Some(self.sandbox.node_dir(node).join(state::LOG)).filter(|log| log.exists()))
     }
 
     fn actions(&self) -> Option<Actions> {
         let disks = self.sandbox.disk_dir().ok().filter(|disks| self.daemon.stores_disks_in(disks))?;
-        let [_, home_disk] = state::DISKS;
-        let home = |node: &NodePlan| (node.name.clone(), state::node_dir(&disks, &node.name).join(home_disk));
+        let home = |node: &NodePlan| (node.name.clone(), state::node_dir(&disks, &node.name).join(state::HOME));
         let homes: Vec<_> = self.record.nodes.iter().map(home).collect();
 
         let is_visible = !self.record.strict && homes.first().is_some_and(|(_, home)| home.join(".bashrc").exists());
@@ -501,13 +498,30 @@ impl Cluster for SandboxCluster {
     fn start_node(&self, node: &str) -> Result<(), EngineError> {
         let node = self.node(node)?;
         let fresh = self.sandbox.start_node(&node.name)?;
-        if (fresh || daemon::has_ended(&self.sandbox, node))
-            && let Some(starting) = daemon::start(&*self.daemon, &self.sandbox, node)?
-        {
-            starting.await_ready()?;
+        if (fresh || daemon::has_ended(&self.sandbox, node)) && daemon::install(&*self.daemon, &self.sandbox, node)? {
+            daemon::await_ready(&self.sandbox, &node.name)?;
+        } else if self.broken()?.has_stopped_daemon(&node.name) {
+            daemon::start_again(&self.sandbox, &node.name)?;
         } else if self.daemon_log(&node.name)?.is_some() {
             daemon::await_restart(&self.sandbox, &node.name)?;
         }
+        self.save_faults()
+    }
+
+    fn limit_disk(&self, node: &str, bytes: u64) -> Result<(), EngineError> {
+        self.node(node)?;
+        let broken = self.broken()?;
+        let is_off = broken.nodes.iter().any(|down| down.name == node && !down.paused);
+        let must_reboot = !is_off && !broken.small_disks.contains_key(node);
+
+        if must_reboot {
+            self.sandbox.kill_node(node)?;
+        }
+        let limited = self.sandbox.limit_disk(node, bytes);
+        if must_reboot {
+            self.start_node(node)?;
+        }
+        limited?;
         self.save_faults()
     }
 
@@ -551,7 +565,10 @@ impl Cluster for SandboxCluster {
 
     fn snapshot(&self, to: &Path) -> Result<bool, EngineError> {
         let dir = self.sandbox.disk_dir()?;
-        if self.daemon.checkpoint().is_none() || self.broken()?.nodes.iter().any(|node| node.paused) {
+        let broken = self.broken()?;
+        // The checkpoint on a small disk couldn't be removed from outside.
+        let is_copyable = broken.small_disks.is_empty() && !broken.nodes.iter().any(|node| node.paused);
+        if self.daemon.checkpoint().is_none() || !is_copyable {
             return Ok(false);
         }
 
@@ -583,7 +600,9 @@ impl Cluster for SandboxCluster {
         }
 
         if let Err(error) = self.sandbox.save_layers(/* powers_off */ true) {
-            eprintln!("Warning: {error}. The lab will resume with the images and containers of its previous stop.");
+            eprintln!(
+                "Warning: {error}. The lab will resume with the images, containers and small disks of its previous stop."
+            );
         }
         self.sandbox.shutdown()?;
         self.stop_helpers();

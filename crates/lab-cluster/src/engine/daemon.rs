@@ -7,10 +7,9 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use nix::poll::{PollFd, PollFlags};
-
 use super::{EngineError, NodePlan, READY_TIMEOUT, api};
-use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
+use lab_sandbox::service::{self, Job, State, Status, Unit};
+use lab_sandbox::{Sandbox, SandboxError, SpawnSpec, Who, state};
 
 /// The number of log lines to include in the error when a daemon fails.
 const LOG_LINES: usize = 12;
@@ -70,24 +69,18 @@ pub struct Start {
 /// The descriptor of the daemon's listening socket, as in systemd socket activation.
 pub const LISTENER: i32 = 3;
 
-/// A daemon that has been started but may not be ready yet.
-pub struct Starting {
-    node: String,
-    running: Running,
-    socket: PathBuf,
-    log: PathBuf,
-}
-
-/// Starts a node's daemon, which the node's init process keeps running until the node is killed.
-pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<Option<Starting>, EngineError> {
+/// Hands a node's daemon to the node's init process, which starts it if it's enabled. Returns `false` if the engine has no
+/// daemon.
+pub fn install(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<bool, EngineError> {
     let dir = sandbox.node_dir(&node.name);
     let Some(Start { argv, config }) = daemon.command(node)? else {
-        return Ok(None);
+        return Ok(false);
     };
     let io = |what: &str, source| SandboxError::Io { what: format!("{what} of node {}", node.name), source };
 
-    let log = dir.join("daemon.log");
-    let out = File::options().create(true).append(true).open(&log).map_err(|error| io("open the daemon log", error))?;
+    let log = dir.join(state::LOG);
+    let out = File::options().create(true).read(true).append(true).open(log);
+    let out = out.map_err(|error| io("open the daemon log", error))?;
     let input = config_file(&dir, &config).map_err(|error| io("write the daemon configuration", error))?;
 
     let socket = dir.join("docker.sock");
@@ -104,8 +97,8 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
         keep: true,
         files: vec![input.as_fd(), out.as_fd(), out.as_fd(), listener.as_fd()],
     };
-    let running = sandbox.spawn(&node.name, &spec)?;
-    Ok(Some(Starting { node: node.name.clone(), running, socket, log }))
+    sandbox.spawn(&node.name, &spec)?;
+    Ok(true)
 }
 
 /// Writes a daemon's configuration to a node's directory, and opens it for reading.
@@ -119,7 +112,7 @@ fn config_file(dir: &Path, config: &str) -> std::io::Result<File> {
 
 /// Runs a command in the same namespaces as the node's daemon, and waits for it. Fails if the command fails.
 pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<(), SandboxError> {
-    let log = File::options().append(true).open(sandbox.node_dir(node).join("daemon.log"));
+    let log = File::options().append(true).open(sandbox.node_dir(node).join(state::LOG));
     let log = log.map_err(|source| SandboxError::Io { what: format!("open the daemon log of node {node}"), source })?;
 
     let line = argv.join(" ");
@@ -144,41 +137,57 @@ pub fn await_restart(sandbox: &Sandbox, node: &str) -> Result<(), EngineError> {
     let deadline = Instant::now() + RESTART_TIMEOUT;
     while let Err(error) = api::call(&dir.join("docker.sock"), "GET", "/_ping", None, READY_TIMEOUT) {
         if Instant::now() >= deadline {
-            let why = format!("the daemon's Docker socket isn't responding: {error}");
-            return Err(EngineError::Node { node: node.to_owned(), why, log: log_tail(&dir.join("daemon.log")) });
+            return Err(failed(sandbox, node, unresponsive(&error)));
         }
         std::thread::sleep(Duration::from_millis(50));
     }
     Ok(())
 }
 
-impl Starting {
-    /// Waits until the daemon responds to a ping. One request is enough: the socket was listening before the daemon
-    /// started, so the request waits in the socket's queue until the daemon is ready.
-    pub fn await_ready(self) -> Result<(), EngineError> {
-        match api::call(&self.socket, "GET", "/_ping", None, READY_TIMEOUT) {
-            Ok(_) => Ok(()),
-            Err(error) => {
-                let mut fds = [PollFd::new(self.running.ended(), PollFlags::POLLIN)];
-                let _ = nix::poll::poll(&mut fds, nix::poll::PollTimeout::from(200u8));
-                if fds[0].any().unwrap_or(false) {
-                    return Err(self.died());
-                }
-                Err(self.failed(format!("the daemon's Docker socket isn't responding: {error}")))
-            }
-        }
-    }
+/// Waits until a daemon that was just installed responds to a ping. One request is enough: the socket was listening before
+/// the daemon started, so the request waits in the socket's queue until the daemon is ready.
+///
+/// Returns `false` if the daemon stays down because of what the node's users have done. They need the node to undo that.
+pub fn await_ready(sandbox: &Sandbox, node: &str) -> Result<bool, EngineError> {
+    let socket = sandbox.node_dir(node).join("docker.sock");
+    let Err(error) = api::call(&socket, "GET", "/_ping", None, READY_TIMEOUT) else { return Ok(true) };
 
-    fn died(&self) -> EngineError {
-        match self.running.finish() {
-            Ok(code) => self.failed(format!("the daemon exited with code {code}")),
-            Err(error) => self.failed(format!("the daemon exited, and its exit code couldn't be read: {error}")),
+    match ask(sandbox, node, service::Request::Status) {
+        Some(Status { state: State::Stopped, .. }) => Ok(false),
+        Some(Status { state: State::Failed, has_local_cause: true, .. }) => {
+            eprintln!("Docker didn't start on {node}. To see why, run `journalctl -u docker` there.");
+            Ok(false)
         }
+        Some(Status { exit: Some(exit), .. }) => Err(failed(sandbox, node, exited(exit))),
+        _ => Err(failed(sandbox, node, unresponsive(&error))),
     }
+}
 
-    fn failed(&self, why: String) -> EngineError {
-        EngineError::Node { node: self.node.clone(), why, log: log_tail(&self.log) }
+/// Starts a daemon that was stopped or has failed, as `systemctl start docker` does.
+pub fn start_again(sandbox: &Sandbox, node: &str) -> Result<(), EngineError> {
+    match ask(sandbox, node, service::Request::Run(Job::Start, Unit::Service)) {
+        Some(Status { exit: Some(exit), .. }) => Err(failed(sandbox, node, exited(exit))),
+        _ => await_restart(sandbox, node),
     }
+}
+
+fn ask(sandbox: &Sandbox, node: &str, request: service::Request) -> Option<Status> {
+    match sandbox.ask_service(node, request) {
+        Ok(service::Reply::Status(status)) => Some(status),
+        _ => None,
+    }
+}
+
+fn exited(exit: service::Exit) -> String {
+    format!("the daemon exited with code {}", exit.code())
+}
+
+fn unresponsive(error: &api::ApiError) -> String {
+    format!("the daemon's Docker socket isn't responding: {error}")
+}
+
+fn failed(sandbox: &Sandbox, node: &str, why: String) -> EngineError {
+    EngineError::Node { node: node.to_owned(), why, log: log_tail(&sandbox.node_dir(node).join(state::LOG)) }
 }
 
 /// Returns the last lines of a daemon's log, or an empty string if there is no log.

@@ -539,8 +539,13 @@ pub trait Cluster: Send + Sync {
     fn pause_node(&self, node: &str) -> Result<(), EngineError>;
 
     /// Resumes a paused node, or boots a killed node from its disk and waits until it responds. If the node is running
-    /// but its daemon was killed, waits for the new daemon.
+    /// but its daemon isn't, starts that and waits for it.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
+
+    /// Gives a node a disk of this size for everything but `/root`. The first time, that cuts its power and starts it again.
+    fn limit_disk(&self, _node: &str, _bytes: u64) -> Result<(), EngineError> {
+        Err(self.without_disks())
+    }
 
     /// Backs up the swarm state of a manager that is powered off. Only the latest backup is kept, and the nodes can't
     /// access it.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{Cluster, EngineError, FaultState, NodePlan, api};
+use lab_sandbox::service::{Job, Request, Unit};
 use lab_sandbox::{Sandbox, SandboxError, state};
 use versioned_file::{self, FileFormat, FormatError};
 
@@ -38,7 +39,7 @@ pub struct SavedState {
     /// The standalone containers that were running at `swarmlab stop`, by node. Task containers aren't listed, because
     /// the managers replace them.
     containers: BTreeMap<String, Vec<String>>,
-    /// Network faults, and nodes that were off or paused.
+    /// Network faults, nodes that were off or paused, stopped daemons and small disks.
     broken: FaultState,
     /// The unlock key of each manager that had autolock on and was unlocked. Only a stopped lab or a snapshot has these.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -87,9 +88,18 @@ impl SavedState {
         Ok(versioned_file::write(&path, self).map_err(|source| SandboxError::Io { what, source })?)
     }
 
-    /// Reapplies the network faults and powers off the nodes that were off. This happens before any daemon has started,
-    /// so that the swarm never sees the cluster without its faults. Returns the nodes that were powered off.
+    /// Restores the small disks, network faults, stopped daemons and nodes that were off. This happens before any daemon
+    /// has started, so that the swarm never sees the cluster without its faults. Returns the nodes that were powered off.
     pub fn break_early(&self, sandbox: &Sandbox) -> Result<Vec<String>, SandboxError> {
+        for (node, bytes) in &self.broken.small_disks {
+            sandbox.kill_node(node)?;
+            sandbox.limit_disk(node, *bytes)?;
+            sandbox.start_node(node)?;
+        }
+        for node in &self.broken.stopped_daemons {
+            sandbox.ask_service(node, Request::Run(Job::Stop, Unit::Socket))?;
+        }
+
         for error in self.broken.faults.iter().filter_map(|fault| sandbox.fault(fault).err()) {
             eprintln!("couldn't restore a simulated fault that was active when the lab stopped: {error}");
         }
@@ -153,10 +163,10 @@ impl SavedState {
         self.up(cluster).filter_map(of_node).collect()
     }
 
-    /// Returns the nodes that are neither off nor paused.
+    /// Returns the nodes whose daemon can answer.
     fn up<'c>(&self, cluster: &'c dyn Cluster) -> impl Iterator<Item = &'c str> {
         let nodes = cluster.nodes().iter().map(|node| node.name.as_str());
-        nodes.filter(|node| !self.broken.is_down(node))
+        nodes.filter(|node| !self.broken.is_silent(node))
     }
 }
 

@@ -107,7 +107,7 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     check_engine(&saved, dir, daemon)?;
 
     for node in spec.nodes() {
-        let disks = state::DISKS.map(|disk| state::node_dir(dir, &node.name).join(disk));
+        let disks = [state::DATA, state::HOME].map(|disk| state::node_dir(dir, &node.name).join(disk));
         if let Some(missing) = disks.iter().find(|disk| !disk.is_dir()) {
             let node = &node.name;
             let missing = missing.display();

@@ -44,7 +44,7 @@ pub fn of_lab(active: &ActiveLab) -> Vec<String> {
 
 fn of(cluster: &dyn Cluster, known: &Known) -> Vec<String> {
     let broken = cluster.broken().unwrap_or_default();
-    let running_nodes = || cluster.nodes().iter().filter(|node| !broken.is_down(&node.name));
+    let running_nodes = || cluster.nodes().iter().filter(|node| !broken.is_silent(&node.name));
 
     let mut found = BTreeSet::new();
     for node in running_nodes() {

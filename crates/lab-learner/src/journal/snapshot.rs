@@ -1,16 +1,15 @@
 //! Detects which files on a node have changed since the last snapshot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// The directories that are scanned for students' files. `/` is included to find top-level directories that a student
-/// created. A scan never crosses into another file system, so the scan of `/` skips the other top-level directories,
-/// which are separate mounts.
-const ROOTS: [&str; 5] = ["/root", "/tmp", "/home", "/var", "/"];
+/// The directories that are scanned for students' files. A scan never crosses into another mount, so the scan of `/` finds
+/// what a student has put on the node's disk, and skips the machine's programs and Docker's volumes.
+const ROOTS: [&str; 4] = ["/root", "/tmp", "/etc/docker", "/"];
 /// The maximum number of entries that the scan of one directory tree visits.
 const MAX_ENTRIES: usize = 5000;
 /// Internal files and directories of shells, editors and swarmlab.
@@ -39,8 +38,9 @@ impl Snapshot {
     /// Takes a snapshot of the files under [`ROOTS`] and of `extra_paths`, which may be anywhere.
     pub fn take(extra_paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let mut snapshot = Self::default();
+        let mounts = mount_points();
         for root in ROOTS {
-            snapshot.walk(Path::new(root));
+            snapshot.walk(Path::new(root), &mounts);
         }
         for path in extra_paths {
             if let Ok(metadata) = fs::metadata(&path) {
@@ -53,13 +53,14 @@ impl Snapshot {
     /// Takes a snapshot of only these files and directories, without the files that a scan ignores.
     pub fn of(paths: &[PathBuf]) -> Self {
         let mut snapshot = Self::default();
+        let mounts = mount_points();
         let files = paths.iter().filter(|path| !path.is_symlink()).filter_map(|path| path.canonicalize().ok());
         let is_wanted = |path: &PathBuf| !path.iter().any(|name| name.to_str().is_none_or(is_ignored));
 
         for path in files.filter(is_wanted).take(MAX_ENTRIES) {
             match fs::metadata(&path) {
                 Ok(metadata) if metadata.is_file() => snapshot.add(&path, &metadata),
-                _ => snapshot.walk(&path),
+                _ => snapshot.walk(&path, &mounts),
             }
         }
         snapshot
@@ -87,8 +88,7 @@ impl Snapshot {
 
     /// Scans the directory `root` breadth first, so that the entry limit cuts off deep trees rather than top-level
     /// files.
-    fn walk(&mut self, root: &Path) {
-        let Ok(device) = fs::metadata(root).map(|metadata| metadata.dev()) else { return };
+    fn walk(&mut self, root: &Path, mounts: &BTreeSet<PathBuf>) {
         let mut folders = std::collections::VecDeque::from([root.to_owned()]);
         let mut remaining = MAX_ENTRIES;
 
@@ -97,8 +97,7 @@ impl Snapshot {
             for entry in entries.flatten().take(remaining) {
                 remaining -= 1;
                 let Ok(metadata) = entry.metadata() else { continue };
-                let is_on_other_file_system = metadata.dev() != device;
-                if is_on_other_file_system || entry.file_name().to_str().is_none_or(is_ignored) {
+                if mounts.contains(&entry.path()) || entry.file_name().to_str().is_none_or(is_ignored) {
                     continue;
                 }
 
@@ -117,6 +116,13 @@ impl Snapshot {
             self.0.insert(path.to_owned(), (metadata.len(), metadata.ctime(), metadata.ctime_nsec()));
         }
     }
+}
+
+/// Returns the mount points. Device numbers can't tell them, because the node's disk and `/usr` may share a file system.
+fn mount_points() -> BTreeSet<PathBuf> {
+    let table = fs::read("/proc/self/mounts").unwrap_or_default();
+    let table = String::from_utf8_lossy(&table);
+    table.lines().filter_map(|line| Some(line.split(' ').nth(1)?.replace("\\040", " ").into())).collect()
 }
 
 fn is_ignored(name: &str) -> bool {

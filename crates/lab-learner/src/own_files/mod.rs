@@ -46,7 +46,6 @@ impl OwnFiles {
         let name = cluster_name(chapter);
         let cluster = engine::attach(&name).ok();
         let disks = DiskStore::open().map_err(EngineError::from)?.dir_of(&name);
-        let [_, home_disk] = state::DISKS;
 
         let mut by_node = BTreeMap::new();
         for (node, directory) in entries(&disks.join("nodes")).into_iter().filter(|(node, _)| is_wanted(node)) {
@@ -54,7 +53,7 @@ impl OwnFiles {
             let running = cluster.as_deref().filter(|cluster| is_up(*cluster, &node));
             let packed = match running.map(|cluster| home::pack_node(cluster, &node)) {
                 Some(Ok(packed)) => packed,
-                _ if directory.join(home_disk).is_dir() => home::pack_disk(&directory.join(home_disk))?,
+                _ if directory.join(state::HOME).is_dir() => home::pack_disk(&directory.join(state::HOME))?,
                 _ => continue,
             };
             by_node.insert(node, packed);

@@ -35,8 +35,25 @@ const EDITORS: &[&str] = &[
 ];
 /// Programs that change nothing and print nothing that a later command needs.
 const VIEWERS: &[&str] = &[
-    "swarmlab", "clear", "reset", "exit", "logout", "history", "watch", "top", "htop", "less", "more", "man", "ls",
-    "pwd", "jobs", "bg",
+    "swarmlab",
+    "clear",
+    "reset",
+    "exit",
+    "logout",
+    "history",
+    "watch",
+    "top",
+    "htop",
+    "less",
+    "more",
+    "man",
+    "ls",
+    "pwd",
+    "jobs",
+    "bg",
+    "journalctl",
+    "df",
+    "du",
 ];
 const READERS: &[&str] = &[
     "cat", "cd", "curl", "cut", "echo", "grep", "head", "hostname", "jq", "less", "more", "netview", "ping", "sort",
@@ -74,6 +91,7 @@ fn displays(call: &Call) -> bool {
         ["bash" | "sh"] => !call.has_input,
         ["docker", "service" | "container", "logs", ..]
         | ["docker", "logs" | "events" | "stats" | "top" | "info", ..] => true,
+        ["systemctl", "status", ..] => true,
         argv => VIEWERS.contains(&call.program()) || argv.last() == Some(&"--help"),
     }
 }
@@ -93,6 +111,7 @@ fn reads(call: &Call) -> bool {
     match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
         ["docker", "exec" | "run" | "rm" | "stop" | "kill" | "start" | "restart", ..] => false,
+        ["journalctl" | "df" | "du", ..] | ["systemctl", "status" | "is-active" | "is-enabled", ..] => true,
         ["docker", verbs @ ..] => verbs.iter().take(2).any(|verb| DOCKER_READS.contains(verb)),
         _ => READERS.contains(&call.program()),
     }
@@ -109,7 +128,7 @@ fn is_endless(call: &Call) -> bool {
 
     let watches = ["watch", "top"].contains(&call.program());
     let streams = matches!(argv.as_slice(), ["docker", "events" | "stats", ..]) && !has(&["--until", "--no-stream"]);
-    let follows = has(&["logs", "tail"]) && has(&["-f", "--follow"]);
+    let follows = has(&["logs", "tail", "journalctl"]) && has(&["-f", "--follow", "-fu"]);
     let pings = has(&["ping"]) && !argv.iter().any(|word| word.starts_with("-c") || word.starts_with("-w"));
     let detached = has(&["-d", "--detach", "create", "update"]);
     watches || streams || ((follows || pings) && !detached)

@@ -157,7 +157,7 @@ impl Summary {
     fn of(cluster: &dyn Cluster, with_swarm: bool, wants_ports: impl Fn(&Self) -> bool) -> Self {
         let view = if with_swarm { View::of_any(cluster).unwrap_or_default() } else { View::default() };
         let broken = cluster.broken().unwrap_or_default();
-        let is_on = |name: &str| !broken.is_down(name);
+        let is_on = |name: &str| !broken.is_silent(name);
 
         let mut summary = Self(BTreeSet::new());
         for node in list(&view.nodes) {

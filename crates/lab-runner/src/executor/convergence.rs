@@ -275,7 +275,7 @@ impl View {
 fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> Option<String> {
     let name = text(node, "/Description/Hostname");
     let is_listed_as_ready = text(node, "/Status/State") == "ready";
-    if broken.is_down(name) {
+    if broken.is_silent(name) {
         return is_listed_as_ready.then(|| "the managers haven't yet noticed that a node is down".to_owned());
     }
 
@@ -294,7 +294,7 @@ fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> 
 /// Returns whether a node isn't ready, but will come back on its own. One that a network fault cuts off won't.
 fn is_reconnecting(cluster: &dyn Cluster, broken: &FaultState, node: &Value) -> bool {
     let name = text(node, "/Description/Hostname");
-    let can_connect = broken.faults.is_empty() && !broken.is_down(name);
+    let can_connect = broken.faults.is_empty() && !broken.is_silent(name);
     text(node, "/Status/State") != "ready" && can_connect && is_member(cluster, name, text(node, "/ID"))
 }
 

@@ -39,7 +39,7 @@ impl Executor<'_> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         while Instant::now() < deadline {
             let Ok(broken) = self.cluster.broken() else { return };
-            if broken.nodes.is_empty() {
+            if broken.nodes.is_empty() && broken.stopped_daemons.is_empty() {
                 return;
             }
 
@@ -73,7 +73,7 @@ impl Executor<'_> {
 /// Returns the IDs of the powered-off nodes that the managers don't list as down yet.
 fn unnoticed_losses<'n>(nodes: &'n Value, broken: &FaultState) -> Vec<&'n str> {
     convergence::list(nodes)
-        .filter(|node| broken.is_down(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
+        .filter(|node| broken.is_silent(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
         .map(|node| text(node, "/ID"))
         .collect()
 }

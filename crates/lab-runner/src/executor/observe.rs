@@ -13,6 +13,7 @@ use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult
 use lab_cluster::host_command::describe_down_node;
 use lab_cluster::host_http;
 use lab_cluster::probe::{Answer, ask};
+use lab_sandbox::HOST_FILES;
 
 use super::convergence::View;
 use super::stretched;
@@ -58,12 +59,22 @@ impl<'c> Observer<'c> {
 
     /// Collects the data that `check` needs. If the infrastructure fails, the returned observation describes the error.
     pub fn observe(&self, check: &Check) -> Observation {
-        let cluster = self.cluster;
         let node = match check.node.as_str() {
             ANY_MANAGER => self.manager(ANY_MANAGER),
             node => node,
         };
 
+        // Whoever works on a node may stop its daemon, so that is a state of the lab and not a failure of ours.
+        match self.observe_on(node, check) {
+            Observation::Trouble(_) if self.cluster.broken().is_ok_and(|broken| broken.has_stopped_daemon(node)) => {
+                Observation::Missing(format!("Docker isn't running on {node}; see `systemctl status docker` there"))
+            }
+            observation => observation,
+        }
+    }
+
+    fn observe_on(&self, node: &str, check: &Check) -> Observation {
+        let cluster = self.cluster;
         let observation = match check.probe() {
             Probe::Object(object) => return self.object(check, object).unwrap_or_else(|refusal| refusal),
             Probe::Api { path, .. } => Ok(match self.get(node, path) {
@@ -289,7 +300,14 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
 
     // `path` is safe to put in quotes, because the lab's parser rejects quotes in it. `test -f` rules out pipes and
     // devices, which could block, and `head` limits the size.
-    let line = format!("{exec_prefix}test -f '{path}' && {exec_prefix}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
+    let read = |path: &str| {
+        format!("{exec_prefix}test -f '{path}' && {exec_prefix}head -c {} '{path}'", lab::limits::OUTPUT_BYTES)
+    };
+    let line = match source {
+        // A check has a root of its own, in which only the lab's files, `/root` and volumes are at their usual paths.
+        Location::Node => format!("{} || {{ {}; }}", read(&format!("{HOST_FILES}/{path}")), read(path)),
+        Location::Container(_) => read(path),
+    };
     let result = shell(cluster, node, &line, FILE_TIMEOUT)?;
 
     let stderr_text = String::from_utf8_lossy(&result.stderr).to_lowercase();

@@ -25,7 +25,7 @@ pub(super) fn last_change(cluster: &dyn Cluster, now: Timestamp) -> Option<Times
     }
 
     let broken = cluster.broken().ok()?;
-    for node in cluster.nodes().iter().filter(|node| !broken.is_down(&node.name)) {
+    for node in cluster.nodes().iter().filter(|node| !broken.is_silent(&node.name)) {
         let events = events::between(&cluster.socket(&node.name).ok()?, latest.min(now), now, TIMEOUT).ok()?;
         for event in events.iter().filter(|event| !accompanies_restart(event)) {
             latest = latest.max(Timestamp::from_nanosecond(event["timeNano"].as_i64()?.into()).ok()?);

@@ -11,6 +11,8 @@ pub(super) type Facts = BTreeMap<String, String>;
 
 /// The value of an object that has no state of its own.
 pub(super) const EXISTS: &str = "yes";
+/// The value of an engine that was stopped or failed to start.
+pub(super) const STOPPED: &str = "stopped";
 /// The recorded value of a fact that differs from run to run.
 pub(super) const VARIES: &str = "?";
 
@@ -76,6 +78,8 @@ impl fmt::Display for Difference {
                 write!(f, "Nodes that are off or paused: {seen} instead of {recorded}.")
             }
             ("faults", _) => write!(f, "Network faults: {seen} instead of {recorded}."),
+            ("engine", _) if seen == STOPPED => write!(f, "Docker isn't running on {name}."),
+            ("engine", _) if recorded == STOPPED => write!(f, "Docker is running on {name}, where it should be down."),
             ("engine", _) => write!(f, "{name} is {seen}."),
             ("node", None) if self.seen.is_empty() => write!(f, "{name} isn't in the list of nodes."),
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::fact::{EXISTS, Facts, Key};
+use super::fact::{EXISTS, Facts, Key, STOPPED};
 use crate::executor::convergence;
 use crate::json::{list, text};
 use lab_cluster::engine::{Cluster, view};
@@ -57,7 +57,11 @@ impl Observation {
 
         let mut managers = Vec::new();
         for node in cluster.nodes().iter().map(|node| node.name.as_str()) {
-            let is_up = !broken.is_down(node);
+            if broken.has_stopped_daemon(node) {
+                seen.add(format!("engine {node}"), STOPPED);
+            }
+
+            let is_up = !broken.is_silent(node);
             match is_up.then(|| seen.add_node(cluster, node, paths)).flatten() {
                 Some(info) if info["Swarm"]["ControlAvailable"] == true => managers.push(node),
                 Some(_) => {}
@@ -74,6 +78,10 @@ impl Observation {
 
     /// Returns whether a fact's presence or absence is known.
     pub fn covers(&self, key: &str) -> bool {
+        if self.facts.get(key).is_some_and(|value| value == STOPPED) {
+            return true;
+        }
+
         let key = Key::of(key);
         let source = if key.kind == "engine" { key.name } else { key.file().map_or(key.kind, |(node, _)| node) };
         !self.unknown.contains(source)

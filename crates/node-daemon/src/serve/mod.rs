@@ -23,8 +23,11 @@ use tokio::sync::Semaphore;
 /// The maximum number of metrics connections served concurrently. Further clients wait.
 const METRICS_CLIENTS: usize = 16;
 
+/// A function that sees each request.
+pub type Observer = fn(&Request<Incoming>);
+
 /// Serves the API until the listener fails. Each connection runs in its own Tokio task. `observe` sees each request.
-pub async fn api(listener: UnixListener, api: Arc<Api>, observe: fn(&Request<Incoming>)) -> std::io::Result<()> {
+pub async fn api(listener: UnixListener, api: Arc<Api>, observe: Observer) -> std::io::Result<()> {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(connection(stream, api.clone(), observe))),
@@ -47,7 +50,7 @@ async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
     Ok(())
 }
 
-async fn connection(stream: UnixStream, api: Arc<Api>, observe: fn(&Request<Incoming>)) {
+async fn connection(stream: UnixStream, api: Arc<Api>, observe: Observer) {
     // Handlers can ask whether the client has yet to read some of their output.
     let file = stream.as_raw_fd();
     let unread = Unread(Arc::new(move || has_unread_output(file)));

@@ -134,7 +134,7 @@ impl Containers {
     }
 
     /// Returns the mounts that give a node's container its own disks, and no other node's.
-    fn disk_mounts(&self, node: &str) -> [Mount; 2] {
+    fn disk_mounts(&self, node: &str) -> [Mount; 3] {
         state::DISKS.map(|disk| {
             let source = state::node_dir(&self.disk_dir, node).join(disk);
             let target = state::node_dir(Path::new(DISKS), node).join(disk);

@@ -153,7 +153,8 @@ impl Daemon for Daemons {
         let argv = [
             "sh",
             "-c",
-            "swarmlab sandbox-init forwarding /run/docker/netns 3>&- & LISTEN_FDS=1 LISTEN_PID=$$ exec dockerd \"$@\"",
+            "swarmlab sandbox-init forwarding /run/docker/netns 3>&- 4>&- & \
+             LISTEN_FDS=$((${SWARMLAB_HOST_SOCKET_FD:-3} - 2)) LISTEN_PID=$$ exec dockerd \"$@\"",
             "sh",
             "--config-file",
             "/dev/stdin",
