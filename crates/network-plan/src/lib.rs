@@ -28,4 +28,4 @@ pub use diff::{Step, diff};
 pub use ipam::{AddressPool, Ipam, IpamError, Lease};
 pub use mac::Mac;
 pub use namespace::*;
-pub use pools::choose_local;
+pub use pools::{SubnetPool, choose_local, choose_subnet};
