@@ -12,6 +12,7 @@ use swarm_types::{Mount, MountKind, SwarmAttachment};
 
 use super::record::{MountPoint, Record};
 use super::request::CreateContainer;
+use super::settings::HOST_GATEWAY;
 use super::{Attachment, Engine, Entry, NetworkOptions, PREDEFINED};
 
 /// Returns a note about the likely cause of failures if the image comes from elsewhere and the node has only one user ID.
@@ -40,6 +41,7 @@ impl Engine {
         let image = self.usable_image(&request.config.image)?;
         self.check_mode(&mut request)?;
         self.check_options(&options)?;
+        self.resolve_host_gateway(&mut request.config)?;
         request.config.name = name.filter(|name| !name.is_empty());
 
         let began = Instant::now();
@@ -61,6 +63,14 @@ impl Engine {
                 Err(error)
             }
         }
+    }
+
+    fn resolve_host_gateway(&self, config: &mut ContainerConfig) -> Result<()> {
+        for host in config.extra_hosts.iter_mut().filter(|host| host.address == HOST_GATEWAY) {
+            let unknown = || Error::new(Kind::Internal, "unable to derive the IP value for host-gateway");
+            host.address = self.host_gateway().ok_or_else(unknown)?.to_string();
+        }
+        Ok(())
     }
 
     /// Finds a local image. One whose layers were deleted from the image cache counts as missing.

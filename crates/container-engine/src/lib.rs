@@ -12,6 +12,7 @@ mod attachment;
 mod build;
 mod commit;
 mod compat;
+mod config;
 mod create;
 mod draft;
 mod events;
@@ -28,6 +29,7 @@ pub mod registry;
 mod request;
 mod restart;
 pub mod settings;
+mod shutdown;
 mod update;
 mod volumes;
 mod wait;
@@ -38,7 +40,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use container_runtime::{Attached, ContainerId, Inspect, Options, Result, Status, durable};
+use container_runtime::{Attached, ContainerId, Error, Inspect, Options, Result, Status, durable};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -47,12 +49,13 @@ pub use build::{Build, BuildError, BuildRequest};
 pub use commit::Naming;
 #[allow(deprecated)]
 pub use compat::{MOST_PORTS, PortWish, PortWishes};
+pub use config::{EngineConfig, LiveRestoreInSwarm, RegistryConfig};
 pub use create::single_user_note;
 pub use events::{DockerEvent, EventHub};
 pub use machine::{memory_bytes, processors};
 pub use network::{
-    CONFIG_FROM, EndpointOptions, LocalNetwork, NetworkMember, NetworkOptions, Networks, PREDEFINED, SwarmFuture,
-    SwarmNetworks, clear as clear_network, dns_names, local_network_id,
+    CONFIG_FROM, EndpointOptions, LocalNetwork, NetworkDefaults, NetworkMember, NetworkOptions, Networks, PREDEFINED,
+    SwarmFuture, SwarmNetworks, clear as clear_network, dns_names, local_network_id,
 };
 pub use offer::{Offer, OfferError};
 pub use ports::{DesiredPort, DesiredPorts, MAX_PORTS, Port, port_range};
@@ -76,8 +79,8 @@ struct Inner {
     networks: Arc<Networks>,
     /// The swarm's networks.
     swarm: Arc<dyn SwarmNetworks>,
-    /// The node's labels and generic resources. Empty unless configured.
-    offer: OnceLock<Offer>,
+    config: Mutex<Arc<EngineConfig>>,
+    is_shutting_down: AtomicBool,
     /// The registry settings, which are set before the first pull or push.
     registries: OnceLock<Registries>,
     max_containers: OnceLock<u32>,
@@ -224,12 +227,30 @@ impl Engine {
         networks: Arc<Networks>,
         swarm: Arc<dyn SwarmNetworks>,
     ) -> Result<Self> {
+        Self::open_with(state_dir, runtime, networks, swarm, EngineConfig::default(), Err).await
+    }
+
+    /// Like [`open`](Self::open), with an operator's settings.
+    ///
+    /// If `docker0` can't be given its configured address or MTU, `on_bridge_error` decides whether to continue.
+    pub async fn open_with<E: From<Error>>(
+        state_dir: &Path,
+        runtime: Runtime,
+        networks: Arc<Networks>,
+        swarm: Arc<dyn SwarmNetworks>,
+        config: EngineConfig,
+        on_bridge_error: impl FnOnce(Error) -> std::result::Result<(), E>,
+    ) -> std::result::Result<Self, E> {
+        runtime.set_default_dns(config.dns.clone());
+        networks.set_defaults(config.networks.clone());
+
         let host = runtime.host();
         let inner = Inner {
             runtime,
             networks,
             swarm,
-            offer: OnceLock::new(),
+            config: Mutex::new(Arc::new(config)),
+            is_shutting_down: AtomicBool::new(false),
             registries: OnceLock::new(),
             max_containers: OnceLock::new(),
             volumes: Volumes::open(&state_dir.join("volumes"), host)?,
@@ -246,6 +267,7 @@ impl Engine {
         engine.clean_up_builds().await;
         engine.adopt_records(&state_dir.join("engine"));
         engine.adopt_endpoints().await;
+        engine.update_default_bridge().await.or_else(on_bridge_error)?;
         tokio::spawn(engine.clone().watch_exits(events));
         engine.resume_log_forwarding().await;
         engine.restart_after_boot().await;
@@ -264,7 +286,7 @@ impl Engine {
 
     /// Sets the node's labels and generic resources. Call this once, before the node joins a swarm.
     pub fn set_offer(&self, offer: Offer) {
-        let _ = self.inner.offer.set(offer);
+        self.reconfigure(|config| config.offer = offer);
     }
 
     /// Sets which registries may be accessed without TLS. Call this once, before the first registry access.
@@ -290,7 +312,7 @@ impl Engine {
 
     /// Returns the engine's labels and generic resources.
     pub fn offer(&self) -> Offer {
-        self.inner.offer.get().cloned().unwrap_or_default()
+        self.config().offer.clone()
     }
 
     /// Returns the node's volumes.

@@ -64,6 +64,7 @@ impl Engine {
     }
 
     async fn set_up_and_start(&self, id: &ContainerId, entry: &Entry) -> Result<()> {
+        self.check_not_shutting_down()?;
         let _admission = self.admit(entry)?;
         let networks = self.find_networks(id, entry).await?;
         self.mount_volumes(id, entry).await?;

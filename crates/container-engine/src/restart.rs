@@ -6,6 +6,7 @@ use std::time::Duration;
 use container_runtime::{ContainerId, EventKind, Status};
 use tokio::sync::Notify;
 use tokio::sync::broadcast::{self, error::RecvError};
+use tokio::task::JoinSet;
 
 use super::request::RestartPolicy;
 use super::{DockerEvent, Engine, Entry, lock};
@@ -75,7 +76,7 @@ impl Engine {
             let record = entry.record();
             restarts(record.restart, code, record.stopped_by_user, record.restart_count)
         };
-        if should_restart {
+        if should_restart && !self.is_shutting_down() {
             self.start_again(id, entry).await;
         } else if entry.should_auto_remove()
             && let Err(error) = self.remove(&id, false, true).await
@@ -150,6 +151,7 @@ impl Engine {
 
     /// Applies restart policies and auto-removal to exited containers when the daemon starts.
     pub(super) async fn restart_after_boot(&self) {
+        let mut starts = JoinSet::new();
         for inspect in self.inner.runtime.list() {
             let Ok(entry) = self.entry(&inspect.id) else { continue };
             if inspect.state.status != Status::Exited {
@@ -161,12 +163,26 @@ impl Engine {
             let should_restart = record.restart == RestartPolicy::Always
                 || restarts(record.restart, inspect.state.exit_code, record.stopped_by_user, record.restart_count);
             if should_restart {
-                let engine = self.clone();
-                tokio::spawn(async move { engine.start_again(inspect.id, entry).await });
+                starts.spawn(self.clone().start_at_boot(inspect.id, entry));
             } else if record.auto_remove {
                 let _ = self.remove(&inspect.id, false, true).await;
             }
         }
+        starts.join_all().await;
+    }
+
+    /// Starts a container with a fresh restart count. One that can't start yet is retried in the background.
+    async fn start_at_boot(self, id: ContainerId, entry: Arc<Entry>) {
+        // The swarm's networks aren't available until the engine is open.
+        let attachments = entry.record().attachments();
+        let is_local = attachments.iter().all(|one| matches!(self.find_network(one.key()), Ok(Some(_))));
+        if is_local && self.start(&id).await.is_ok() {
+            return;
+        }
+
+        entry.record().stopped_by_user = false;
+        entry.record().restart_count = 0;
+        tokio::spawn(async move { self.start_again(id, entry).await });
     }
 }
 

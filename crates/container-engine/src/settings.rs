@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::logging;
 use container_runtime::config::{HostEntry, LogLimits};
 use container_runtime::{Error, Healthcheck, Kind, Result};
-use swarm_types::{HealthConfig, Ulimit};
+use swarm_types::{Driver, HealthConfig, Ulimit};
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(Kind::InvalidArgument, message)
@@ -31,14 +31,33 @@ pub fn ulimit(from: &Ulimit) -> container_runtime::config::Ulimit {
     container_runtime::config::Ulimit { name: from.name.clone(), soft: from.soft, hard: from.hard }
 }
 
-/// Builds an `/etc/hosts` entry for `--add-host`.
-pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
-    // `host-gateway` is Docker's name for the host's address on the default bridge.
-    let address = if address == "host-gateway" { "172.17.0.1" } else { address };
-    match address.parse::<IpAddr>() {
-        Ok(_) => Ok(HostEntry { address: address.into(), names: vec![name.into()] }),
-        Err(_) => Err(invalid(format!("invalid IP address in add-host: {address:?}"))),
+/// Docker's name for the node's address on the default bridge.
+pub(crate) const HOST_GATEWAY: &str = "host-gateway";
+
+/// Builds an `/etc/hosts` entry for `--add-host`. The engine replaces `host-gateway` when it creates the container.
+pub fn requested_host(name: &str, address: &str) -> Result<HostEntry> {
+    if address != HOST_GATEWAY && address.parse::<IpAddr>().is_err() {
+        return Err(invalid(format!("invalid IP address in add-host: {address:?}")));
     }
+    Ok(HostEntry { address: address.into(), names: vec![name.into()] })
+}
+
+/// Like [`requested_host`], for a node whose default bridge has Docker's default address.
+pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
+    requested_host(name, if address == HOST_GATEWAY { "172.17.0.1" } else { address })
+}
+
+/// Completes a container's log settings with the daemon's. As in Docker, the daemon's options only apply to its own
+/// driver.
+pub fn with_default_log(mut log: Driver, default: &Driver) -> Driver {
+    let default_name = if default.name.is_empty() { logging::DEFAULT_DRIVER } else { &default.name };
+    if log.name.is_empty() {
+        log.name.clone_from(&default.name);
+    }
+    if log.name.is_empty() || log.name == default_name {
+        log.options = default.options.clone().into_iter().chain(log.options).collect();
+    }
+    log
 }
 
 /// Validates a log driver's options and converts them to log size limits. Whichever driver is chosen, the container

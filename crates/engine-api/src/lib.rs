@@ -76,6 +76,11 @@ impl Api {
         })
     }
 
+    /// Returns the engine's ID, as in `docker info`.
+    pub fn engine_id(&self) -> String {
+        handlers::system::node_identity(&self.hostname, &self.data_root.to_string_lossy())
+    }
+
     /// Returns a response with a list of objects.
     fn list(&self, format: impl FnOnce(&mut JsonCache) -> String) -> Answer {
         let mut cache = self.json_cache.lock().unwrap_or_else(PoisonError::into_inner);

@@ -17,6 +17,9 @@ use format::Encoder;
 /// The names of the log drivers.
 pub const DRIVERS: [&str; 5] = ["gelf", "json-file", "local", "none", "syslog"];
 
+/// The log driver of a daemon that isn't configured otherwise.
+pub const DEFAULT_DRIVER: &str = "json-file";
+
 impl Engine {
     /// Connects to the container's log collector, if it has one, and sends its output from now until it exits.
     pub(crate) async fn forward_log(&self, id: &ContainerId, entry: &Entry) -> Result<()> {

@@ -47,6 +47,7 @@ impl Engine {
         }
 
         self.apply_config_network(&mut spec)?;
+        self.config().networks.add_options("bridge", &mut spec.driver.get_or_insert_default().options);
         let requested = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
         let definition = Definition::read(spec, id)?;
         Ok(self.inner.networks.create(definition, &name, &requested).await?.id)
@@ -113,7 +114,7 @@ impl Networks {
         }
 
         let chosen = match definition.needs_subnet() {
-            true => driver.choose_subnet().await.map_err(internal)?,
+            true => self.choose_subnet(driver).await?,
             false => None,
         };
         let network = definition.complete(chosen, &random_id()?, &others)?;

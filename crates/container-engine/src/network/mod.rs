@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `registry`, `define`, `manage` | storing, validating, creating and removing local networks |
 //! | `config_only` | networks that hold the configuration of others |
+//! | `defaults` | the operator's address pools, driver options and settings for `docker0` |
 //! | `plug` | setup and teardown when a container starts and exits |
 //! | `adopt` | recovery after a daemon restart |
 //! | `live` | `docker network connect` and `disconnect` |
@@ -32,6 +33,7 @@ use super::EventHub;
 
 mod adopt;
 mod config_only;
+mod defaults;
 mod define;
 mod filter;
 mod gateway;
@@ -45,6 +47,7 @@ mod registry;
 mod swarm;
 
 pub use config_only::CONFIG_FROM;
+pub use defaults::NetworkDefaults;
 pub use naming::dns_names;
 pub use options::{EndpointOptions, NetworkOptions};
 pub use plug::NetworkMember;
@@ -60,6 +63,7 @@ pub struct Networks {
     /// guards all changes to networks and endpoints, and must be taken before any other lock.
     driver: tokio::sync::Mutex<Result<BridgeDriver>>,
     registry: Mutex<Registry>,
+    defaults: Mutex<NetworkDefaults>,
     ports: PortAllocator,
     /// The firewall rules in the node's namespace.
     filter: tokio::sync::Mutex<Filter>,
@@ -83,6 +87,7 @@ impl Networks {
         Ok(Arc::new(Self {
             driver: tokio::sync::Mutex::new(driver),
             registry: Mutex::new(registry),
+            defaults: Mutex::default(),
             ports: PortAllocator::default(),
             filter: tokio::sync::Mutex::default(),
             dns: DnsServers::new(),

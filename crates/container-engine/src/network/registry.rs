@@ -70,7 +70,7 @@ impl LocalNetwork {
                 ("bridge.enable_ip_masquerade", "true"),
                 ("bridge.host_binding_ipv4", "0.0.0.0"),
                 ("bridge.name", bridge.bridge.as_str()),
-                ("driver.mtu", "1500"),
+                ("driver.mtu", bridge.mtu.to_string().as_str()),
             ] {
                 options.insert(format!("com.docker.network.{key}"), value.to_owned());
             }

@@ -27,7 +27,7 @@ use gateway::{Gateway, Request};
 pub use progress::Progress;
 pub use remote::{Remote, split_url};
 
-use super::Engine;
+use super::{Engine, RegistryConfig};
 
 /// The default registry, for names that don't specify one.
 pub const DOCKER_HUB: &str = "docker.io";
@@ -129,7 +129,37 @@ impl Registries {
 
 impl Engine {
     fn remote(&self) -> Remote {
-        Remote { insecure: self.registries().insecure.clone(), host: self.runtime().host(), ..Remote::default() }
+        let configured = self.config().registries.clone();
+        let skips_daemon_json = configured.is_some();
+        let RegistryConfig { mut insecure, mirrors } = configured.unwrap_or_default();
+        insecure.extend_from_slice(&self.registries().insecure);
+        Remote { insecure, mirrors, host: self.runtime().host(), skips_daemon_json, ..Remote::default() }
+    }
+
+    /// Returns whether this node may pull from the Docker Hub mirror at `url`. A lab's node only uses mirrors inside the
+    /// lab, because the gateway decides which other servers it can pull from.
+    pub async fn may_use_mirror(&self, url: &str) -> bool {
+        match (&self.registries().outside, split_url(url)) {
+            (Outside::Direct, Ok(_)) => true,
+            (Outside::Gateway(gateway), Ok((_, server))) => gateway.is_in_lab(server).await,
+            _ => false,
+        }
+    }
+
+    /// Returns a way to an image of Docker Hub that leads only to the mirrors inside the lab, if there are any.
+    async fn lab_mirrors(&self, image: &ImageReference) -> Option<Remote> {
+        if image.domain != DOCKER_HUB {
+            return None;
+        }
+
+        let mut remote = self.remote();
+        for url in std::mem::take(&mut remote.mirrors) {
+            if self.may_use_mirror(&url).await {
+                remote.mirrors.push(url);
+            }
+        }
+        remote.docker_hub = Some(remote.mirrors.pop()?);
+        Some(remote)
     }
 
     /// Opens a repository after checking that its registry is reachable.
@@ -171,7 +201,14 @@ impl Engine {
                 }
                 Err(direct) => Err(direct.error),
             },
-            Route::Gateway(gateway) => self.finish_outside_lookup(image, look_up_through(gateway, image, login).await),
+            Route::Gateway(gateway) => {
+                if let Some(mirrors) = self.lab_mirrors(image).await
+                    && let Ok(found) = mirrors.first(image, login.as_ref(), |mirror| look_up_in(mirror, image)).await
+                {
+                    return self.finish_outside_lookup(image, Ok(found));
+                }
+                self.finish_outside_lookup(image, look_up_through(gateway, image, login).await)
+            }
             Route::None => self.finish_outside_lookup(image, Err(no_access(image))),
         }
     }

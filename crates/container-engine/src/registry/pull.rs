@@ -45,7 +45,12 @@ impl Engine {
                 }
                 pulled => pulled,
             },
-            Route::Gateway(gateway) => self.pull_through(gateway, image, login, &platform, progress).await,
+            Route::Gateway(gateway) => {
+                match self.pull_from_lab_mirrors(image, login.as_ref(), &platform, progress).await {
+                    Some(pulled) => pulled,
+                    None => self.pull_through(gateway, image, login, &platform, progress).await,
+                }
+            }
             Route::None => Err(no_access(image)),
         };
 
@@ -141,6 +146,20 @@ impl Engine {
     ) -> Pulled {
         let (description, repository) = self.remote().describe(image, login, platform).await?;
         self.download(&repository, image, description, platform, progress).await
+    }
+
+    /// Returns `None` if no mirror inside the lab has the image.
+    async fn pull_from_lab_mirrors(
+        &self,
+        image: &ImageReference,
+        login: Option<&Login>,
+        platform: &Platform,
+        progress: &Progress,
+    ) -> Option<Pulled> {
+        let found = self.lab_mirrors(image).await?.describe(image, login, platform).await;
+        let log = |failure: &Failure| tracing::info!(image = image.familiar(), "a mirror failed: {}", failure.error);
+        let (description, repository) = found.inspect_err(log).ok()?;
+        Some(self.download(&repository, image, description, platform, progress).await)
     }
 
     /// Downloads the layers that the node lacks, and stores the image.

@@ -23,6 +23,8 @@ pub struct Remote {
     pub public_only: bool,
     /// The file system in which to look for the settings, if it isn't this process's.
     pub host: Option<Host>,
+    /// Whether `insecure` and `mirrors` are complete, so that `daemon.json` isn't read.
+    pub skips_daemon_json: bool,
 }
 
 impl Remote {
@@ -118,10 +120,14 @@ impl Remote {
 
         let (daemon_mirrors, origin) = match &self.docker_hub {
             Some(url) => (Vec::new(), self.server_at(url)?),
-            None => (trust::mirrors(self.host)?, self.named_server(DOCKER_HUB_SERVER)?),
+            None => (self.daemon_json()?.registry_mirrors, self.named_server(DOCKER_HUB_SERVER)?),
         };
         let mirrors = self.mirrors.iter().chain(&daemon_mirrors).map(|url| self.server_at(url));
         Ok((mirrors.collect::<Result<_>>()?, origin))
+    }
+
+    fn daemon_json(&self) -> Result<trust::Settings> {
+        if self.skips_daemon_json { Ok(trust::Settings::default()) } else { trust::settings(self.host) }
     }
 
     /// Returns the server that an image names, to which `public_only` applies.
@@ -136,7 +142,10 @@ impl Remote {
     }
 
     fn server(&self, name: &str, plain: Option<bool>) -> Result<Server> {
-        let server = trust::server(name, &self.insecure, plain, self.host)?;
+        let mut insecure = self.daemon_json()?.insecure_registries;
+        insecure.extend_from_slice(&self.insecure);
+
+        let server = trust::server(name, &insecure, plain, self.host)?;
         let proxies = Proxies::from_variables(|name| std::env::var(name).ok());
         Ok(server.through(proxies))
     }

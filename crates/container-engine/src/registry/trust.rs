@@ -1,9 +1,9 @@
 //! Determines the TLS settings for a registry.
 //!
 //! Trusted certificates come from `/etc/docker/certs.d`, from the system's bundle, which `SSL_CERT_FILE` replaces, and from
-//! `/etc/ssl/certs`, which `SSL_CERT_DIR` replaces. `certs.d` may also hold a client certificate. Insecure registries are
-//! listed in the daemon's options and in `/etc/docker/daemon.json`. These files are read on every use, from the filesystem
-//! that the node's users see, so an edit needs no restart.
+//! `/etc/ssl/certs`, which `SSL_CERT_DIR` replaces. `certs.d` may also hold a client certificate. These files are read
+//! on every use, from the filesystem that the node's users see, so an edit needs no restart. Outside a daemon, which has
+//! loaded its settings already, so is `/etc/docker/daemon.json`.
 
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -38,15 +38,15 @@ const MAX_DIR_ENTRIES: usize = 1024;
 /// The fields of `daemon.json` that are used here.
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "kebab-case")]
-struct Settings {
-    insecure_registries: Vec<String>,
-    registry_mirrors: Vec<String>,
+pub(super) struct Settings {
+    pub insecure_registries: Vec<String>,
+    pub registry_mirrors: Vec<String>,
 }
 
-/// Loads the URLs of Docker Hub's mirrors. This function blocks.
-pub(super) fn mirrors(host: Option<Host>) -> Result<Vec<String>> {
+/// Loads `daemon.json`. This function blocks.
+pub(super) fn settings(host: Option<Host>) -> Result<Settings> {
     let settings = on_host(host, || read(Path::new(SETTINGS)))?;
-    Ok(parse_settings(&settings.unwrap_or_default())?.registry_mirrors)
+    parse_settings(&settings.unwrap_or_default())
 }
 
 /// Returns a registry's server with its TLS settings. `plain` is given if a URL has already chosen between HTTP and HTTPS.
@@ -58,11 +58,10 @@ pub(super) fn server(registry: &str, insecure: &[String], plain: Option<bool>, h
 /// Builds a registry's server from the node's TLS settings. `url_is_http` is `None` if the registry was named without a
 /// URL scheme.
 fn configure(registry: &str, insecure: &[String], url_is_http: Option<bool>) -> Result<Server> {
-    let settings = parse_settings(&read(Path::new(SETTINGS)).unwrap_or_default())?;
     let own_files = list(&Path::new(CERTS_DIR).join(registry));
     let mut roots: Vec<_> = with_extension(&own_files, "crt").filter_map(|path| read(path)).collect();
 
-    let is_listed_insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
+    let is_listed_insecure = is_insecure(registry, insecure);
 
     // If `certs.d` has certificates for this registry, always verify it.
     let skip_verification = may_skip_verification(registry, is_listed_insecure, url_is_http) && roots.is_empty();

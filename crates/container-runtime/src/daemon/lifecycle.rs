@@ -16,7 +16,7 @@ use tokio::process::{Child, Command};
 use super::events::EventKind;
 use super::record::{Inspect, Record, State, Status};
 use super::{ContainerMetadata, Entry, Runtime, client, names};
-use crate::config::{ContainerConfig, HostEntry, HostSettings, MountSource, Network};
+use crate::config::{ContainerConfig, Dns, HostEntry, HostSettings, MountSource, Network};
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::host::on_host;
@@ -142,7 +142,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         for old in [Paths::EXIT, Paths::RUN, Paths::SOCKET] {
             let _ = std::fs::remove_file(entry.dir.join(old));
         }
-        write_etc(entry, donor.as_deref())?;
+        let dns = self.effective_dns(&entry.record().config.dns);
+        write_etc(entry, donor.as_deref(), &dns)?;
         let text = serde_json::to_vec(&plan)
             .map_err(|e| Error::internal(format!("failed to encode the container's plan.json: {e}")))?;
         std::fs::write(entry.dir.join(Paths::PLAN), text).context(|| "failed to write the container's plan.json".into())
@@ -390,7 +391,7 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub fn resolution(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
         let entry = self.entry(id)?;
         let record = entry.record();
-        Ok(resolution(&host_resolv_conf(service), &record.config.dns, service))
+        Ok(resolution(&host_resolv_conf(service), &self.effective_dns(&record.config.dns), service))
     }
 
     /// Selects the container's DNS service by rewriting its `/etc/resolv.conf`. The change is visible immediately.
@@ -488,7 +489,7 @@ fn overwrite(path: &Path, text: &str) -> Result<()> {
 
 /// Writes the container's `hostname`, `hosts` and `resolv.conf`. If the container joins the network namespace of
 /// another container (`donor`), it shares that container's `hosts` and `resolv.conf`.
-fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> {
+fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>, dns: &Dns) -> Result<()> {
     let etc = entry.dir.join("etc");
     std::fs::create_dir_all(&etc).context(|| format!("failed to create {}", etc.display()))?;
 
@@ -510,7 +511,7 @@ fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -
         Network::Host => NameService::Machine,
         Network::New | Network::Container(_) => NameService::Direct { ipv6: false },
     };
-    let resolved = resolution(&host_resolv_conf(service), &record.config.dns, service);
+    let resolved = resolution(&host_resolv_conf(service), dns, service);
     overwrite(&etc.join("resolv.conf"), &resolved.resolv_conf)
 }
 

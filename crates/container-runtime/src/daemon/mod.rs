@@ -25,6 +25,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
+use crate::config::Dns;
 use crate::durable;
 use crate::error::{Context, Error, Result};
 use crate::host::Host;
@@ -106,6 +107,8 @@ pub(crate) struct Inner<K> {
     listener: Listener,
     /// The total number of health probes, and the number that failed.
     pub probes: [AtomicU64; 2],
+    /// The DNS settings of containers that don't have their own.
+    pub default_dns: Mutex<Dns>,
 }
 
 /// An entry in the container table.
@@ -187,6 +190,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             execs: Mutex::default(),
             listener: Box::new(listener),
             probes: Default::default(),
+            default_dns: Mutex::default(),
         };
         let runtime = Self { inner: Arc::new(inner) };
         runtime.rediscover().await?;
@@ -197,6 +201,23 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub fn health_checks(&self) -> (u64, u64) {
         let [all, failed] = &self.inner.probes;
         (all.load(Ordering::Relaxed), failed.load(Ordering::Relaxed))
+    }
+
+    /// Sets the DNS servers, search domains and options of containers that don't have their own. A container gets them
+    /// when it starts.
+    pub fn set_default_dns(&self, dns: Dns) {
+        *lock(&self.inner.default_dns) = dns;
+    }
+
+    /// Completes a container's DNS settings with the defaults.
+    fn effective_dns(&self, own: &Dns) -> Dns {
+        let default = lock(&self.inner.default_dns);
+        let pick = |own: &[String], default: &[String]| if own.is_empty() { default.to_vec() } else { own.to_vec() };
+        Dns {
+            servers: pick(&own.servers, &default.servers),
+            search: pick(&own.search, &default.search),
+            options: pick(&own.options, &default.options),
+        }
     }
 
     /// Returns the image store.

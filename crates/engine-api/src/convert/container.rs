@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use container_engine::settings::{bytes, extra_host, healthcheck, log_limits, ulimit};
+use container_engine::logging::DEFAULT_DRIVER;
+use container_engine::settings::{bytes, healthcheck, log_limits, requested_host, ulimit, with_default_log};
 use container_engine::{Attachment, CreateContainer, Record, RestartPolicy, Update};
 use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
 use container_runtime::{ContainerConfig, TmpfsOptions};
@@ -17,6 +18,11 @@ use super::{Fields, InvalidField, Result, list_or_null};
 
 /// Parses a request to create a container. If the request sets an unsupported field, the error names that field.
 pub fn read_create(body: &Value) -> Result<CreateContainer> {
+    read_create_with(body, &Driver::default())
+}
+
+/// Like [`read_create`], for a daemon that has a default log driver.
+pub(crate) fn read_create_with(body: &Value, default_log: &Driver) -> Result<CreateContainer> {
     let fields = Fields::new(body, "ContainerCreateConfig")?;
     if body.as_object().is_none_or(Map::is_empty) {
         return Err(InvalidField::Value("config cannot be empty in order to create a container".into()));
@@ -27,6 +33,8 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if let Some(host) = &host {
         read_host_config(host, &mut request)?;
     }
+    request.log = with_default_log(request.log, default_log);
+    request.config.log = log_limits(&request.log.name, &request.log.options).map_err(invalid_field)?;
 
     // Each path in `Volumes` becomes an anonymous volume, unless `HostConfig` already mounts something at that path.
     for target in fields.set("Volumes")? {
@@ -41,9 +49,8 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     request.config_json = config_with_defaults(body);
     request.host_json = merge_defaults(host_template(), fields.get("HostConfig").unwrap_or(&Value::Null));
     request.host_json["NetworkMode"] = json!(request.network);
-    if request.host_json["LogConfig"]["Type"] == "" {
-        request.host_json["LogConfig"]["Type"] = json!("json-file");
-    }
+    let driver = if request.log.name.is_empty() { DEFAULT_DRIVER } else { &request.log.name };
+    request.host_json["LogConfig"] = json!({"Type": driver, "Config": request.log.options});
     Ok(request)
 }
 
@@ -176,7 +183,6 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
 
     if let Some(log) = host.object("LogConfig")? {
         request.log = Driver { name: log.string("Type")?, options: log.map("Config")? };
-        config.log = log_limits(&request.log.name, &request.log.options).map_err(invalid_field)?;
     }
     Ok(())
 }
@@ -403,7 +409,7 @@ fn read_tmpfs(target: String, options: &str) -> Result<Mount> {
 pub(crate) fn read_extra_host(text: &str) -> Result<HostEntry> {
     match text.split_once(':') {
         Some((name, address)) if !name.is_empty() => {
-            extra_host(name, address.trim_start_matches('[').trim_end_matches(']')).map_err(invalid_field)
+            requested_host(name, address.trim_start_matches('[').trim_end_matches(']')).map_err(invalid_field)
         }
         _ => Err(InvalidField::Value(format!("bad format for add-host: {text:?}"))),
     }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::container_filter::ContainerFilter;
 use super::filters::PruneFilter;
 use crate::call::{Call, blocking};
-use crate::convert::container::{grace_of, read_create, read_host_settings, read_update};
+use crate::convert::container::{grace_of, read_create_with, read_host_settings, read_update};
 use crate::convert::container_inspect::Shown;
 use crate::convert::{endpoint_options, list_or_null};
 use crate::reply::{self, ApiError, Result};
@@ -29,7 +29,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
         )));
     }
 
-    let request = read_create(&body)?;
+    let request = read_create_with(&body, &call.api.engine.config().log)?;
     let settings = read_host_settings(&body)?;
     let options = endpoint_options::read_all(&body, &request.network)?;
     let (id, warnings) = call.api.engine.create_on_host(request, settings, options, Some(name)).await?;

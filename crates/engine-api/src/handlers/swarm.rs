@@ -30,6 +30,7 @@ pub(crate) async fn init(mut call: Call) -> Result {
     let body = call.json().await?;
     let current = call.api.swarm.info().await.cluster.map(|cluster| cluster.spec.clone()).unwrap_or_default();
     let options = convert::swarm::read_init(&body, &current)?;
+    check_swarm_compatible(&call)?;
     let id = call.api.swarm.init(options).await?;
     Ok(reply::json(Value::from(id.to_string())))
 }
@@ -37,8 +38,14 @@ pub(crate) async fn init(mut call: Call) -> Result {
 /// `POST /swarm/join`
 pub(crate) async fn join(mut call: Call) -> Result {
     let options = convert::swarm::read_join(&call.json().await?)?;
+    check_swarm_compatible(&call)?;
     call.api.swarm.join(options).await?;
     Ok(reply::empty(StatusCode::OK))
+}
+
+fn check_swarm_compatible(call: &Call) -> Result<()> {
+    let checked = call.api.engine.config().check_swarm_compatible();
+    checked.map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
 
 /// `POST /swarm/leave`

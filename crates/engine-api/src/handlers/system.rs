@@ -1,11 +1,12 @@
 //! Handlers for the engine itself: ping, version, info and disk usage.
 
-use container_engine::LocalState;
+use container_engine::logging::DEFAULT_DRIVER;
+use container_engine::{EngineConfig, LocalState};
 use docker_api::ApiVersion;
 use docker_api::query::DiskUsage;
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::{Value, json};
-use swarm_types::{LocalNodeState, SwarmInfo};
+use swarm_types::{Cidr, LocalNodeState, SwarmInfo};
 
 use crate::call::Call;
 use crate::convert::swarm::cluster_info;
@@ -93,9 +94,10 @@ fn runtime_info(call: &Call) -> Value {
     let states = engine.count();
     let count = |state| states.iter().filter(|other| **other == state).count();
     let enforces_limits = engine.runtime().enforces_limits();
+    let config = engine.config();
 
     json!({
-        "ID": node_identity(&call.api.hostname, &call.api.data_root.to_string_lossy()),
+        "ID": call.api.engine_id(),
         "Containers": states.len(),
         "ContainersRunning": count(LocalState::Running),
         "ContainersPaused": count(LocalState::Paused),
@@ -114,10 +116,10 @@ fn runtime_info(call: &Call) -> Value {
         "CPUShares": enforces_limits,
         "CPUSet": engine.runtime().enforces_cpusets(),
         "PidsLimit": enforces_limits,
-        "IPv4Forwarding": true, "Debug": false,
+        "IPv4Forwarding": true, "Debug": config.debug,
         "NFd": 0, "OomKillDisable": false, "NGoroutines": 0,
         "SystemTime": docker_api::time::UnixTime::from_nanos(i128::from(container_runtime::now_nanos())).to_string(),
-        "LoggingDriver": "json-file",
+        "LoggingDriver": if config.log.name.is_empty() { DEFAULT_DRIVER } else { config.log.name.as_str() },
         "CgroupDriver": if enforces_limits { "cgroupfs" } else { "none" },
         "CgroupVersion": if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() { "2" } else { "1" },
     })
@@ -126,15 +128,18 @@ fn runtime_info(call: &Call) -> Value {
 /// Returns the rest of `docker info`: the machine, the daemon's configuration and the swarm.
 fn node_info(call: &Call, swarm: &SwarmInfo) -> Value {
     let engine = &call.api.engine;
-    let offer = engine.offer();
+    let config = engine.config();
+    let offer = &config.offer;
     let generic: Vec<Value> = offer.generic.iter().map(crate::convert::service::generic).collect();
-    let warnings = if engine.runtime().enforces_limits() { &[] } else { NO_LIMITS };
+    let limit_warnings = if engine.runtime().enforces_limits() { &[] } else { NO_LIMITS };
+    let mut warnings: Vec<String> = limit_warnings.iter().map(|line| (*line).to_owned()).collect();
+    warnings.extend(config.warnings.iter().map(|warning| format!("WARNING: {warning}")));
     let mut security = vec!["name=seccomp,profile=builtin", "name=cgroupns"];
     if engine.rootless() {
         security.push("name=rootless");
     }
 
-    json!({
+    let mut shown = json!({
         "NEventsListener": 0,
         "KernelVersion": kernel_version(),
         "OperatingSystem": operating_system(),
@@ -142,7 +147,7 @@ fn node_info(call: &Call, swarm: &SwarmInfo) -> Value {
         "OSType": "linux",
         "Architecture": std::env::consts::ARCH,
         "IndexServerAddress": "",
-        "RegistryConfig": {"InsecureRegistryCIDRs": [], "IndexConfigs": {}, "Mirrors": null},
+        "RegistryConfig": registry_config(&config),
         "NCPU": container_engine::processors(),
         "MemTotal": container_engine::memory_bytes(),
         "GenericResources": if generic.is_empty() { Value::Null } else { json!(generic) },
@@ -155,14 +160,37 @@ fn node_info(call: &Call, swarm: &SwarmInfo) -> Value {
         "Runtimes": {"runc": {"path": "swarmlab"}},
         "DefaultRuntime": "runc",
         "Swarm": swarm_section(swarm),
-        "LiveRestoreEnabled": true,
+        "LiveRestoreEnabled": config.live_restore,
         "Isolation": "",
         "InitBinary": "swarmlab-init",
         "ContainerdCommit": {"ID": ""}, "RuncCommit": {"ID": ""}, "InitCommit": {"ID": ""},
         "SecurityOptions": security,
         "CDISpecDirs": [],
         "Warnings": warnings,
-    })
+    });
+
+    if !config.networks.pools.is_empty() {
+        let pools = config.networks.pools.iter().map(|pool| json!({"Base": pool.base(), "Size": pool.size()}));
+        shown["DefaultAddressPools"] = pools.collect();
+    }
+    shown
+}
+
+fn registry_config(config: &EngineConfig) -> Value {
+    let registries = config.registries.clone().unwrap_or_default();
+    let mirrors: Vec<String> = registries.mirrors.iter().map(|url| format!("{}/", url.trim_end_matches('/'))).collect();
+
+    // Registries on the loopback interface never need TLS.
+    let mut ranges = vec!["::1/128".to_owned(), "127.0.0.0/8".to_owned()];
+    let mut indexes = json!({});
+    for name in registries.insecure {
+        match name.parse::<Cidr>() {
+            Ok(range) => ranges.push(range.network().to_string()),
+            Err(_) => indexes[&name] = json!({"Name": name, "Mirrors": [], "Secure": false, "Official": false}),
+        }
+    }
+    indexes["docker.io"] = json!({"Name": "docker.io", "Mirrors": mirrors, "Secure": true, "Official": true});
+    json!({"InsecureRegistryCIDRs": ranges, "IndexConfigs": indexes, "Mirrors": mirrors})
 }
 
 fn swarm_section(swarm: &SwarmInfo) -> Value {
@@ -197,7 +225,7 @@ fn operating_system() -> String {
 }
 
 /// Derives an engine ID that is stable across restarts.
-fn node_identity(hostname: &str, root: &str) -> String {
+pub(crate) fn node_identity(hostname: &str, root: &str) -> String {
     use sha2::{Digest, Sha256};
     let hex = format!("{:.32x}", Sha256::digest(format!("{hostname}\n{root}")));
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
