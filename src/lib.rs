@@ -52,6 +52,7 @@ pub fn main() -> ExitCode {
             lab_programs::main(std::iter::once(name.to_owned()).chain(rest))
         }
         (Some(name), _) if stand_ins::NAMES.contains(&name) => stand_ins::main(name, &args[1..]),
+        (Some("dockerd"), _) => node_daemon::dockerd(strings(&args[1..])),
         (Some(editor::NAME), _) => editor::main(&strings(args.get(1..).unwrap_or_default()).collect::<Vec<_>>()),
         (Some("netview"), _) => netview::main(args),
 
@@ -66,6 +67,7 @@ pub fn main() -> ExitCode {
         (_, Some(engine::docker::MODE)) => engine::docker::containers::main(rest),
         (_, Some(lab_sandbox::container_disks::ERASE_MODE)) => engine::docker::erase_main(rest),
         (_, Some("node-daemon")) => node_daemon::main(strings(rest)),
+        (_, Some(engine::start_dockerd::MODE)) => engine::start_dockerd::main(rest),
         (_, Some("shim")) => container_runtime::shim::main(strings(rest)),
         (_, Some("lab-image")) => lab_programs::main(strings(rest)),
         (Some("mdbook-swarmlab"), _) if !IN_PAGE => preprocessor::main(args.get(1..).unwrap_or_default()),

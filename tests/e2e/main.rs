@@ -23,6 +23,7 @@ mod container_settings;
 mod course_systems;
 mod crashes;
 mod daemon;
+mod daemon_json;
 mod delivery;
 mod encrypted;
 mod engine_resources;

@@ -158,6 +158,7 @@ impl LocalNode {
             self.share_socket();
             if !started {
                 self.warn_about_lost_address();
+                self.warn_about_daemon_json();
                 on_ready();
             }
             started = true;
@@ -216,6 +217,15 @@ impl LocalNode {
                  leave the swarm and join it again. On the only manager, run `docker swarm init --force-new-cluster \
                  --advertise-addr ADDRESS` instead, and join the other nodes again"
             );
+        }
+    }
+
+    /// Repeats the warnings of `docker info` about the machine's `daemon.json`, which may be meant for Docker Engine.
+    fn warn_about_daemon_json(&self) {
+        let info = api::call(&self.socket, "GET", "/info", None, API_TIMEOUT).unwrap_or_default();
+        let warnings = info["Warnings"].as_array().into_iter().flatten().filter_map(|line| line.as_str());
+        for warning in warnings.filter(|line| line.contains(node_daemon::DAEMON_JSON)) {
+            eprintln!("swarmlab: {}", warning.trim_start_matches("WARNING: "));
         }
     }
 

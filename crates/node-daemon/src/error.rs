@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::os::fd::RawFd;
 use std::path::PathBuf;
 
+use crate::daemon_json::{DAEMON_JSON, Mistake};
+
 /// Why the daemon can't start or continue. Each message includes its cause.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DaemonError {
@@ -12,6 +14,10 @@ pub(crate) enum DaemonError {
     ReadConfig { path: PathBuf, source: io::Error },
     #[error("{}: {source}", path.display())]
     ParseConfig { path: PathBuf, source: serde_json::Error },
+    #[error("{}", .0.line(DAEMON_JSON))]
+    DaemonJson(Mistake),
+    #[error("failed to start cluster component: {0}")]
+    LiveRestore(#[source] container_engine::LiveRestoreInSwarm),
     #[error("invalid daemon configuration: {0}")]
     InvalidOffer(#[source] container_engine::OfferError),
     #[error("invalid daemon configuration: listener must be a file descriptor above 2, not {0}")]

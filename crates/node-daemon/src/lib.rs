@@ -1,5 +1,6 @@
 //! The daemon of a node. It reads its configuration, starts the container engine, the swarm node and the API in that
-//! order, and runs until it is signaled. Containers keep running when it exits, and the next daemon recovers them.
+//! order, and runs until it is signaled. If it crashes, its containers keep running, and the next daemon recovers them.
+//! In a lab, SIGTERM stops them, as it does with dockerd. SIGHUP reloads `/etc/docker/daemon.json`.
 //!
 //! This crate connects three components that don't depend on each other. `tasks` runs the swarm's tasks on the
 //! container engine, `this_node` serves the API's swarm requests, and `serve` owns the API's sockets.
@@ -8,7 +9,11 @@
 pub mod audit;
 mod bounded_log;
 mod compat;
+mod configuration;
+mod daemon_json;
+mod dockerd;
 mod error;
+mod log_level;
 mod serve;
 mod state_dir;
 mod tasks;
@@ -24,21 +29,27 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use container_engine::Offer;
 use container_engine::registry::{Outside, Registries};
 use container_runtime::{CgroupMode, Host, Options};
 use engine_api::Api;
 use serde::Deserialize;
 use swarm_manager::manager::TICK;
 use swarm_node::core::{self, NodeOptions};
+use swarm_types::LocalNodeState;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tracing::level_filters::LevelFilter;
 use tracing::{error, info};
-use tracing_subscriber::EnvFilter;
 
 use crate::bounded_log::BoundedLog;
 pub use crate::compat::clear_network;
+use crate::configuration::Configuration;
+pub use crate::configuration::read_daemon_json;
+use crate::daemon_json::{BRIDGE_FAILED, Mistake};
+pub use crate::daemon_json::{DAEMON_JSON, daemon_json_object, merge_pairs};
+pub use crate::dockerd::dockerd;
 use crate::error::DaemonError;
+use crate::log_level::LogLevel;
 pub use crate::tasks::checkpoint::CHECKPOINT;
 use crate::tasks::{EngineTasks, checkpoint};
 use crate::this_node::ThisNode;
@@ -53,9 +64,6 @@ const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
 
 /// The environment variable that holds the descriptor of `docker.socket`, which a lab's node keeps open between daemons.
 const HOST_SOCKET_FD: &str = "SWARMLAB_HOST_SOCKET_FD";
-
-/// The environment variable that holds the log filter, such as `swarm_node=debug`.
-const LOG_FILTER: &str = "SWARMLAB_LOG";
 
 /// How long a restarted manager waits for a leader before it opens its API anyway. Docker's managers also wait.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -135,6 +143,10 @@ struct ConfigFile {
     /// How many containers may run at a time. It should be the same on all nodes of a swarm.
     #[serde(default)]
     max_containers: Option<u32>,
+    /// Whether the daemon is a lab node's `docker.service`. Then SIGTERM stops its containers, and an invalid
+    /// `/etc/docker/daemon.json` keeps it from starting.
+    #[serde(default)]
+    is_service: bool,
 }
 
 /// Runs the daemon with the arguments `--config FILE`. With `--checkpoint STATE_DIR`, it only writes a [`CHECKPOINT`]
@@ -155,12 +167,20 @@ fn write_checkpoint(state_dir: &Path) -> ExitCode {
 }
 
 fn run_daemon(config_path: &Path) -> ExitCode {
-    let filter = EnvFilter::try_from_env(LOG_FILTER).unwrap_or_else(|_| EnvFilter::new("info"));
+    let filter = log_level::filter(LevelFilter::INFO);
     let Ok(log) = BoundedLog::of_stderr() else { return ExitCode::FAILURE };
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(Mutex::new(log)).with_ansi(false).init();
+    let subscriber = tracing_subscriber::fmt().with_writer(Mutex::new(log)).with_ansi(false);
+    let subscriber = subscriber.with_env_filter(filter).with_filter_reloading();
+    let log_level = LogLevel::of(subscriber.reload_handle());
+    subscriber.init();
 
-    match read_config(config_path).and_then(run) {
+    match read_config(config_path).and_then(|config| run(config, log_level)) {
         Ok(()) => ExitCode::SUCCESS,
+        // dockerd prints these without a log line's prefix, whatever the log level.
+        Err(reason @ (DaemonError::DaemonJson(_) | DaemonError::LiveRestore(_))) => {
+            let _ = io::stderr().write_all(format!("{reason}\n").as_bytes());
+            ExitCode::FAILURE
+        }
         Err(reason) => {
             error!("{reason}");
             ExitCode::FAILURE
@@ -178,7 +198,7 @@ fn read_config(path: &Path) -> Result<ConfigFile, DaemonError> {
     serde_json::from_str(&text).map_err(|source| DaemonError::ParseConfig { path: path.into(), source })
 }
 
-fn run(config: ConfigFile) -> Result<(), DaemonError> {
+fn run(config: ConfigFile, log_level: LogLevel) -> Result<(), DaemonError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(POLLS_PER_IO_CHECK)
@@ -188,28 +208,31 @@ fn run(config: ConfigFile) -> Result<(), DaemonError> {
         .build()
         .map_err(DaemonError::EventLoop)?;
 
-    let result = runtime.block_on(serve_node(config));
+    let result = runtime.block_on(serve_node(config, log_level));
     // Don't let in-flight requests delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
 }
 
-async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFile) -> Result<(), DaemonError> {
+async fn serve_node(file: ConfigFile, log_level: LogLevel) -> Result<(), DaemonError> {
+    let ConfigFile { config, registries, max_containers, is_service } = file;
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| DaemonError::Signal("SIGTERM", error))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| DaemonError::Signal("SIGINT", error))?;
+    let mut hangup = signal(SignalKind::hangup()).map_err(|error| DaemonError::Signal("SIGHUP", error))?;
     let inherited_listener = config.listener.map(take_listener).transpose()?;
     let host_listener = descriptor_in(HOST_SOCKET_FD).map(take_listener).transpose()?;
 
+    let mut settings = Configuration::load(config.clone(), is_service, log_level)?;
     claim_paths(&config.state_dir, &config.socket)?;
+    // Containers may mount the API socket, so the socket must exist before they are restarted.
+    let listener = listen(&config.socket)?;
 
     // Start the container engine.
     let engine_opened_at = std::time::SystemTime::now();
-    let runner = open_engine(&config, registries, max_containers).await?;
+    let runner = open_engine(&config, &mut settings, registries, max_containers).await?;
+    let engine = runner.engine();
     let has_checkpoint = config.state_dir.join(CHECKPOINT).is_dir();
-    let mut early_listener = None;
     if has_checkpoint {
-        // Containers may mount the API socket, so the socket must exist before they are restarted.
-        early_listener = Some(listen(&config.socket)?);
         checkpoint::restore(&runner, &config.state_dir, engine_opened_at).await.map_err(DaemonError::Checkpoint)?;
     }
 
@@ -222,45 +245,61 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
     };
     let (handle, mut event_loop) = core::start(node)?;
     runner.set_node(handle.clone());
+    if handle.swarm_info().await.state != LocalNodeState::Inactive {
+        engine.config().check_swarm_compatible().map_err(DaemonError::LiveRestore)?;
+    }
     // Don't wait for a leader after restoring a checkpoint, because the cluster may not have had a leader when the
     // checkpoint was taken. Only the process that started this daemon knows whether to expect a leader.
     handle.wait_for_leader(if has_checkpoint { Duration::ZERO } else { LEADER_TIMEOUT }).await;
 
     // Open the API.
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
-    let engine = runner.engine().clone();
-    let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
-    if let Some(addr) = config.metrics_addr {
-        serve::metrics(addr, &api).await.map_err(|source| DaemonError::Metrics { addr, source })?;
-    }
-    let listener = match early_listener {
-        Some(listener) => listener,
-        None => listen(&config.socket)?,
-    };
+    let api = Api::new(Arc::new(this_node), engine.clone(), config.node_name.clone(), config.state_dir.clone());
+    serve_metrics(&config, &mut settings, &api).await?;
+    settings.apply(engine).await?;
     info!("node {} is serving the API on {}", config.node_name, config.socket.display());
     signal_ready();
     tokio::spawn(trim_memory());
 
+    let reloads = async {
+        while hangup.recv().await.is_some() {
+            if settings.reload(engine).await {
+                handle.update_description().await;
+                engine.emit_event("daemon", "reload", &api.engine_id(), &[("name", &config.node_name)]);
+            }
+        }
+    };
     let outcome = tokio::select! {
         served = serve::api(listener, api.clone(), |_| {}) => served.map_err(DaemonError::Api),
         served = serve_if_any(host_listener, api.clone(), |_| {}) => served.map_err(DaemonError::InheritedApi),
-        served = serve_if_any(inherited_listener, api, audit::log) => served.map_err(DaemonError::InheritedApi),
+        served = serve_if_any(inherited_listener, api.clone(), audit::log) => served.map_err(DaemonError::InheritedApi),
         // After a panic in the event loop, only a new daemon can serve the swarm.
         _ = &mut event_loop => return Err(DaemonError::NodeCrashed),
+        () = reloads => Ok(()),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
 
-    info!("node {} is shutting down; its containers keep running", config.node_name);
+    // A daemon that fails leaves its containers to the next one.
+    let shutdown_timeout = settings.shutdown_timeout().filter(|_| outcome.is_ok());
+    let containers = if shutdown_timeout.is_some() { "stopping its containers" } else { "its containers keep running" };
+    info!("node {} is shutting down; {containers}", config.node_name);
+
+    // The swarm node stops first, as in Docker, so that it doesn't replace the tasks whose containers exit.
     handle.shutdown().await;
     let _ = event_loop.await;
     let _ = fs::remove_file(&config.socket);
+    if let Some(timeout) = shutdown_timeout {
+        engine.shut_down(timeout).await;
+    }
+    info!("Daemon shutdown complete");
     outcome
 }
 
-/// Opens the container engine and applies the configuration to it.
+/// Opens the container engine, which restarts containers according to their restart policies.
 async fn open_engine(
     config: &DaemonConfig,
+    settings: &mut Configuration,
     registries: Outside,
     max_containers: Option<u32>,
 ) -> Result<Arc<EngineTasks>, DaemonError> {
@@ -269,16 +308,31 @@ async fn open_engine(
         None => CgroupMode::Ignore,
     };
     let options = Options { shim_exe: PathBuf::from("/proc/self/exe"), cgroups, host: Host::from_environment() };
-    let runner = EngineTasks::open(&config.state_dir, options, config.node_name.clone()).await?;
+
+    let engine_config = settings.engine_config()?;
+    let on_bridge_error = |error| settings.on_failure(Mistake::AtStart(format!("{BRIDGE_FAILED}: {error}")));
+    let runner =
+        EngineTasks::open(&config.state_dir, options, &config.node_name, engine_config, on_bridge_error).await?;
 
     let engine = runner.engine();
-    let offer = Offer::parse(&config.labels, &config.node_generic_resources).map_err(DaemonError::InvalidOffer)?;
     if let Some(max) = max_containers {
         engine.set_max_containers(max);
     }
-    engine.set_offer(offer);
-    engine.set_registries(Registries::new(config.insecure_registries.clone()).reaching(registries));
+    engine.set_registries(Registries::default().reaching(registries));
     Ok(Arc::new(runner))
+}
+
+/// Serves metrics on the address from `daemon.json`, or else on the one from `config`, if there is one.
+async fn serve_metrics(config: &DaemonConfig, settings: &mut Configuration, api: &Arc<Api>) -> Result<(), DaemonError> {
+    if let Some(addr) = settings.metrics_addr() {
+        let Err(error) = serve::metrics(addr, api).await else { return Ok(()) };
+        let why = configuration::reason(&error);
+        settings
+            .on_failure(Mistake::AtStart(format!("failed to start metrics server: listen tcp {addr}: bind: {why}")))?;
+    }
+
+    let Some(addr) = config.metrics_addr else { return Ok(()) };
+    serve::metrics(addr, api).await.map_err(|source| DaemonError::Metrics { addr, source })
 }
 
 /// Returns the length of a Raft tick: a tenth of the given election timeout, as with Docker's settings. The heartbeat

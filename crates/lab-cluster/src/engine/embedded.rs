@@ -66,7 +66,10 @@ fn cache_lacks(image: &str) -> Option<String> {
 
 /// Returns the sandbox layout that the node daemon needs.
 pub fn layout(supervisor: Supervisor) -> Layout {
-    Layout { data_at: PathBuf::from(STATE), tools: cluster::tools(Path::new("swarmlab")), trusted: false, supervisor }
+    let mut tools = cluster::tools(Path::new("swarmlab"));
+    // Only this engine has a stand-in for dockerd, which would hide the real one.
+    tools.push(("dockerd".into(), PathBuf::from("swarmlab")));
+    Layout { data_at: PathBuf::from(STATE), tools, trusted: false, supervisor }
 }
 
 /// Starts `swarmlab node-daemon`.
@@ -101,6 +104,8 @@ struct Config {
     election_timeout_ms: Option<u128>,
     /// How many containers may run at a time.
     max_containers: Option<u32>,
+    /// Whether the daemon treats signals and `/etc/docker/daemon.json` as dockerd does.
+    is_service: bool,
     /// How the daemon reaches registries outside the lab.
     registries: lab_images::Outside,
     /// Labels and generic resources.
@@ -147,6 +152,7 @@ impl Daemon for NodeDaemon {
             registries: lab_images::gateway::node_setting(super::LAB_NETWORK),
             settings: node.settings.clone(),
             max_containers: node.max_containers,
+            is_service: true,
         };
 
         let config = serde_json::to_string_pretty(&config).map_err(|error| {

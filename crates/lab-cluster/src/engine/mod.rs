@@ -38,6 +38,7 @@ pub use bare::Bare;
 pub use cluster::{Listed, attach, end, list};
 pub use daemon::log_tail;
 pub use dockerd::Dockerd;
+pub use dockerd::start as start_dockerd;
 pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize, window_size};
 pub use stopped::{cut_power, discard, engine_of_disks, halted, stopped_playground, was_interrupted};

@@ -48,7 +48,7 @@ impl Node {
             cgroups: container_runtime::CgroupMode::Ignore,
             host: None,
         };
-        let runner = Arc::new(EngineTasks::open(dir.path(), options, "node1").await.unwrap());
+        let runner = Arc::new(EngineTasks::open(dir.path(), options, "node1", Default::default(), Err).await.unwrap());
         let (node, _) = start(NodeOptions::new(dir.path().to_owned(), runner.clone())).unwrap();
         let this_node = ThisNode { node, networking: runner.networking().clone() };
         let api = Api::new(Arc::new(this_node), runner.engine().clone(), "node1", dir.path());

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use container_engine::settings::{extra_host, healthcheck, log_limits, ulimit};
+use container_engine::settings::{healthcheck, log_limits, requested_host, ulimit, with_default_log};
 use container_engine::{Attachment, CreateContainer, DesiredPort, DesiredPorts, EndpointOptions, NetworkOptions, Port};
 use container_runtime::ContainerConfig;
 use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use swarm_manager::task_template::TaskContext;
 use swarm_node::networking::TaskNetworks;
 use swarm_node::runner::RunnerError;
-use swarm_types::{GenericResource, Mount, MountKind, PublishMode, Task};
+use swarm_types::{Driver, GenericResource, Mount, MountKind, PublishMode, Task};
 
 use super::{failed, refused};
 
@@ -23,6 +23,7 @@ pub(super) fn container(
     networks: TaskNetworks,
     bridges: Vec<Attachment>,
     lab_node: Option<&str>,
+    default_log: &Driver,
 ) -> Result<CreateContainer, RunnerError> {
     let spec = &task.spec.container;
     let mounts = mounts(task, context)?;
@@ -30,7 +31,7 @@ pub(super) fn container(
     let privileges = spec.privileges_json.as_deref().and_then(|json| serde_json::from_str::<Value>(json).ok());
     let no_new_privileges = privileges.is_some_and(|privileges| privileges["NoNewPrivileges"] == Value::Bool(true));
     let dns = spec.dns.clone().unwrap_or_default();
-    let log = task.spec.log_driver.clone().unwrap_or_default();
+    let log = with_default_log(task.spec.log_driver.clone().unwrap_or_default(), default_log);
     // An empty value means that the image's default applies.
     let non_empty_text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let non_empty_list = |list: &Vec<String>| Some(list.clone()).filter(|list| !list.is_empty());
@@ -212,7 +213,7 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
         let mut fields = line.split_whitespace();
         let Some(address) = fields.next() else { continue };
         for name in fields {
-            all.push(extra_host(name, address).map_err(failed)?);
+            all.push(requested_host(name, address).map_err(failed)?);
         }
     }
     Ok(all)

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use container_engine::{Engine, memory_bytes, open_local, processors};
+use container_engine::{Engine, EngineConfig, memory_bytes, open_local, processors};
 use container_runtime::{ContainerId, Host, Inspect, LogLine, LogOptions, Options, State, Status};
 use futures_util::{Stream, StreamExt};
 use image_reference::familiar;
@@ -51,12 +51,14 @@ pub struct EngineTasks {
 
 impl EngineTasks {
     /// Opens a node's container engine and connects it to the swarm networks. `hostname` is the node's name, for use in
-    /// templates. This must be called within a Tokio runtime.
-    pub async fn open(
+    /// templates. See [`Engine::open_with`] for the last two arguments. This must be called within a Tokio runtime.
+    pub async fn open<E: From<container_runtime::Error>>(
         state_dir: &Path,
         options: Options,
         hostname: impl Into<String>,
-    ) -> container_runtime::Result<Self> {
+        config: EngineConfig,
+        on_bridge_error: impl FnOnce(container_runtime::Error) -> Result<(), E>,
+    ) -> Result<Self, E> {
         let (runtime, local) = open_local(state_dir, options).await?;
         let folders = Folders {
             state_dir: state_dir.to_owned(),
@@ -67,7 +69,7 @@ impl EngineTasks {
         let networking = Networking::start(folders, Arc::new(LocalNetworks(local.clone())), local.dns().clone());
         let networks = Attachments::new(networking);
 
-        let engine = Engine::open(state_dir, runtime, local, networks.clone()).await?;
+        let engine = Engine::open_with(state_dir, runtime, local, networks.clone(), config, on_bridge_error).await?;
         let files = files::folder(state_dir);
         Ok(Self { engine, networks, hostname: hostname.into(), files, bridges: Arc::default() })
     }
@@ -110,7 +112,7 @@ impl EngineTasks {
 
         let context = TaskContext::of(task, &self.hostname, ARCHITECTURE);
         let lab_node = is_builtin_image.then_some(self.hostname.as_str());
-        let mut request = container::container(task, &context, networks, bridges, lab_node)?;
+        let mut request = container::container(task, &context, networks, bridges, lab_node, &self.engine.config().log)?;
         request.config.mounts.extend(files::write(task, inputs, &context, self.files.as_deref())?);
         let settings = container::host_settings(task);
         let options = container::network_options(task);
@@ -315,7 +317,14 @@ impl TaskRunner for EngineTasks {
         }))
     }
 
-    fn networks(&self, facts: Option<NetworkFacts>) {
+    fn networks(&self, mut facts: Option<NetworkFacts>) {
+        // As in Docker, each node adds its own default options, so the managers don't know about them.
+        let config = self.engine.config();
+        for network in facts.iter_mut().flat_map(|facts| &mut facts.networks) {
+            if let Some(driver) = &mut Arc::make_mut(network).driver_state {
+                config.networks.add_options(&driver.name, &mut driver.options);
+            }
+        }
         self.networking().facts(facts);
     }
 

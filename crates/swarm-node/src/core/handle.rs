@@ -35,6 +35,7 @@ pub(crate) enum Command {
     Info(oneshot::Sender<SwarmInfo>),
     Counts(oneshot::Sender<Option<SwarmCounts>>),
     Logs(Box<LogRequest>, Reply<mpsc::Receiver<LogMessage>>),
+    Describe,
     Shutdown(oneshot::Sender<()>),
 }
 
@@ -172,6 +173,11 @@ impl NodeHandle {
     /// A [`LogMessage::gap`] names a node that couldn't be reached.
     pub async fn logs(&self, request: LogRequest) -> Result<mpsc::Receiver<LogMessage>, NodeError> {
         self.ask(|reply| Command::Logs(Box::new(request), reply)).await
+    }
+
+    /// Sends the task runner's description to the managers again. Call this when the engine's labels have changed.
+    pub async fn update_description(&self) {
+        let _ = self.commands.send(Command::Describe).await;
     }
 
     /// Stops the event loop. Containers keep running.

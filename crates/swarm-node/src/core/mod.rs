@@ -398,6 +398,7 @@ impl Core {
                 Some(active) => active.logs(*request, 0, reply),
                 None => drop(reply.send(Err(self.no_manager()))),
             },
+            Command::Describe => self.active.iter_mut().for_each(|active| active.describe()),
             Command::Shutdown(reply) => drop(reply.send(())),
         }
     }

@@ -134,10 +134,15 @@ impl ActiveNode {
         self.identity = identity;
         self.renewal = Renewal::plan(&credentials.facts);
 
-        let mut description = self.context.options.runner.description();
-        description.tls = credentials.tls_info.clone();
         self.credentials.send_replace(Arc::new(credentials));
-        self.agent.handle(self.context.now(), Input::Description(Box::new(description)));
+        self.describe();
         Ok(())
+    }
+
+    /// Gives the agent the node's current description, for the managers.
+    pub fn describe(&mut self) {
+        let mut description = self.context.options.runner.description();
+        description.tls = self.credentials.borrow().tls_info.clone();
+        self.agent.handle(self.context.now(), Input::Description(Box::new(description)));
     }
 }

@@ -19,6 +19,7 @@ use crate::machine::{self, Finding, Severity};
 use lab_sandbox::{NODE_STATE, SandboxError, Supervisor, state};
 
 pub mod images;
+pub mod start;
 mod userland;
 
 /// dockerd's data directory in a node.
@@ -105,8 +106,8 @@ fn program(name: &str) -> Option<PathBuf> {
         .find(|path| path.is_file() && fs::canonicalize(path).ok() != current_exe)
 }
 
-/// The contents of `daemon.json`. The lab's Raft election timeout is left out, because Docker Engine has no setting for
-/// it.
+/// The lab's settings, in the format of `daemon.json`. The Raft election timeout is left out, because Docker Engine has
+/// no setting for it.
 #[derive(Serialize)]
 struct Config<'a> {
     #[serde(flatten)]
@@ -141,7 +142,6 @@ impl Daemon for Daemons {
     }
 
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError> {
-        // Pass a separate configuration, because `/etc/docker/daemon.json` is meant for the machine's own daemon.
         let config = Config { settings: &node.settings, experimental: node.settings.metrics_addr.is_some() };
         let config = serde_json::to_string_pretty(&config).map_err(|error| {
             SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))
@@ -154,10 +154,9 @@ impl Daemon for Daemons {
             "sh",
             "-c",
             "swarmlab sandbox-init forwarding /run/docker/netns 3>&- 4>&- & \
-             LISTEN_FDS=$((${SWARMLAB_HOST_SOCKET_FD:-3} - 2)) LISTEN_PID=$$ exec dockerd \"$@\"",
+             LISTEN_FDS=$((${SWARMLAB_HOST_SOCKET_FD:-3} - 2)) LISTEN_PID=$$ exec swarmlab \"$@\"",
             "sh",
-            "--config-file",
-            "/dev/stdin",
+            start::MODE,
             "--data-root",
             STATE,
             "--exec-root",
