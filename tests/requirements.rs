@@ -1,10 +1,12 @@
-//! Checks that every step of the book declares the features and images that its commands and stack files use.
+//! Checks that every step of the book declares the features and images that its commands and stack files use, and that
+//! it uses no program that a machine may lack.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
 use std::fs;
 
-use lab::{Lab, Step, StepKind};
+use lab::{LAB_NODE, Lab, Probe, Step, StepKind};
+use lab_runner::answer::borrowed;
 use lab_runner::content::Content;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -76,4 +78,26 @@ fn no_exercise_passes_only_because_its_checks_are_skipped() {
             assert!(one_runs, "{}/{} must require what its checks require", lab.id, step.id);
         }
     }
+}
+
+#[test]
+fn no_step_or_check_uses_a_program_that_a_machine_may_lack() {
+    let mut found = Vec::new();
+    for lab in labs() {
+        // An outside image brings its own programs.
+        let needs_image = |step: &Step| step.requires.iter().any(|feature| lab::required_image(feature).is_some());
+        for step in lab.steps.iter().filter(|step| !needs_image(step)) {
+            let commands = step.commands_to_run().iter().chain(&step.reset).filter(|command| command.node != LAB_NODE);
+            let checks = step.checks.iter().chain(&step.given).filter_map(|check| match check.probe() {
+                Probe::Command { run, .. } => Some(run),
+                _ => None,
+            });
+
+            for line in commands.map(|command| command.line.as_str()).chain(checks) {
+                let programs = borrowed::programs(line).into_iter().filter(|name| !line.contains(&format!("{name}()")));
+                found.extend(programs.map(|name| format!("{}/{}: {name}", lab.id, step.id)));
+            }
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
 }

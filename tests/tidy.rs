@@ -126,7 +126,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("workspace-hack", &[]),
         ("versioned-file", &[]),
         ("machine-check", &[]),
-        ("test-skip", &["machine-check"]),
+        ("test-skip", &["machine-check", "netlink"]),
         ("kubernetes-export", &["docker-api", "docker-cli"]),
         ("lab-sandbox", &["container-runtime", "lab-programs", "machine-check", "overlay-network", "versioned-file"]),
         (

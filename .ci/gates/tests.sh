@@ -2,7 +2,7 @@
 # Gates that run `cargo test` on different machines, and its slow parts.
 
 # Set by .ci/run.
-: "${debug:?}" "${scratch:?}" "${user:?}"
+: "${cache:?}" "${debug:?}" "${scratch:?}" "${user:?}"
 
 # The README's test command on an unprepared machine, and then the tests that skipped there on the prepared one.
 tests() {
@@ -42,6 +42,19 @@ prepare_tests_as_user() { build_tests; }
 tests_under_load() { under_load cargo test --no-fail-fast; }
 
 prepare_tests_under_load() { build_tests; }
+
+# The tests, or the chapters, on a machine that has the real program behind every applet and stand-in.
+on_a_crowded_machine() {
+  case $1 in
+    tests) .ci/crowded "$cache/crowded" cargo test --no-fail-fast ;;
+    chapters) each_chapter .ci/crowded "$cache/crowded" "$debug" run ;;
+  esac
+}
+
+prepare_on_a_crowded_machine() {
+  build_tests
+  .ci/crowded --prepare "$cache/crowded"
+}
 
 # A made-up class of forty, hostile ones among them, graded as root and as an ordinary user.
 class_of_forty_is_graded() {

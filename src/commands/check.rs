@@ -144,9 +144,13 @@ fn suggest_step_after_demo(active: &ActiveLab, step: &Step) {
     }
 }
 
-/// Warns of work that the grader won't be able to repeat.
+/// Warns of work that the grader won't be able to repeat, or only with the same programs installed.
 fn print_unrecorded(active: &ActiveLab) {
     record_or_warn(Recorder::collect);
+    if let Some(warning) = active.borrowed_programs_warning() {
+        say!("\n{}\n{}", Paint::stdout().with("Warning:", "33"), wrap_to_terminal(&warning));
+    }
+
     let gaps = active.unrecorded();
     if gaps.is_empty() {
         return;

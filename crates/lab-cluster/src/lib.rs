@@ -5,6 +5,7 @@
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
 pub mod background;
+pub mod built_in;
 pub mod copy;
 pub mod editor;
 pub mod engine;

@@ -17,9 +17,8 @@ pub fn exec_installed(name: &str, args: &[impl AsRef<OsStr>]) {
     }
 }
 
-/// Like [`exec_installed`], but if the machine lacks the program, prints `refusal` and how to get the program.
-pub(crate) fn exec_or_explain(name: &str, args: &[impl AsRef<OsStr>], refusal: &str) {
-    exec_installed(name, args);
+/// Prints an applet's `refusal` of a command line, and how to get the real program.
+pub(crate) fn explain(name: &str, refusal: &str) {
     eprintln!("{refusal}\nFor anything else, install {name} on your own machine, and the lab will use it.");
 }
 

@@ -32,7 +32,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ring::rand::{SecureRandom, SystemRandom};
 
-pub use applets::{APPLETS, DIR as APPLETS_DIR};
+pub use applets::{APPLETS, DIR as APPLETS_DIR, applet_supports};
 pub use board::Board;
 pub use console::Console;
 pub use docker::Docker;

@@ -1,5 +1,8 @@
-//! Copies the parts of the machine's `/etc` that programs in a lab need, such as library paths, certificates and
-//! protocol names. Files that would reveal who uses the machine, or for what, aren't copied.
+//! Builds a lab's `/etc`. From the machine, it takes only what the machine's programs need in order to run, such as library
+//! paths, certificates and protocol names.
+//!
+//! Files that would reveal who uses the machine, or for what, aren't copied. Neither are those through which a package changes
+//! how every shell or name lookup behaves, such as `bash.bashrc`, `profile.d` and `nsswitch.conf`. A lab has its own, or none.
 
 use std::fs;
 use std::io;
@@ -7,17 +10,12 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 /// The entries of `/etc` to copy, if they exist.
-const NEEDED: [&str; 38] = [
+const NEEDED: [&str; 30] = [
     "alternatives",
-    "bash.bashrc",
-    "bash_completion.d",
     "ca-certificates",
     "ca-certificates.conf",
     "crypto-policies",
     "debian_version",
-    "gai.conf",
-    "host.conf",
-    "inputrc",
     "issue",
     "ld-musl-aarch64.path",
     "ld-musl-x86_64.path",
@@ -30,12 +28,9 @@ const NEEDED: [&str; 38] = [
     "magic",
     "mime.types",
     "nanorc",
-    "nsswitch.conf",
     "os-release",
     "perl",
     "pki",
-    "profile",
-    "profile.d",
     "protocols",
     "python3",
     "rpc",
@@ -47,6 +42,13 @@ const NEEDED: [&str; 38] = [
     "timezone",
     "vim",
 ];
+/// What Docker Engine also needs, to confine its containers as the machine's kernel expects.
+const FOR_DOCKERD: [&str; 3] = ["apparmor", "apparmor.d", "selinux"];
+/// The files that are the same in every lab.
+const OWN: [(&str, &str); 2] = [
+    ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\nservices: files\nprotocols: files\n"),
+    ("profile", "if [ -n \"$BASH\" ] && [ -n \"$PS1\" ] && [ -r ~/.bashrc ]; then . ~/.bashrc; fi\n"),
+];
 /// The lowest ID of a regular user account.
 const FIRST_REGULAR_ID: u32 = 1000;
 const NOBODY: u32 = 65534;
@@ -55,9 +57,12 @@ const MAX_DEPTH: usize = 8;
 
 /// Copies the entries of `/etc` that a lab needs. They can't be bind-mounted instead, because each node puts an overlay
 /// on `/etc`, and an overlay doesn't show the mounts below it.
-pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    for name in NEEDED {
+pub fn copy(from: &Path, to: &Path, runs_dockerd: bool) -> io::Result<()> {
+    for name in NEEDED.into_iter().chain(FOR_DOCKERD.into_iter().filter(|_| runs_dockerd)) {
         copy_entry(&from.join(name), &to.join(name), 0)?;
+    }
+    for (name, text) in OWN {
+        fs::write(to.join(name), text)?;
     }
     for name in ["passwd", "group"] {
         let text = fs::read_to_string(from.join(name)).unwrap_or_default();
@@ -124,7 +129,7 @@ mod tests {
         let system = "root:x:0:0:root:/root:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n";
         fs::write(from.join("passwd"), format!("{system}mira:x:1000:1000:Mira Kim:/home/mira:/bin/zsh\n")).unwrap();
 
-        copy(&from, &to).unwrap();
+        copy(&from, &to, false).unwrap();
 
         assert_eq!(fs::read(to.join("ssl/certs/one")).unwrap(), b"certificate");
         assert!(fs::symlink_metadata(to.join("localtime")).unwrap().is_symlink());
@@ -132,5 +137,24 @@ mod tests {
         let alternatives: Vec<_> = fs::read_dir(to.join("alternatives")).unwrap().flatten().collect();
         assert_eq!(alternatives.iter().map(fs::DirEntry::file_name).collect::<Vec<_>>(), ["awk"]);
         assert!(!to.join("wireguard").exists());
+    }
+
+    #[test]
+    fn what_packages_add_to_shells_and_name_lookups_stays_on_the_machine() {
+        let from = tempfile::tempdir().unwrap();
+        for name in ["profile.d/a.sh", "bash_completion.d/a", "ufw/ufw.conf", "bash.bashrc", "profile", "nsswitch.conf"]
+        {
+            let file = from.path().join(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "from a package").unwrap();
+        }
+
+        for runs_dockerd in [false, true] {
+            let to = tempfile::tempdir().unwrap();
+            copy(from.path(), to.path(), runs_dockerd).unwrap();
+            for entry in fs::read_dir(to.path()).unwrap().flatten() {
+                assert_ne!(fs::read_to_string(entry.path()).unwrap(), "from a package", "{entry:?}");
+            }
+        }
     }
 }

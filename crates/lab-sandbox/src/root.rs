@@ -94,9 +94,9 @@ fn mount_machine_dirs(root: &Path, spec: &SandboxSpec) -> Result<(), SandboxErro
             if let Ok(target) = fs::read_link(entry.path()) {
                 symlink(target, &here).map_err(io_error(format!("link /{name}")))?;
             }
-        } else if name == "etc" && !spec.trusted {
+        } else if name == "etc" {
             make_dir(&here)?;
-            etc::copy(&entry.path(), &here).map_err(io_error("copy files from /etc"))?;
+            etc::copy(&entry.path(), &here, spec.trusted).map_err(io_error("copy files from /etc"))?;
         } else if kind.is_dir() && is_visible(name) && (name != "opt" || spec.trusted) {
             make_dir(&here)?;
             bind_read_only(&entry.path(), &here)?;

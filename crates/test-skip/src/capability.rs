@@ -12,8 +12,13 @@ const DOCKER_CLIS: [&str; 3] = ["28.2.", "28.3.", "unknown-version 1.51"];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Capability<'a> {
-    /// Permission to create a user namespace, and the other namespaces and mounts inside it.
+    /// Permission to create a user namespace, and the other namespaces and mounts inside it. Every swarm has an ingress network,
+    /// so requiring this also requires [`Self::Vxlan`] and [`Self::Nftables`].
     Namespaces,
+    /// A kernel with VXLAN devices.
+    Vxlan,
+    /// A kernel with nftables, including NAT and connection tracking.
+    Nftables,
     /// Permission to create namespaces and network devices without a user namespace.
     Root,
     /// Permission to open `/dev/net/tun`. If only root has it, root gives the calling thread a device of its own, which
@@ -35,6 +40,8 @@ impl<'a> Capability<'a> {
     pub(crate) fn name(self) -> &'a str {
         match self {
             Self::Namespaces => "namespaces",
+            Self::Vxlan => "vxlan",
+            Self::Nftables => "nftables",
             Self::Root => "root",
             Self::Tun => "tun",
             Self::Cgroups => "cgroups",
@@ -45,11 +52,24 @@ impl<'a> Capability<'a> {
         }
     }
 
+    /// Returns everything that requiring this capability tests, in order. Without namespaces, fixing anything else wouldn't help,
+    /// so they come first.
+    pub(crate) fn with_prerequisites(self) -> Vec<Self> {
+        let sandbox = [Self::Namespaces, Self::Vxlan, Self::Nftables];
+        match self {
+            Self::Namespaces => sandbox.into(),
+            Self::Root | Self::Tun => sandbox.into_iter().chain([self]).collect(),
+            _ => vec![self],
+        }
+    }
+
     /// Returns whether the calling test can use the capability. Unlike [`require`](crate::require), it reports nothing.
     pub fn probe(self) -> bool {
         match self {
             #[cfg(target_os = "linux")]
             Self::Namespaces => crate::kernel::missing_feature().is_none(),
+            #[cfg(target_os = "linux")]
+            Self::Vxlan | Self::Nftables => crate::kernel::has(self.name()),
             #[cfg(target_os = "linux")]
             Self::Tun => crate::kernel::provide_tun(),
             #[cfg(target_os = "linux")]
@@ -57,7 +77,7 @@ impl<'a> Capability<'a> {
             #[cfg(target_os = "linux")]
             Self::LocalDisk => !machine_check::is_on_overlay("/tmp".as_ref()),
             #[cfg(not(target_os = "linux"))]
-            Self::Namespaces | Self::Tun | Self::Cgroups | Self::LocalDisk => false,
+            Self::Namespaces | Self::Vxlan | Self::Nftables | Self::Tun | Self::Cgroups | Self::LocalDisk => false,
             Self::Ptrace => has_capabilities(&own_status(), 1 << 19),
             Self::Root => can_administer(&own_status()),
             Self::DockerCli => has_docker_cli(),
@@ -71,6 +91,13 @@ pub(crate) fn remedy(name: &str) -> String {
     let remedy = match name {
         #[cfg(target_os = "linux")]
         "namespaces" => return crate::kernel::sandbox_remedy(),
+        #[cfg(target_os = "linux")]
+        "vxlan" => return machine_check::Machine::detect().module("vxlan", "CONFIG_VXLAN").advice,
+        #[cfg(target_os = "linux")]
+        "nftables" => {
+            let options = "CONFIG_NF_TABLES_INET, CONFIG_NFT_NAT, CONFIG_NFT_MASQ and CONFIG_NFT_CT";
+            return machine_check::Machine::detect().module("nf_tables", options).advice;
+        }
         "root" => "run the tests as root",
         #[cfg(target_os = "linux")]
         "tun" => machine_check::Platform::detect()

@@ -6,6 +6,8 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::{fs, io};
 
+use netlink::filter::{self, Expression, Hook};
+use netlink::{Attributes, Family, Socket, route};
 use nix::fcntl::{OFlag, open};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -17,18 +19,39 @@ const NONE: Option<&str> = None;
 
 /// Returns the first feature of a sandbox that an ordinary user can't have, by `swarmlab doctor`'s own probe.
 pub(crate) fn missing_feature() -> Option<&'static str> {
-    static MISSING: OnceLock<Option<&str>> = OnceLock::new();
-    *MISSING.get_or_init(|| {
+    machine_check::FEATURES.into_iter().find(|feature| !has(feature))
+}
+
+/// Returns whether an ordinary user can have a feature of a sandbox, or `vxlan` or `nftables` inside one.
+pub(crate) fn has(feature: &str) -> bool {
+    static FINDINGS: OnceLock<String> = OnceLock::new();
+    let findings = FINDINGS.get_or_init(|| {
         let output = as_ordinary_user(|| {
-            machine_check::probe(None, false);
+            if machine_check::probe(None, false) {
+                machine_check::report("vxlan", create_vxlan());
+                machine_check::report("nftables", create_nat_rule());
+            }
             // SAFETY: The probe has left this child in no state to run a program.
             unsafe { nix::libc::_exit(0) }
         });
-        let lines = String::from_utf8(output.map(|output| output.stdout).unwrap_or_default()).unwrap_or_default();
-        machine_check::FEATURES
-            .into_iter()
-            .find(|feature| !machine_check::parse(&lines).any(|line| line == (feature, None)))
-    })
+        String::from_utf8(output.map(|output| output.stdout).unwrap_or_default()).unwrap_or_default()
+    });
+    machine_check::parse(findings).any(|line| line == (feature, None))
+}
+
+fn create_vxlan() -> Result<(), netlink::Error> {
+    let vxlan = route::Vxlan { id: 4097, port: 4789, ..route::Vxlan::default() };
+    Socket::open(Family::Route)?.execute(&route::create_vxlan("probe", Attributes::new(), &vxlan))
+}
+
+fn create_nat_rule() -> Result<(), netlink::Error> {
+    let hook = Hook { kind: "nat".into(), point: nix::libc::NF_INET_POST_ROUTING.cast_unsigned(), priority: 100 };
+    let state = Expression::Connection { key: nix::libc::NFT_CT_STATE.cast_unsigned(), to: 0 };
+    Socket::open(Family::Netfilter)?.change_filter(&[
+        filter::create_table("probe", ""),
+        filter::create_chain("probe", "probe", Some(&hook)),
+        filter::add_rule("probe", "probe", &[state, Expression::Masquerade]),
+    ])
 }
 
 /// Says how to get the [missing feature](missing_feature) for all test programs.

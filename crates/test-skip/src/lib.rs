@@ -36,16 +36,11 @@ macro_rules! needs {
 /// Returns whether this machine has `capability`, after [skipping](skip) if it doesn't.
 #[track_caller]
 pub fn require(capability: Capability<'_>) -> bool {
-    // Without namespaces, fixing anything else wouldn't help, so that is the one reason to report.
-    if matches!(capability, Capability::Root | Capability::Tun) && !require(Capability::Namespaces) {
-        return false;
+    let missing = capability.with_prerequisites().into_iter().find(|needed| !needed.probe());
+    if let Some(missing) = missing {
+        skip(missing.name());
     }
-
-    let is_present = capability.probe();
-    if !is_present {
-        skip(capability.name());
-    }
-    is_present
+    missing.is_none()
 }
 
 /// Reports that the calling test, or a part of it, is skipped because `capability` is missing.

@@ -92,3 +92,19 @@ fn homework_that_was_begun_on_a_chapters_disks_is_kept() {
     assert!(student.sheet().contains("- Hints: `mine` 1"), "{}", student.sheet());
     student.gets_all_points();
 }
+
+#[test]
+fn check_names_the_programs_that_an_answer_takes_from_the_students_machine() {
+    needs!(Namespaces, Program("jq"));
+    let student = Student::with("", &[("tea", "tea/label")]);
+    student.ok(&["start", "tea"]);
+
+    // Looking around with such a program is harmless, and so is a typo.
+    student.sh("manager1", "docker info -f json | jq .Name");
+    student.sh("manager1", &format!("dokcer ps; {GREEN} | sed s/a/b/"));
+    assert!(!student.ok(&["check", "--wait"]).contains("Warning"));
+
+    student.sh("manager1", "docker node update --label-add cup=big $(docker info -f json | jq -r .Name)");
+    let printed = student.ok(&["check", "--wait"]);
+    assert!(printed.contains("Your commands use programs from your own machine: `jq`."), "{printed}");
+}

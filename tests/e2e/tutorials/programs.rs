@@ -106,6 +106,16 @@ fn every_stand_in_finds_the_real_program_or_says_to_install_it() {
 }
 
 #[test]
+fn a_nodes_shells_run_none_of_the_machines_start_up_files() {
+    needs!(Namespaces);
+    let c = Cluster::plain(1);
+    for options in ["-ic", "-lic"] {
+        let line = format!("bash {options} 'command -v docker; dokcer' 2>&1 | tail -n 2");
+        assert_eq!(c.user.sh("node1", &line), "/swarmlab/bin/docker\nbash: dokcer: command not found\n", "{options}");
+    }
+}
+
+#[test]
 fn administration_commands_work_or_name_the_labs_equivalent() {
     needs!(Namespaces);
     let c = Cluster::one(1, 1);

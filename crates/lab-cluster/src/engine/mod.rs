@@ -35,6 +35,7 @@ mod stopped;
 pub mod view;
 
 pub use bare::Bare;
+pub(crate) use cluster::tools;
 pub use cluster::{Listed, attach, end, list};
 pub use daemon::log_tail;
 pub use dockerd::Dockerd;

@@ -70,6 +70,21 @@ impl ActiveLab {
         gaps
     }
 
+    /// Returns a warning if the attempt at the open exercise relies on programs that only this machine may have.
+    pub fn borrowed_programs_warning(&self) -> Option<String> {
+        let notes = Notes::read(&self.homework()?.folder).ok()?;
+        let programs = transcript::borrowed_programs(notes.latest(&self.exercise()?.id));
+        let names: Vec<String> = programs.iter().map(|program| format!("`{program}`")).collect();
+
+        (!names.is_empty()).then(|| {
+            format!(
+                "Your commands use programs from your own machine: {}. Those commands will fail in grading if your teacher's \
+                 machine lacks the programs. Ask your teacher, or run `swarmlab goto` and solve the exercise without them.",
+                names.join(", ")
+            )
+        })
+    }
+
     /// Returns the first unsolved exercise after the open one, or else before it.
     pub fn next_exercise(&self) -> Option<&Step> {
         let (before, after) = self.lab.steps.split_at(self.current()?.number);

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use super::{Argument, Arguments, reason};
 use crate::deadline::{Deadline, TimedReader};
 use crate::http::{self, Head, Url};
-use crate::installed::{exec_installed, exec_or_explain};
+use crate::installed::explain;
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: curl [-sSfiI46] [-m SECONDS] [--connect-timeout SECONDS] [--unix-socket PATH] \
@@ -129,17 +129,18 @@ struct Transfer {
     head: String,
 }
 
+pub(super) fn supports(args: &[String]) -> bool {
+    read(args.to_vec()).is_ok_and(|options| is_supported(&options))
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args.clone()) {
+    let options = match read(args) {
         Ok(options) => options,
         Err(what) => {
-            exec_or_explain("curl", &args, &format!("curl: {what}\n{USAGE}"));
+            explain("curl", &format!("curl: {what}\n{USAGE}"));
             return ExitCode::from(2);
         }
     };
-    if !is_supported(&options) {
-        exec_installed("curl", &args);
-    }
 
     // The last transfer decides the exit code.
     let mut exit = 0;

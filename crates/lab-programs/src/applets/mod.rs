@@ -5,8 +5,9 @@
 //! The commands don't use the C library's resolver, which sorts addresses and would hide the order in which the DNS
 //! server returned them.
 //!
-//! Only the options that the labs use are implemented. Any other command line goes to the machine's program of the
-//! same name, or is rejected if there is none.
+//! Only the options that the labs use are implemented. [`applet_supports`] decides from the command line alone whether an
+//! applet runs it, so its results and errors never depend on the machine. Any other command line goes to the machine's program
+//! of the same name, or is rejected if there is none.
 
 mod curl;
 mod nc;
@@ -23,8 +24,26 @@ pub const APPLETS: [&str; 7] = ["curl", "htpasswd", "nc", "nslookup", "ping", "p
 /// The directory that holds the applet links in a container.
 pub const DIR: &str = "/.swarmlab/applets";
 
+/// Returns whether the applet called `name` handles these arguments itself, or `None` if there is no such applet.
+pub fn applet_supports(name: &str, args: &[String]) -> Option<bool> {
+    Some(match name {
+        "curl" => curl::supports(args),
+        "htpasswd" => crate::registry::users::parse_user(args).is_some(),
+        "nc" => nc::supports(args),
+        "nslookup" => nslookup::supports(args),
+        "ping" => ping::supports(args),
+        "promtool" => crate::monitor::tool::supports(args),
+        "tcpdump" => tcpdump::supports(args),
+        _ => return None,
+    })
+}
+
 /// Runs the applet called `name`, or returns `None` if there is none.
 pub(super) fn main(name: &str, args: Vec<String>) -> Option<ExitCode> {
+    if !applet_supports(name, &args)? {
+        crate::exec_installed(name, &args);
+    }
+
     Some(match name {
         "curl" => curl::main(args),
         "htpasswd" => crate::registry::users::htpasswd(args),

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use super::{Argument, Arguments, reason};
-use crate::installed::exec_or_explain;
+use crate::installed::explain;
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: nc -u [-46v] [-w SECONDS] [-W COUNT] HOST PORT\n       nc -z [-46v] [-w SECONDS] HOST PORT";
@@ -55,11 +55,15 @@ struct Options {
     port: u16,
 }
 
+pub(super) fn supports(args: &[String]) -> bool {
+    read(args.to_vec()).is_ok()
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args.clone()) {
+    let options = match read(args) {
         Ok(options) => options,
         Err(what) => {
-            exec_or_explain("nc", &args, &format!("nc: {what}\n{USAGE}"));
+            explain("nc", &format!("nc: {what}\n{USAGE}"));
             return ExitCode::FAILURE;
         }
     };

@@ -7,7 +7,7 @@
 use std::net::IpAddr;
 use std::process::ExitCode;
 
-use crate::installed::exec_or_explain;
+use crate::installed::explain;
 use crate::resolve::{Data, Kind, Reply, Resolver, arpa, is_name};
 
 const USAGE: &str = "usage: nslookup [-type=a|aaaa|ptr] NAME [SERVER]";
@@ -33,9 +33,13 @@ struct Options<'a> {
     kinds: Option<Vec<Kind>>,
 }
 
+pub(super) fn supports(args: &[String]) -> bool {
+    read(args).is_ok()
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
     read(&args).and_then(run).unwrap_or_else(|error| {
-        exec_or_explain("nslookup", &args, &format!("nslookup: {error}\n{USAGE}"));
+        explain("nslookup", &format!("nslookup: {error}\n{USAGE}"));
         ExitCode::FAILURE
     })
 }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 use super::{Argument, Arguments, reason};
-use crate::installed::exec_or_explain;
+use crate::installed::explain;
 use crate::lock;
 use crate::resolve::{Kind, Resolver};
 use crate::server::{SignalError, exit_on_stop_signal};
@@ -66,11 +66,15 @@ enum PingError {
     Signals(#[from] SignalError),
 }
 
+pub(super) fn supports(args: &[String]) -> bool {
+    read(args.to_vec()).is_ok()
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args.clone()) {
+    let options = match read(args) {
         Ok(options) => options,
         Err(what) => {
-            exec_or_explain("ping", &args, &format!("ping: {what}\n{USAGE}"));
+            explain("ping", &format!("ping: {what}\n{USAGE}"));
             return ExitCode::FAILURE;
         }
     };

@@ -11,7 +11,7 @@ use super::labels::Labels;
 use super::rules::{RuleError, Rules};
 use super::{StartError, load};
 use crate::fetch::{self, Server};
-use crate::installed::exec_or_explain;
+use crate::installed::explain;
 
 const USAGE: &str =
     "usage: promtool query instant [-o json] http://HOST:PORT QUERY\n       promtool check config|rules FILE";
@@ -31,6 +31,15 @@ enum ToolError {
     InvalidRules { file: PathBuf, source: Box<RuleError> },
 }
 
+pub(crate) fn supports(args: &[String]) -> bool {
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let (format, words) = take_format(&args);
+    matches!(
+        (format, &words[..]),
+        (None | Some("promql" | "json"), ["query", "instant", _, _]) | (None, ["check", "config" | "rules", _])
+    )
+}
+
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let (format, words) = take_format(&args);
@@ -44,7 +53,7 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
         (None, ["check", "config", file]) => check(Path::new(file)),
         (None, ["check", "rules", file]) => check_rules(Path::new(file)),
         _ => {
-            exec_or_explain("promtool", &args, USAGE);
+            explain("promtool", USAGE);
             return ExitCode::from(2);
         }
     };

@@ -93,7 +93,7 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
         "usage: htpasswd -nbB NAME PASSWORD, or htpasswd -niB NAME (the password is read from standard input)";
 
     let Some((name, password)) = read_user(&args) else {
-        crate::installed::exec_or_explain("htpasswd", &args, USAGE);
+        crate::installed::explain("htpasswd", USAGE);
         return ExitCode::from(2);
     };
     if name.is_empty() || name.contains([':', '\n']) || name.len() > MAX_CREDENTIAL_LENGTH {
@@ -117,18 +117,26 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
 
 /// Returns the username and password for `htpasswd`, or `None` if its command line isn't supported.
 fn read_user(args: &[String]) -> Option<(&str, String)> {
+    let (name, password) = parse_user(args)?;
+    if let Some(password) = password {
+        return Some((name, password.to_owned()));
+    }
+
+    let mut typed = String::new();
+    io::stdin().read_line(&mut typed).ok()?;
+    Some((name, typed.trim_end_matches('\n').to_owned()))
+}
+
+/// Returns the username on a supported command line of `htpasswd`, and the password unless it comes from standard input.
+pub(crate) fn parse_user(args: &[String]) -> Option<(&str, Option<&str>)> {
     let (flags, positional): (Vec<&String>, Vec<&String>) = args.iter().partition(|arg| arg.starts_with('-'));
     let mut flags: Vec<char> = flags.iter().flat_map(|flag| flag.trim_start_matches('-').chars()).collect();
     flags.sort_unstable();
     flags.dedup();
 
     match (&flags[..], &positional[..]) {
-        (['B', 'b', 'n'], &[name, password]) => Some((name, password.clone())),
-        (['B', 'i', 'n'], &[name]) => {
-            let mut typed = String::new();
-            io::stdin().read_line(&mut typed).ok()?;
-            Some((name, typed.trim_end_matches('\n').to_owned()))
-        }
+        (['B', 'b', 'n'], &[name, password]) => Some((name, Some(password))),
+        (['B', 'i', 'n'], &[name]) => Some((name, None)),
         _ => None,
     }
 }

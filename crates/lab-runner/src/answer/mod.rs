@@ -7,6 +7,7 @@
 //! is asked ([`doubt`]).
 
 pub(crate) mod binding;
+pub mod borrowed;
 pub mod classify;
 pub mod doubt;
 pub mod inventory;

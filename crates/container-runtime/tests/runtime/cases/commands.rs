@@ -138,9 +138,9 @@ pub async fn ping_needs_no_capability_where_the_kernel_has_a_socket_for_it(lab: 
 }
 
 pub async fn nslookup_reports_unreachable_servers(lab: Lab) -> Lab {
-    let mut config = sh(
-        "nslookup web || nslookup web 127.0.0.1; nslookup -type=mx web 2>&1 | head -n 1; nslookup a..b 2>&1 | head -n 1",
-    );
+    // The applet lacks MX records, so it would hand that line to any other `nslookup` on the `PATH`.
+    let mut config = sh("nslookup web || nslookup web 127.0.0.1; \
+                         PATH=/.swarmlab/applets nslookup -type=mx web 2>&1 | head -n 1; nslookup a..b 2>&1 | head -n 1");
     config.dns = Dns { servers: vec!["127.0.0.7".into()], ..Default::default() };
     let (code, out) = lab.run(config).await;
     let timed_out = |server| {

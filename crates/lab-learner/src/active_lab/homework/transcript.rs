@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::journal::MAX_FILE;
 use crate::journal::lookup::Meanings;
-use lab_runner::answer::{classify, doubt, inventory};
+use lab_runner::answer::{borrowed, classify, doubt, inventory};
 
 /// The exit codes of a command that was stopped by SIGHUP, SIGINT, SIGQUIT or SIGTSTP.
 const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
@@ -140,6 +140,14 @@ pub fn gaps(lines: &[Line]) -> Vec<String> {
         gaps.insert(format!("Only your first {} commands are graded.", lab::limits::ANSWER_COMMANDS));
     }
     gaps.into_iter().collect()
+}
+
+/// Returns the programs that an attempt's changes took from this machine, and that the grader's machine may lack.
+pub fn borrowed_programs(lines: &[Line]) -> BTreeSet<String> {
+    let replayed = replayed(lines);
+    let changes = replayed.iter().map(|(_, line)| line).filter(|line| line.node != LAB_NODE && line.may_change());
+    let programs = changes.flat_map(|line| borrowed::programs(&line.line));
+    programs.filter(|program| borrowed::is_installed(program)).collect()
 }
 
 /// Returns when a command last got input that may have changed something.

@@ -20,7 +20,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::{Argument, Arguments, reason};
-use crate::installed::exec_or_explain;
+use crate::installed::explain;
 use crate::server::{SignalError, exit_on_stop_signal};
 use filter::{Filter, FilterError};
 use packet::Packet;
@@ -58,11 +58,15 @@ enum CaptureError {
     Signals(#[from] SignalError),
 }
 
+pub(super) fn supports(args: &[String]) -> bool {
+    read(args.to_vec()).is_ok()
+}
+
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args.clone()) {
+    let options = match read(args) {
         Ok(options) => options,
         Err(what) => {
-            exec_or_explain("tcpdump", &args, &format!("tcpdump: {what}\n{USAGE}"));
+            explain("tcpdump", &format!("tcpdump: {what}\n{USAGE}"));
             return ExitCode::FAILURE;
         }
     };
