@@ -66,7 +66,7 @@ other_systems() {
 # Without the page's libraries, a build warns and a release fails. The next build gets them.
 without_web_libraries() (
   export CARGO_TARGET_DIR=$scratch/web-libraries
-  local log=$scratch/web-libraries.log
+  local log=$scratch/web-libraries.log out
   cargo fetch --quiet --locked
 
   unshare --net env -u SWARMLAB_WEB_LIBRARIES cargo check --offline --package web-libraries 2>"$log"
@@ -77,6 +77,6 @@ without_web_libraries() (
   fi
   grep "^error: .*can't get the page's libraries" "$log"
 
-  cargo check --quiet --package web-libraries
-  grep -q Terminal "$CARGO_TARGET_DIR"/debug/build/web-libraries-*/out/files.rs
+  out=$(cargo check --quiet --package web-libraries --message-format json-render-diagnostics | packaging/web-libraries-dir)
+  grep -q Terminal "$out/files.rs"
 )

@@ -1,4 +1,4 @@
-//! A standalone build of the CLI, for manual testing and for `tests/official.rs`.
+//! A standalone build of the CLI, for manual testing.
 
 fn main() -> std::process::ExitCode {
     docker_cli::main(std::env::args_os().skip(1))

@@ -13,7 +13,15 @@ use test_skip::{require_docker_cli, require_program, require_root};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
+/// Under this name, the test program is our CLI. Cargo doesn't tell a test where its other programs are.
+const CLI_NAME: &str = "docker";
+
 fn main() -> ExitCode {
+    let mut args = std::env::args_os();
+    if args.next().is_some_and(|program| Path::new(&program).ends_with(CLI_NAME)) {
+        return docker_cli::main(args);
+    }
+
     if !test_skip::is_selected() {
         return ExitCode::SUCCESS;
     }
@@ -99,17 +107,12 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Returns the path of the `docker` example binary, which Cargo builds along with the tests.
-fn ours() -> Result<PathBuf> {
+/// Links this program into `folder` under the name that makes it run our CLI, and returns the link.
+fn link_cli(folder: &Path) -> Result<PathBuf> {
     let exe = std::env::current_exe().map_err(|e| e.to_string())?;
-    let target = exe.parent().and_then(Path::parent).ok_or("cannot find the target directory")?;
-    let path = target.join("examples/docker");
-    match path.is_file() {
-        true => Ok(path),
-        false => {
-            Err(format!("{} is missing: build it with `cargo build -p docker-cli --example docker`", path.display()))
-        }
-    }
+    let link = folder.join(CLI_NAME);
+    std::os::unix::fs::symlink(exe, &link).map_err(|e| e.to_string())?;
+    Ok(link)
 }
 
 struct Engine {
@@ -120,8 +123,8 @@ struct Engine {
 
 impl Engine {
     fn start() -> Result<Self> {
-        let ours = ours()?;
         let folder = tempfile::Builder::new().prefix("swarmlab-official-").tempdir().map_err(|e| e.to_string())?;
+        let ours = link_cli(folder.path())?;
 
         let d = folder.path().display();
         // Give the engine an unreachable DNS server, so that pulls fail immediately instead of timing out. A private

@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 use std::{fs, io};
@@ -14,6 +15,7 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, SFlag, mknod};
 
 const TUN: &str = "/dev/net/tun";
+const CARGO_LOCKS: [&str; 2] = [".cargo-lock", ".cargo-build-lock"];
 const NOBODY: u32 = 65534;
 const NONE: Option<&str> = None;
 
@@ -57,11 +59,21 @@ fn create_nat_rule() -> Result<(), netlink::Error> {
 /// Says how to get the [missing feature](missing_feature) for all test programs.
 pub(crate) fn sandbox_remedy() -> String {
     let program = std::env::current_exe().unwrap_or_default();
-    let programs = format!("{}/", program.parent().unwrap_or(&program).display());
+    let programs = format!("{}/", test_programs_dir(&program).display());
     let feature = missing_feature().unwrap_or("namespaces");
 
     let remedy = machine_check::Machine::detect().remedy(feature, &programs);
     format!("{}; {}", remedy.cause.unwrap_or_else(|| format!("this machine refuses `{feature}`")), remedy.advice)
+}
+
+/// Returns the directory below which Cargo keeps `program` and the other test programs.
+///
+/// That is `deps` in the profile's directory, or from Cargo 1.100 `build`, with a subdirectory for each program. Cargo's lock
+/// file marks the profile's directory in both layouts.
+fn test_programs_dir(program: &Path) -> &Path {
+    let is_profile_dir = |dir: &Path| CARGO_LOCKS.iter().any(|lock| dir.join(lock).exists());
+    let found = program.ancestors().skip(1).find(|dir| dir.parent().is_some_and(is_profile_dir));
+    found.or(program.parent()).unwrap_or(program)
 }
 
 /// Returns whether an ordinary user can open the TUN device, after trying to arrange that for the calling thread.
@@ -105,4 +117,22 @@ fn as_ordinary_user(attempt: fn() -> nix::Result<()>) -> io::Result<std::process
     // usable.
     unsafe { child.pre_exec(move || Ok(attempt()?)) };
     child.output()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remedy_covers_the_test_programs_in_both_of_cargos_layouts() -> io::Result<()> {
+        let root = tempfile::tempdir()?;
+        let profile = root.path().join("build/target/debug");
+        fs::create_dir_all(&profile)?;
+        fs::write(profile.join(".cargo-lock"), "")?;
+
+        assert_eq!(test_programs_dir(&profile.join("deps/e2e-01ab")), profile.join("deps"));
+        assert_eq!(test_programs_dir(&profile.join("build/swarmlab/01ab/out/e2e-01ab")), profile.join("build"));
+        assert_eq!(test_programs_dir(&root.path().join("copied/e2e")), root.path().join("copied"));
+        Ok(())
+    }
 }
