@@ -4,7 +4,7 @@ FROM rust:1-slim-trixie
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends bash-completion curl git iproute2 less nano procps \
     && rm -rf /var/lib/apt/lists/*
-RUN --mount=type=bind,target=/src cargo install --locked --profile fast --path /src --target-dir /tmp/build --root /usr/local \
+RUN --mount=type=bind,target=/src cargo install --locked --path /src --target-dir /tmp/build --root /usr/local \
     && rm -rf /tmp/build
 COPY packaging/image/entrypoint /usr/local/sbin/swarmlab-entrypoint
 # Editors keep their own sockets in XDG_RUNTIME_DIR, so the labs get a directory on the volume instead.

@@ -16,7 +16,7 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-/// The path of the binary under test: `SWARMLAB_BIN` if set, as for measuring a release, or else the one that Cargo built.
+/// The path of the binary under test: `SWARMLAB_BIN` if set, as for measuring the shipped binary, or else the one that Cargo built.
 pub static SWARMLAB: LazyLock<String> =
     LazyLock::new(|| std::env::var("SWARMLAB_BIN").unwrap_or_else(|_| env!("CARGO_BIN_EXE_swarmlab").into()));
 /// The timeout for any cluster operation.
