@@ -1,9 +1,9 @@
 //! Determines the TLS settings for a registry.
 //!
 //! Trusted certificates come from `/etc/docker/certs.d`, from the system's bundle, which `SSL_CERT_FILE` replaces, and from
-//! `/etc/ssl/certs`, which `SSL_CERT_DIR` replaces. `certs.d` may also hold a client certificate. These files are read
-//! on every use, from the filesystem that the node's users see, so an edit needs no restart. Outside a daemon, which has
-//! loaded its settings already, so is `/etc/docker/daemon.json`.
+//! its certificate directories, which `SSL_CERT_DIR` replaces. `openssl-probe` knows where each distribution keeps those.
+//! `certs.d` may also hold a client certificate. These files are read on every use, from the filesystem that the node's users
+//! see, so an edit needs no restart. Outside a daemon, which has loaded its settings already, so is `/etc/docker/daemon.json`.
 
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -19,14 +19,6 @@ use swarm_types::Cidr;
 
 use super::failed;
 
-/// The locations of the system's CA bundle on common distributions. The first one that exists is used.
-const SYSTEM_CA_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-const SYSTEM_CA_DIR: &str = "/etc/ssl/certs";
 const CERTS_DIR: &str = "/etc/docker/certs.d";
 const SETTINGS: &str = "/etc/docker/daemon.json";
 /// The maximum size of one file in bytes, and the maximum number of certificate files per registry.
@@ -89,9 +81,10 @@ fn may_skip_verification(registry: &str, is_listed_insecure: bool, url_is_http: 
 
 /// Reads the certificates that the machine trusts.
 fn system_roots() -> Result<Vec<Vec<u8>>> {
-    let mut roots = Vec::from_iter(system_bundle()?);
+    let (bundle_path, bundle) = system_bundle()?.unzip();
+    let mut roots = Vec::from_iter(bundle);
     let mut total_bytes = 0;
-    for pem in system_certificate_files().iter().filter_map(|path| read(path)) {
+    for pem in system_certificate_files(bundle_path.as_deref()).iter().filter_map(|path| read(path)) {
         total_bytes += pem.len() as u64;
         if total_bytes > MAX_FILE_BYTES {
             break;
@@ -101,25 +94,28 @@ fn system_roots() -> Result<Vec<Vec<u8>>> {
     Ok(roots)
 }
 
-fn system_bundle() -> Result<Option<Vec<u8>>> {
+/// Returns the path and the contents of the machine's CA bundle, if it has one.
+fn system_bundle() -> Result<Option<(PathBuf, Vec<u8>)>> {
     let Some(path) = non_empty_variable("SSL_CERT_FILE").map(PathBuf::from) else {
-        return Ok(SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path))));
+        let found = openssl_probe::probe().cert_file;
+        return Ok(found.and_then(|path| read(&path).map(|bundle| (path, bundle))));
     };
     let Some(bundle) = read(&path) else {
         let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
         return Err(Error::new(Kind::Internal, why));
     };
-    Ok(Some(bundle))
+    Ok(Some((path, bundle)))
 }
 
-fn system_certificate_files() -> Vec<PathBuf> {
+/// Lists the files that may hold certificates that aren't in the `bundle`.
+fn system_certificate_files(bundle: Option<&Path>) -> Vec<PathBuf> {
     if let Some(folders) = non_empty_variable("SSL_CERT_DIR") {
         return std::env::split_paths(&folders).flat_map(|folder| list(&folder)).collect();
     }
 
-    // The hundreds of links in this directory only repeat the system's bundle.
-    let is_bundle = |path: &Path| SYSTEM_CA_BUNDLES.iter().any(|bundle| path == Path::new(bundle));
-    list(Path::new(SYSTEM_CA_DIR)).into_iter().filter(|path| !path.is_symlink() && !is_bundle(path)).collect()
+    // The hundreds of links in these directories only repeat the bundle.
+    let repeats_bundle = |path: &Path| bundle.is_some_and(|bundle| path == bundle || path.is_symlink());
+    openssl_probe::candidate_cert_dirs().flat_map(list).filter(|path| !repeats_bundle(path)).collect()
 }
 
 fn non_empty_variable(name: &str) -> Option<std::ffi::OsString> {

@@ -370,6 +370,10 @@ pub(crate) fn machine_binds() -> Vec<&'static str> {
         "/etc/ld.so.conf.d",
         "/etc/alternatives",
         "/etc/ssl",
+        // On Fedora and Arch, `/etc/ssl` has only links to the CA certificates in these.
+        "/etc/pki/ca-trust",
+        "/etc/pki/tls/certs",
+        "/etc/ca-certificates",
         "/etc/protocols",
         "/etc/services",
         "/etc/mime.types",
