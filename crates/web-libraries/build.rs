@@ -2,6 +2,8 @@
 //!
 //! If that fails, the library is empty and the build continues with a warning, because only the browser needs it.
 
+mod proxy;
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{ErrorKind, Read};
@@ -164,8 +166,9 @@ fn extract(archive: &[u8], file: &str) -> Result<String> {
     Err(format!("a package has no {file}").into())
 }
 
-/// Uses the machine's own client, which already knows its proxies and certificate authorities.
+/// Uses the machine's own client, which already knows its certificate authorities and the environment's proxy.
 fn download(url: &str) -> Result<Vec<u8>> {
+    let proxy = proxy::find(&env::current_dir()?, |name| env::var_os(name));
     let clients = [
         (
             "curl",
@@ -174,7 +177,13 @@ fn download(url: &str) -> Result<Vec<u8>> {
         ("wget", "--no-verbose --tries=2 --timeout=60 --dns-timeout=10 --connect-timeout=10 --output-document=-"),
     ];
     for (program, options) in clients {
-        match Command::new(program).args(options.split(' ')).arg(url).output() {
+        let mut client = Command::new(program);
+        client.args(options.split(' ')).arg(url);
+        if let Some(proxy) = &proxy {
+            proxy::apply(proxy, &mut client);
+        }
+
+        match client.output() {
             Ok(output) if output.status.success() => return Ok(output.stdout),
             Ok(output) => return Err(String::from_utf8_lossy(&output.stderr).trim().into()),
             Err(error) if error.kind() == ErrorKind::NotFound => {}

@@ -1,7 +1,8 @@
 //! The JavaScript libraries of the book's pages: xterm.js for terminals, CodeMirror for the editor and lit-html for rendering.
 //!
 //! The build script downloads the packages that `package-lock.json` pins. It needs `curl` or `wget`, but not Node.js, and
-//! honors a mirror in `npm_config_registry`. To build offline, set `SWARMLAB_WEB_LIBRARIES` to a directory with the packages.
+//! honors Cargo's proxy setting and a mirror in `npm_config_registry`.
+//! To build offline, set `SWARMLAB_WEB_LIBRARIES` to a directory with the packages.
 //! If they are unavailable, [`check`] fails. Set `SWARMLAB_REQUIRE_WEB_LIBRARIES` to fail the build instead.
 //!
 //! To upgrade, run `npm install --save-exact PACKAGE@VERSION` here. `embed` in `package.json` lists the files that browsers
