@@ -319,7 +319,7 @@ fn exceed_every_limit(user: &User) {
         run("mkdir /m; mount -t tmpfs -o size=8g none /m; dd if=/dev/zero of=/m/fill bs=1M count=4000; echo so far");
     assert!(!memory.contains("4000+0 records out"), "{memory}");
 
-    // This container writes log output endlessly, so its log files have to be rotated.
+    // This container's log grows until the node's disk is full.
     run("docker run -d swarmlab/tools:1.0 yes flood");
     // This fork bomb runs into the process limit.
     run("f() { f | f & }; f; sleep 3");

@@ -19,6 +19,7 @@ mod confinement;
 mod connections;
 mod console;
 mod container;
+mod container_logs;
 mod container_settings;
 mod course_systems;
 mod crashes;

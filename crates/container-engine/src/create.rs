@@ -91,7 +91,7 @@ impl Engine {
     async fn create_with_volumes(
         &self,
         mut request: CreateContainer,
-        settings: HostSettings,
+        mut settings: HostSettings,
         options: NetworkOptions,
         image: &ImageConfig,
         created_volumes: &mut Vec<String>,
@@ -113,6 +113,7 @@ impl Engine {
             other => other.strip_prefix("container:").map_or(Network::New, |id| Network::Container(id.to_owned())),
         };
 
+        settings.log_storage = crate::logging::storage(&request.log.name);
         let record = Record {
             restart: request.restart,
             auto_remove: request.auto_remove,

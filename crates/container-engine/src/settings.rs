@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::logging;
-use container_runtime::config::{HostEntry, LogLimits};
+use container_runtime::config::{HostEntry, LogLimits, LogStorage};
 use container_runtime::{Error, Healthcheck, Kind, Result};
 use swarm_types::{Driver, HealthConfig, Ulimit};
 
@@ -64,17 +64,19 @@ pub fn with_default_log(mut log: Driver, default: &Driver) -> Driver {
 /// runtime stores the logs itself.
 pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<LogLimits> {
     const MIN_LOG_BYTES: u64 = 4096;
+    /// Docker's defaults for the `local` driver, and for the local copy that other drivers keep.
+    const LOCAL_LIMITS: LogLimits = LogLimits { max_size: 20 << 20, max_files: 5 };
 
     if !driver.is_empty() && !logging::DRIVERS.contains(&driver) {
         return Err(invalid(format!("logger: no log driver named '{driver}' is registered")));
     }
-    if driver == "none" {
-        // The shim always writes a log. Nobody can read this one.
-        return Ok(LogLimits { max_size: MIN_LOG_BYTES, max_files: 1 });
-    }
+    let mut limits = match logging::storage(driver) {
+        LogStorage::Discard => return Ok(LogLimits::default()),
+        LogStorage::Local => LOCAL_LIMITS,
+        _ => LogLimits::default(),
+    };
 
     let is_remote = logging::Destination::read(driver, options)?.is_some();
-    let mut limits = LogLimits::default();
     for (key, value) in options {
         if is_remote && logging::is_option_of(driver, key) {
             continue;

@@ -30,6 +30,21 @@ pub struct HostSettings {
     pub tmpfs_options: BTreeMap<String, TmpfsOptions>,
     /// Whether the container runs in the node's cgroup namespace instead of its own.
     pub shares_cgroups: bool,
+    /// How the node stores the container's output.
+    pub log_storage: LogStorage,
+}
+
+/// How a container's output is stored.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum LogStorage {
+    /// In the files of Docker's `json-file` driver, which replaces bytes that aren't UTF-8.
+    #[default]
+    JsonFile,
+    /// In files that keep every byte, and whose format is the engine's own business.
+    Local,
+    /// Not at all.
+    Discard,
 }
 
 /// The requested configuration of a container. Fields that are `None` or empty are inherited from the image.
@@ -226,16 +241,16 @@ impl Healthcheck {
 /// Size limits for a container's log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct LogLimits {
-    /// The maximum size of one log file, in bytes.
+    /// The size in bytes at which a log file is rotated.
     pub max_size: u64,
-    /// The maximum number of log files.
+    /// The maximum number of log files. No more than 1,000 are kept.
     pub max_files: u32,
 }
 
 impl Default for LogLimits {
-    // The default is five log files of 20 MiB each, so that a container with endless output can't fill the disk.
+    // As with Docker's `json-file` driver, the default is one file that grows without limit.
     fn default() -> Self {
-        LogLimits { max_size: 20 << 20, max_files: 5 }
+        LogLimits { max_size: u64::MAX, max_files: 1 }
     }
 }
 

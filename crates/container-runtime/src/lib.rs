@@ -66,7 +66,7 @@ pub use config::{ContainerConfig, Healthcheck};
 pub use daemon::events::{Event, EventKind};
 pub use daemon::exec::{ExecConfig, ExecState};
 pub use daemon::health::{Health, HealthStatus, Probe};
-pub use daemon::logs::{LogLine, LogOptions};
+pub use daemon::logs::{HOST_LOGS, LogLine, LogOptions};
 pub use daemon::names::{choose_name, is_default_name};
 pub use daemon::record::{Inspect, State, Status};
 pub use daemon::stream::{Attached, Input, Output};

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::caps::Caps;
 use crate::config::{HostSettings, LogLimits, Mount, Network, Resources, Ulimit};
 use crate::host::Host;
+use crate::log::LogFiles;
 use crate::mounts::Reach;
 use crate::privilege::Privilege;
 
@@ -75,6 +76,9 @@ pub(crate) struct Plan {
     #[serde(default)]
     pub host_settings: HostSettings,
     pub log: LogLimits,
+    /// Where the log is. The plans that releases up to 0.4.0 stored don't say.
+    #[serde(default)]
+    pub log_files: LogFiles,
     pub shm_size: u64,
 }
 
@@ -143,7 +147,8 @@ impl Paths {
     pub(crate) const EXIT: &str = "exit.state";
     pub(crate) const ROOTFS: &str = "rootfs";
     pub(crate) const SOCKET: &str = "shim.sock";
-    pub(crate) const LOGS: &str = "logs";
+    /// The log of releases up to 0.4.0.
+    pub(crate) const LEGACY_LOGS: &str = "logs";
 
     /// Returns a short socket path that goes through `/proc/self/fd`. Socket paths are limited to 107 bytes, which a
     /// state directory plus a 64-digit ID can easily exceed.

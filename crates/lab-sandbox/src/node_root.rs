@@ -8,6 +8,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use container_runtime::HOST_LOGS;
 use nix::mount::MsFlags;
 
 use crate::cgroup::Hierarchy;
@@ -226,22 +227,27 @@ fn mount_node_state(root: &NewRoot<'_>, state: &Path, part: Part) -> Result<(), 
     }
 }
 
-/// Mounts the daemon's data directory. The part of the node that runs shells and containers sees only the `volumes`
-/// subdirectory, and reaches it by the same path as the daemon does.
+/// Mounts the daemon's data directory. The part of the node that runs shells and containers sees only the volumes and
+/// the containers' logs, and reaches them by the paths that the API reports.
 fn mount_data(root: &NewRoot<'_>, spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
     let docker_data = Path::new(DOCKER_DATA);
+    let mount_visible = |at: &Path| {
+        make_dir(&data.join(HOST_LOGS))?;
+        root.bind(data.join(HOST_LOGS), at.join("containers"))?;
+        root.bind(data.join(VOLUMES), at.join(VOLUMES))
+    };
+
     match part {
         Part::Whole => root.bind(data, &spec.data_at),
         Part::Host => {
             // `du /var/lib/docker` wouldn't follow a link, so the daemon's path is the link here.
-            root.bind(data.join(VOLUMES), docker_data.join(VOLUMES))?;
-            root.dir(docker_data.join("containers"))?;
+            mount_visible(docker_data)?;
             root.link("docker", &spec.data_at)
         }
         Part::Daemon => {
-            // Mounting the whole data directory covers the `volumes` mount. For a lab check, `host::judge` unmounts the
-            // data directory, which leaves only the volumes visible.
-            root.bind(data.join(VOLUMES), spec.data_at.join(VOLUMES))?;
+            // Mounting the whole data directory covers these mounts. For a lab check, `host::judge` unmounts the
+            // data directory, which leaves only them visible.
+            mount_visible(&spec.data_at)?;
             root.bind(data, &spec.data_at)?;
             root.link(&spec.data_at, docker_data)
         }

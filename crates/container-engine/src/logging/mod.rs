@@ -7,6 +7,7 @@ mod attributes;
 mod destination;
 mod format;
 
+use container_runtime::config::LogStorage;
 use container_runtime::{ContainerId, Error, Kind, LogOptions, Result, Status, now_nanos};
 
 use crate::{Engine, Entry};
@@ -19,6 +20,15 @@ pub const DRIVERS: [&str; 5] = ["gelf", "json-file", "local", "none", "syslog"];
 
 /// The log driver of a daemon that isn't configured otherwise.
 pub const DEFAULT_DRIVER: &str = "json-file";
+
+/// Returns how the node stores the output of a container with this log driver.
+pub(crate) fn storage(driver: &str) -> LogStorage {
+    match driver {
+        "" | "json-file" => LogStorage::JsonFile,
+        "none" => LogStorage::Discard,
+        _ => LogStorage::Local,
+    }
+}
 
 impl Engine {
     /// Connects to the container's log collector, if it has one, and sends its output from now until it exits.

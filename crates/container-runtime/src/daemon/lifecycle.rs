@@ -330,7 +330,12 @@ impl<K: ContainerMetadata> Runtime<K> {
         }
         crate::lock(&self.inner.execs).retain(|_, e| e.container != *id);
 
-        let deleted = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(&trash)).await;
+        let logs = entry.record().log_files(&self.inner.setup).dir;
+        let delete = move || {
+            crate::log::files::remove_dir(&logs);
+            std::fs::remove_dir_all(&trash)
+        };
+        let deleted = tokio::task::spawn_blocking(delete).await;
         self.emit(&entry, durable::now_nanos(), EventKind::Removed);
         match deleted {
             Ok(r) => r.context(|| format!("failed to delete the files of container {id}")),

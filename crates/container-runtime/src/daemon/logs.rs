@@ -5,10 +5,16 @@ use std::path::PathBuf;
 use tokio::sync::mpsc;
 
 use super::{ContainerMetadata, Runtime, client};
-use crate::error::Result;
+use crate::config::LogStorage;
+use crate::error::{Context, Result};
 use crate::id::ContainerId;
-use crate::log::{LogEntry, LogReader, Stream};
+use crate::log::{self, LogEntry, LogFiles, LogReader, Stream};
+use crate::plan::Paths;
 use crate::shim::wire::Request;
+
+/// The subdirectory of the state directory that holds the logs, if the node's users are on a [`Host`](crate::Host). Whoever creates
+/// the host mounts it there in the place of `containers`, whose other files the users must not reach.
+pub const HOST_LOGS: &str = "container-logs";
 
 /// Options for reading a container's log.
 #[derive(Debug, Clone, PartialEq)]
@@ -52,38 +58,74 @@ pub type LogLine = LogEntry;
 impl<K: ContainerMetadata> Runtime<K> {
     /// Streams a container's log. The channel closes at the end of the log or after delivering an error.
     pub async fn logs(&self, id: &ContainerId, options: LogOptions) -> Result<mpsc::Receiver<Result<LogLine>>> {
-        let dir = self.entry(id)?.dir.clone();
+        let entry = self.entry(id)?;
+        let files = entry.record().log_files(&self.inner.setup);
         let (send, receive) = mpsc::channel(64);
         // Subscribe to log updates before reading the log, so that no write is missed. Subscribing fails if the
         // container has no shim, but then nothing is writing to the log.
         let growth = match options.follow {
-            true => client::stream(&dir, &Request::Follow).await.ok().map(|(s, _)| s),
+            true => client::stream(&entry.dir, &Request::Follow).await.ok().map(|(s, _)| s),
             false => None,
         };
         tokio::spawn(async move {
-            if let Err(e) = send_lines(dir, options, growth, &send).await {
-                let _ = send.send(Err(e)).await;
+            let sent = tokio::select! {
+                sent = send_lines(files, options, growth, &send) => sent,
+                () = send.closed() => Ok(()),
+            };
+            if let Err(error) = sent.context(|| "failed to read the container's log".into()) {
+                let _ = send.send(Err(error)).await;
             }
         });
         Ok(receive)
+    }
+
+    /// Returns the path at which the node's users find a container's `json-file` log. As in Docker, there is none with another
+    /// driver, or before the first start.
+    pub fn log_path(&self, id: &ContainerId) -> Option<PathBuf> {
+        let entry = self.entry(id).ok()?;
+        entry.state.borrow().started_at?;
+
+        let record = entry.record();
+        let is_json_file = record.host_settings.log_storage == LogStorage::JsonFile;
+        is_json_file.then(|| entry.dir.join(record.log_files(&self.inner.setup).name))
+    }
+
+    /// Converts the logs of earlier releases, and deletes those whose container was being removed when the daemon stopped.
+    pub(super) fn restore_logs(&self) {
+        let setup = &self.inner.setup;
+        for (id, entry) in self.entries().iter() {
+            let old = entry.dir.join(Paths::LEGACY_LOGS);
+            if old.exists()
+                && let Err(error) = log::legacy::convert(&old, &entry.record().log_files(setup))
+            {
+                tracing::warn!(container = %id, %error, "failed to convert the container's log; the next start will retry");
+            }
+        }
+
+        for dir in std::fs::read_dir(&setup.logs_dir).into_iter().flatten().flatten() {
+            let name = dir.file_name();
+            let is_id = name.len() == 64 && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
+            if is_id && !setup.containers_dir.join(name).exists() {
+                log::files::remove_dir(&dir.path());
+            }
+        }
     }
 }
 
 /// Sends the selected lines of the log. If the log is followed, the shim sends a frame on `growth` whenever it grows.
 async fn send_lines(
-    dir: PathBuf,
+    files: LogFiles,
     options: LogOptions,
     mut growth: Option<tokio::net::UnixStream>,
     send: &mpsc::Sender<Result<LogLine>>,
-) -> Result<()> {
-    let logs = dir.join(crate::plan::Paths::LOGS);
+) -> std::io::Result<()> {
     let mut reader = match options.tail {
-        Some(count) => LogReader::tail(&logs, count, |line| options.selects(line))?,
-        None => LogReader::open(&logs),
+        Some(count) => LogReader::tail(files, count, |line| options.selects(line)).await?,
+        None => LogReader::open(files),
     };
 
     loop {
-        while let Some(line) = reader.next()? {
+        while let Some(line) = reader.next().await? {
             if options.until.is_some_and(|u| line.at > u) {
                 return Ok(());
             }
@@ -95,11 +137,7 @@ async fn send_lines(
         let Some(stream) = &mut growth else {
             return Ok(());
         };
-        let more = tokio::select! {
-            more = client::next(stream) => more,
-            () = send.closed() => return Ok(()),
-        };
-        if !matches!(more, Ok(Some(_))) {
+        if !matches!(client::next(stream).await, Ok(Some(_))) {
             growth = None; // The container exited. Read the remaining lines, then stop.
         }
     }

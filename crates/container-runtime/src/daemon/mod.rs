@@ -74,6 +74,8 @@ pub(crate) struct Setup {
     pub cgroup_parent: Option<String>,
     pub images_dir: PathBuf,
     pub containers_dir: PathBuf,
+    /// The parent of the containers' log directories.
+    pub logs_dir: PathBuf,
 }
 
 impl Setup {
@@ -178,9 +180,11 @@ impl<K: ContainerMetadata> Runtime<K> {
             cgroup_parent,
             images_dir: state_dir.join("images"),
             containers_dir: state_dir.join("containers"),
+            logs_dir: state_dir.join(if options.host.is_some() { logs::HOST_LOGS } else { "containers" }),
         };
-        std::fs::create_dir_all(&setup.containers_dir)
-            .context(|| format!("failed to create {}", setup.containers_dir.display()))?;
+        for dir in [&setup.containers_dir, &setup.logs_dir] {
+            std::fs::create_dir_all(dir).context(|| format!("failed to create {}", dir.display()))?;
+        }
 
         let images = image::Store::open(&setup.images_dir, privilege)?;
         let inner = Inner {
@@ -194,6 +198,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         };
         let runtime = Self { inner: Arc::new(inner) };
         runtime.rediscover().await?;
+        runtime.restore_logs();
         Ok(runtime)
     }
 

@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::id::ContainerId;
 use crate::image::Image;
 use crate::image::builtin;
+use crate::log::LogFiles;
 use crate::plan::Plan;
 use crate::privilege::Privilege;
 use crate::{caps, signal};
@@ -252,8 +253,13 @@ impl Record {
             host: setup.host,
             host_settings: self.host_settings.clone(),
             log: config.log.clone(),
+            log_files: self.log_files(setup),
             shm_size: config.shm_size.unwrap_or(64 << 20),
         })
+    }
+
+    pub(crate) fn log_files(&self, setup: &super::Setup) -> LogFiles {
+        LogFiles::new(&setup.logs_dir, self.id.as_str(), self.host_settings.log_storage)
     }
 
     /// Returns the command, under the built-in init process if the container asks for it.

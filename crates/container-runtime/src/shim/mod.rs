@@ -94,7 +94,7 @@ fn create(dir: &Path) -> Result<Created> {
         .context(|| format!("failed to read {}", dir.join(Paths::PLAN).display()))?;
     let mut plan: Plan = serde_json::from_slice(&text)
         .map_err(|e| Error::internal(format!("failed to parse the container's plan.json: {e}")))?;
-    let log = LogWriter::open(&dir.join(Paths::LOGS), plan.log.clone())?;
+    let log = LogWriter::open(plan.log_files.clone(), plan.host_settings.log_storage, plan.log.clone())?;
 
     let rootfs = rootfs::mount_overlay(&plan, dir)?;
     rootfs::take_from_host(&mut plan, dir)?;

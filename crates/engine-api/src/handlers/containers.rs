@@ -189,6 +189,7 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
     let size = if size { Some(sizes(engine, &id).await?) } else { None };
     let shown = Shown { inspect: &inspect, record: &record, restarting, size, image: &inspect.config.image };
     let mut full = shown.full();
+    full["LogPath"] = engine.runtime().log_path(&id).unwrap_or_default().to_string_lossy().into();
     endpoint_options::show(&engine.network_options(&id), &mut full);
     Ok(reply::json(full))
 }
