@@ -25,6 +25,7 @@ mod course_systems;
 mod crashes;
 mod daemon;
 mod daemon_json;
+mod daemon_log;
 mod delivery;
 mod encrypted;
 mod engine_resources;

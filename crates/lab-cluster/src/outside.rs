@@ -17,7 +17,7 @@ pub fn first_change(cluster: &dyn Cluster, node: &str) -> Option<(Timestamp, Str
     File::open(cluster.daemon_log(node).ok()??).ok()?.take(MAX_BYTES).read_to_end(&mut log).ok()?;
 
     String::from_utf8_lossy(&log).lines().find_map(|line| {
-        let (head, request) = line.split_once(audit::MARKER)?;
-        Some((head.split(' ').next()?.parse().ok()?, request.to_owned()))
+        let (time, request) = audit::parse(line)?;
+        Some((time.parse().ok()?, request.to_owned()))
     })
 }

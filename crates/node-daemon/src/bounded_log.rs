@@ -30,7 +30,7 @@ impl BoundedLog {
         // A terminal or a pipe needs no limit.
         if metadata.is_file() && metadata.len() >= self.max_bytes {
             self.file.set_len(0)?;
-            self.file.write_all(b"(log truncated: size limit reached)\n")?;
+            self.file.write_all(crate::log_format::warning("log truncated: size limit reached").as_bytes())?;
         }
         self.file.write_all(bytes)
     }

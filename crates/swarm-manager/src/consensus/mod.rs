@@ -285,6 +285,11 @@ impl Consensus {
         self.raw.raft.state == StateRole::Leader
     }
 
+    /// Returns whether this member is asking the others for their votes.
+    pub(crate) fn is_candidate(&self) -> bool {
+        matches!(self.raw.raft.state, StateRole::PreCandidate | StateRole::Candidate)
+    }
+
     /// Returns the leader's Raft ID, if known.
     pub fn leader(&self) -> Option<u64> {
         (self.raw.raft.leader_id != 0).then_some(self.raw.raft.leader_id)

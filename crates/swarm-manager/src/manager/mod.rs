@@ -278,6 +278,16 @@ impl Manager {
         self.leading.is_some()
     }
 
+    /// Returns whether this manager is asking the others to elect it.
+    pub fn is_candidate(&self) -> bool {
+        self.consensus.is_candidate()
+    }
+
+    /// Returns the current Raft term.
+    pub fn term(&self) -> u64 {
+        self.consensus.term()
+    }
+
     /// Returns whether an error has stopped this manager for good. Other errors reject only the input that caused them.
     pub fn has_failed(&self) -> bool {
         self.consensus.check_running().is_err()

@@ -83,7 +83,6 @@ impl Link {
                 Err(error) => Err(error),
             };
             let reason = down.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
-            debug!("session with the manager at {addr} ended: {reason}");
             let _ = mailbox.send(wrap(LinkEvent::Down(reason))).await;
         });
         Self { queue: Some(queue), task: Some(task) }

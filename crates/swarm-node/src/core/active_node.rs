@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
+use super::agent_log::AgentLog;
 use super::handle::Reply;
 use super::held_sessions::{HOLD_TICKS, HeldSessions, Sender};
 use super::identity::Identity;
@@ -39,6 +40,7 @@ pub(super) struct ActiveNode {
     pub identity: Identity,
     pub credentials: watch::Sender<Arc<Credentials>>,
     pub agent: Agent,
+    pub agent_log: AgentLog,
     pub lanes: Lanes,
     task_files: TaskFiles,
     link: AgentLink,
@@ -133,6 +135,7 @@ impl ActiveNode {
         let config = swarm_agent::Config { description, managers: identity.managers.clone(), seed: seed() };
         let mut agent = Agent::new(config);
         agent.set_max_backoff(context.options.tick * MAX_BACKOFF_TICKS);
+        let agent_log = AgentLog::new(identity.node, &tasks);
         agent.handle(context.now(), Input::Restored(tasks));
 
         let epoch = context.epoch;
@@ -142,6 +145,7 @@ impl ActiveNode {
         let mut active = Self {
             credentials: watch::Sender::new(Arc::new(credentials)),
             agent,
+            agent_log,
             lanes,
             task_files,
             link: AgentLink::None,
@@ -459,8 +463,9 @@ impl ActiveNode {
     fn link_event(&mut self, now: Timestamp, event: LinkEvent) {
         match event {
             LinkEvent::Up => self.agent.handle(now, Input::Connected),
-            LinkEvent::Message(message) => self.agent.handle(now, Input::Message(message)),
-            LinkEvent::Down(_) => {
+            LinkEvent::Message(message) => self.deliver(now, message),
+            LinkEvent::Down(reason) => {
+                self.agent_log.session_failed(&reason);
                 self.link = AgentLink::None;
                 self.agent.handle(now, Input::Disconnected);
             }
@@ -582,23 +587,28 @@ impl ActiveNode {
 
     fn handle_local_agent_message(&mut self, now: Timestamp, message: DispatcherMessage) {
         if matches!(self.link, AgentLink::Local) {
-            self.agent.handle(now, Input::Message(message));
+            self.deliver(now, message);
         }
     }
 
     fn handle_agent_output(&mut self, now: Timestamp, output: Output) {
         match output {
             Output::Connect(manager) => self.connect(now, manager),
-            Output::Disconnect => self.link = AgentLink::None,
+            Output::Disconnect => {
+                self.agent_log.gave_up();
+                self.link = AgentLink::None;
+            }
             Output::Send(message) => self.send_to_manager(now, message),
 
             Output::Runtime(command) => self.lanes.command(command),
             Output::Persist(task) => {
+                self.agent_log.task_changed(&task.task);
                 if let Err(error) = self.task_files.put(&task) {
                     warn!("{error}");
                 }
             }
             Output::Forget(task) => {
+                self.agent_log.task_removed(task);
                 if let Err(error) = self.task_files.remove(task) {
                     warn!("{error}");
                 }
@@ -628,6 +638,7 @@ impl ActiveNode {
             _ => false,
         };
         if !is_sent {
+            self.agent_log.session_failed("the manager isn't accepting messages");
             self.link = AgentLink::None;
             self.agent.handle(now, Input::Disconnected);
         }
@@ -638,6 +649,7 @@ impl ActiveNode {
         self.link_number += 1;
         let leader = self.managing.as_ref().and_then(RunningManager::expected_leader);
         let target = leader.cloned().unwrap_or(chosen);
+        self.agent_log.connecting(&target);
 
         if target.node_id == self.identity.node {
             if self.managing.is_some() {

@@ -11,7 +11,7 @@ use swarm_types::{
     SecretString, Timestamp,
 };
 use tokio::task::AbortHandle;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use super::active_node::{ActiveNode, remove_state};
 use super::address::{advertise_addr, data_path_addr, listen_addr, remote_addr, system_addr};
@@ -151,7 +151,10 @@ impl Core {
         }
         let request = match self.check_join(options) {
             Ok(request) => request,
-            Err(error) => return drop(reply.send(Err(error))),
+            Err(error) => {
+                error!("Handler for POST /swarm/join returned error: {error}");
+                return drop(reply.send(Err(error)));
+            }
         };
 
         // Nothing is written to disk until the node has a certificate.
@@ -198,7 +201,7 @@ impl Core {
                 self.active = Some(Box::new(active));
             }
             Err(error) => {
-                warn!("failed to join the swarm: {error}");
+                error!("cluster exited with error: {error}");
                 if let Some(reply) = joining.reply {
                     let _ = reply.send(Err(error));
                 }

@@ -17,6 +17,7 @@ use tracing::{debug, info, warn};
 use super::handle::Reply;
 use super::identity::Identity;
 use super::log_broker::{CONNECT_TIMEOUT, LogBroker};
+use super::manager_log::{self, ElectionLog};
 use super::{Context, LoopEvent, NodeErrorKind, SwarmEvent, messages, seed};
 use crate::ca::{Credentials, Peer};
 use crate::storage::{RaftLog, RaftWriter, SealKey, StorageError};
@@ -43,6 +44,7 @@ pub(super) struct RunningManager {
     waiting: BTreeMap<RequestId, Waiting>,
     pub logs: LogBroker,
     node: NodeId,
+    elections: ElectionLog,
     /// The last known leader.
     pub leader: watch::Sender<Option<NodeId>>,
     /// When this manager lost its leader, unless it has one again.
@@ -133,6 +135,7 @@ impl RunningManager {
             waiting: BTreeMap::new(),
             logs: LogBroker::default(),
             node: identity.node,
+            elections: ElectionLog::default(),
             leader: watch::Sender::default(),
             leader_lost_at: None,
             spare: Spare::default(),
@@ -142,6 +145,8 @@ impl RunningManager {
     /// Publishes the current leader's ID on the `leader` channel. Code that is forwarding a request watches this
     /// channel, so that it can stop waiting for a former leader.
     pub fn publish_leader(&mut self) {
+        self.elections.observe(&self.manager);
+
         let elected = self.manager.leader().map(|peer| peer.node_id);
         // The winner of an election can't serve requests until it has caught up with its log.
         let leader = elected.filter(|leader| *leader != self.node || self.manager.is_leader());
@@ -250,6 +255,10 @@ impl RunningManager {
                 let time = context.now();
                 for event in events {
                     self.logs.applied(&event);
+                    // Followers apply the same changes, and old ones again after a restart.
+                    if self.manager.is_leader() {
+                        manager_log::store_changed(&event, self.manager.store());
+                    }
                     // Having no subscribers isn't an error.
                     let _ = context.events.send(SwarmEvent { time, event: Arc::new(event) });
                 }
@@ -257,12 +266,7 @@ impl RunningManager {
             }
             Output::Replaced => debug!("the store was replaced by a snapshot"),
 
-            Output::Leader { leader, this } => {
-                match leader {
-                    _ if this => info!("this manager leads the swarm"),
-                    Some(leader) => info!("manager {} leads the swarm", leader.node_id),
-                    None => info!("the swarm has no leader"),
-                }
+            Output::Leader { .. } => {
                 let members = self.manager.members();
                 self.links.retain(|raft_id, _| members.is_empty() || members.contains_key(raft_id));
             }

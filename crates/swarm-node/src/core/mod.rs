@@ -20,6 +20,7 @@
 
 mod active_node;
 mod address;
+mod agent_log;
 mod disk_failure;
 mod first_certificate;
 mod force_new_cluster;
@@ -33,6 +34,7 @@ mod joining;
 pub mod locking;
 mod log_broker;
 mod logs;
+mod manager_log;
 mod managing;
 pub mod messages;
 mod new_root;

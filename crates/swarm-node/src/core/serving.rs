@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use swarm_types::{NodeId, NodeRole, Timestamp};
 use tokio::sync::oneshot;
-use tracing::info;
+use tracing::warn;
 
 use super::active_node::ActiveNode;
 use super::handle::Reply;
@@ -32,7 +32,10 @@ impl ActiveNode {
                 });
             }
             (Request::Issue(request), peer) => {
-                let reply = reply_over(connection, None);
+                let mut reply = reply_over(connection, None);
+                if peer.is_none() {
+                    reply = super::manager_log::watch_join(addr, reply);
+                }
                 self.issue(now, *request, peer, hops, reply);
             }
             (Request::JoinGroup { addr, node }, Some(peer)) => {
@@ -66,7 +69,7 @@ impl ActiveNode {
     fn check_standing(&self, peer: &Peer, addr: SocketAddr, request: &Request) -> Result<(), NodeError> {
         let Some(managing) = &self.managing else { return Ok(()) };
         if !managing.knows(peer) {
-            info!("refused node {} at {addr}: it was removed from the swarm", peer.node);
+            warn!("refused node {} at {}: it was removed from the swarm", peer.node, addr.ip());
             return Err(messages::removed_node());
         }
 
@@ -77,7 +80,7 @@ impl ActiveNode {
             && managing.demoted(peer)
             && !request.allowed(Some(&as_worker))
         {
-            info!("refused node {} at {addr}: it is no longer a manager", peer.node);
+            warn!("refused node {} at {}: it is no longer a manager", peer.node, addr.ip());
             return Err(messages::former_manager(request.name()));
         }
         Ok(())

@@ -177,7 +177,7 @@ async fn receive_request(
     let hello: Hello = connection.receive().await?;
 
     if let Some(message) = refusal(&hello, peer, credentials) {
-        debug!("connection from {addr} refused: {message}");
+        warn!(error = message, remote = %addr.ip(), "refused a connection to the swarm port");
         let answer: Answer<()> = Err(ControlError::new(ControlErrorKind::InvalidArgument, message));
         connection.send(&answer).await?;
         connection.split().0.close().await;

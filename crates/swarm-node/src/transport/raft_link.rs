@@ -7,7 +7,7 @@ use swarm_manager::control_api::ControlError;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
-use tracing::debug;
+use tracing::error;
 
 use super::connection::dial;
 use super::wire::{Answer, Request};
@@ -92,7 +92,7 @@ async fn send(
                     backoff = FIRST_BACKOFF;
                 }
                 Err(error) => {
-                    debug!("Raft connection to {} failed: {error}", loss.addr);
+                    error!(%error, module = "raft", peer = loss.addr, "error sending message to peer");
                     retry_at = Instant::now() + backoff;
                     backoff = (backoff * 2).min(MAX_BACKOFF);
                 }
@@ -132,7 +132,7 @@ async fn connect(
     // TLS messages.
     tokio::spawn(async move {
         if let Ok(Err(refusal)) = receiving.receive::<Answer<()>>().await {
-            debug!("Raft connection to {} refused: {refusal}", loss.addr);
+            error!(error = %refusal, module = "raft", peer = loss.addr, "error sending message to peer");
             let _ = lost.send(Loss { refusal: Some(refusal), ..loss }).await;
         }
     });
