@@ -4,7 +4,7 @@
 # Set by .ci/run.
 : "${cache:?}" "${scratch:?}"
 
-releases=(76202cc 279f2090 2b8f73f3)
+releases=(76202cc 279f2090 2b8f73f3 e53e8ebc)
 # The crates that ARCHITECTURE.md declares internal.
 internal_crates=(atomic-file lab-cluster lab-images lab-learner lab-runner lab-sandbox lab-teach lab-tui lab-web machine-check web-libraries)
 semver_checks_version=0.51.0

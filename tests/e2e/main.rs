@@ -67,6 +67,7 @@ mod registry;
 mod release_0_1_0;
 mod release_0_2_0;
 mod release_0_3_0;
+mod release_e53e8ebc;
 mod remedies;
 mod remote;
 mod remote_clients;

@@ -11,8 +11,13 @@ use crate::server::Server;
 use crate::support::{Account, users};
 
 fn account() -> Account {
+    account_from(include_bytes!("../fixtures/release-0.3.0/home.tar.gz"))
+}
+
+/// Returns an account whose home directory has the contents of a `.tar.gz` archive.
+pub fn account_from(home: &[u8]) -> Account {
     let account = with_own_cache(Account::new(users().pop().unwrap()));
-    account.write("home.tar.gz", include_bytes!("../fixtures/release-0.3.0/home.tar.gz"));
+    account.write("home.tar.gz", home);
     unpack(&account, "home.tar.gz", ".");
 
     let progress = format!("{STATE}/progress.json");
@@ -20,16 +25,21 @@ fn account() -> Account {
     account
 }
 
-fn read(account: &Account, path: &str) -> String {
+pub fn read(account: &Account, path: &str) -> String {
     fs::read_to_string(account.home.join(path)).unwrap()
 }
 
 #[test]
 fn every_command_keeps_its_flags() {
+    assert_keeps_flags(include_str!("../fixtures/release-0.3.0/flags.txt"));
+}
+
+/// Asserts that the command on each line exists, and has the flags that follow it.
+pub fn assert_keeps_flags(lines: &str) {
     let mut parser = swarmlab::parser();
     parser.build();
 
-    for line in include_str!("../fixtures/release-0.3.0/flags.txt").lines() {
+    for line in lines.lines() {
         let mut command = &parser;
         for word in line.split(' ') {
             let name = word.trim_start_matches('-');
@@ -82,15 +92,19 @@ fn commands_rerun_over_their_output_and_give_the_same_grades() {
 
 #[test]
 fn exported_work_an_image_archive_and_an_open_class_are_read() {
-    let account = account();
+    assert_portable_files_are_read(&account(), "/1FVK-MV2Y-0KAA-K1E2-37V8");
+}
+
+/// Asserts that the account's class reopens with its code, and that another account can use its work and its images.
+pub fn assert_portable_files_are_read(account: &Account, class_code: &str) {
     let file = format!("{STATE}/class/class.json");
-    let mut class: Value = serde_json::from_str(&read(&account, &file)).unwrap();
+    let mut class: Value = serde_json::from_str(&read(account, &file)).unwrap();
     class["at"] = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs().into();
     account.write(file, class.to_string());
 
     let teacher =
         Server::start(account.command(&["class", "open", "assignment", "--listen", "127.0.0.1:0"]), "http://");
-    assert!(teacher.output.contains("/1FVK-MV2Y-0KAA-K1E2-37V8"), "{}", teacher.output);
+    assert!(teacher.output.contains(class_code), "{}", teacher.output);
 
     let other = with_own_cache(Account::new(users().pop().unwrap()));
     for name in ["swarmlab-work.json", "images.tar"] {
