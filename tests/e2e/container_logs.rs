@@ -49,11 +49,15 @@ fn each_driver_keeps_what_its_options_say() {
     let files_of = |name: &str, options: &str| {
         let id = c.ok(&format!("manager1 run -d --name {name} {options} {IMAGE} seq 2000"));
         c.ok(&format!("manager1 wait {name}"));
-        let names = c.user.sh("manager1", &format!("find /var/lib/docker/containers -path '*/{id}/*' -printf '%f\\n' | sort"));
+        let names =
+            c.user.sh("manager1", &format!("find /var/lib/docker/containers -path '*/{id}/*' -printf '%f\\n' | sort"));
         names.replace(&id, "ID").split_whitespace().collect::<Vec<_>>().join(" ")
     };
 
-    assert_eq!(files_of("rotated", "--log-opt max-size=10k --log-opt max-file=3"), "ID-json.log ID-json.log.1 ID-json.log.2");
+    assert_eq!(
+        files_of("rotated", "--log-opt max-size=10k --log-opt max-file=3"),
+        "ID-json.log ID-json.log.1 ID-json.log.2"
+    );
     let kept: Vec<u32> = c.ok("manager1 logs rotated").lines().map(|line| line.parse().unwrap()).collect();
     assert!(kept[0] > 1500 && kept.iter().copied().eq(kept[0]..=2000), "{kept:?}");
     assert_eq!(c.ok("manager1 logs --tail 200 rotated").lines().next(), Some("1801"));

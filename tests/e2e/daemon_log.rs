@@ -56,7 +56,11 @@ fn elections_and_missed_heartbeats_are_logged() {
     c.user.ok(&["fault", "--cluster", "c", "block", "--port", "2377/tcp", "worker1"]);
     await_line(&c, &["worker1"], &["level=error", "heartbeat to manager {", ":2377} failed"]);
     await_line(&c, &["worker1"], &["level=error", "agent: session failed", ":2377"]);
-    await_line(&c, &["manager1", "manager2", "manager3"], &["heartbeat failure", "NodeStatus_DOWN", "hostname=worker1"]);
+    await_line(
+        &c,
+        &["manager1", "manager2", "manager3"],
+        &["heartbeat failure", "NodeStatus_DOWN", "hostname=worker1"],
+    );
 
     c.user.ok(&["fault", "--cluster", "c", "kill", "manager1"]);
     for event in ["is starting a new election at term", "became leader at term", "error sending message to peer"] {

@@ -24,7 +24,8 @@ fn a_lab_with_autolock_is_resumed_unlocked_and_its_backup_is_restored() {
     assert!(read(&account, &format!("{STATE}/labs/lab-chapter-7/kept")).contains("unlock_keys"));
 
     account.expect("start 7 --labs course", 0, &["Resumed chapter-7 where you left off"]);
-    account.expect_on_manager("docker info --format '{{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}'", "true");
+    account
+        .expect_on_manager("docker info --format '{{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}'", "true");
     account.expect("stop", 0, &[]);
     assert_lab_resumes(&account);
 }

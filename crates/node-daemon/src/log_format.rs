@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn a_line_has_dockerds_format_whatever_its_text() {
-        let line = error_line("fatal task error", &[("task.id", "a1"), ("error", "\"é\"\n\\\u{1b}[2J\u{9b}"), ("none", "")]);
+        let line =
+            error_line("fatal task error", &[("task.id", "a1"), ("error", "\"é\"\n\\\u{1b}[2J\u{9b}"), ("none", "")]);
         let expected = r#"time="1970-01-01T00:00:00.000000000Z" level=error msg="fatal task error" error="\"é\"\n\\\x1b[2J\u009b" none="" task.id=a1"#;
         assert_eq!(line, format!("{expected}\n"));
         assert!(error_line(&"é".repeat(1 << 20), &[]).len() < 3 * MAX_CHARS);

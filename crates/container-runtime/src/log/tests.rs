@@ -74,7 +74,10 @@ fn lines_are_stored_whole_and_in_dockers_format() {
     writer.flush(4).unwrap();
 
     let text = fs::read_to_string(log.root.path().join("id/id-json.log")).unwrap();
-    assert_eq!(text.lines().next().unwrap(), r#"{"log":"\"err\"�\n","stream":"stderr","time":"1970-01-01T00:00:01.5Z"}"#);
+    assert_eq!(
+        text.lines().next().unwrap(),
+        r#"{"log":"\"err\"�\n","stream":"stderr","time":"1970-01-01T00:00:01.5Z"}"#
+    );
     let mut reader = log.reader();
     assert_eq!(lines(&mut reader)[1..], ["one\n", "two\n", "last"]);
 
@@ -90,7 +93,9 @@ fn rotation_bounds_the_files_and_readers_cross_them() {
         let mut followed = Vec::new();
         let written: Vec<String> = (0..600).map(|number| format!("line {number}\n")).collect();
         for run in written.chunks(20) {
-            log.writer(LogLimits { max_size: 4096, max_files }).write(Stream::Stdout, run.concat().as_bytes(), 0).unwrap();
+            log.writer(LogLimits { max_size: 4096, max_files })
+                .write(Stream::Stdout, run.concat().as_bytes(), 0)
+                .unwrap();
             followed.extend(lines(&mut follower));
         }
         assert_eq!(followed, written);
@@ -193,7 +198,8 @@ fn an_old_log_is_converted_up_to_a_cut_record_and_precedes_newer_lines() {
     legacy::convert(&old, &log.files).unwrap();
 
     let entry = |stream, at, bytes: &[u8]| LogEntry { stream, at, bytes: bytes.to_vec(), partial: false };
-    let expected = [entry(Stream::Stdout, 7, b"a\n"), entry(Stream::Stderr, 7, b"\xff\n"), entry(Stream::Stdout, 8, b"new\n")];
+    let expected =
+        [entry(Stream::Stdout, 7, b"a\n"), entry(Stream::Stderr, 7, b"\xff\n"), entry(Stream::Stdout, 8, b"new\n")];
     assert_eq!(entries(&mut log.reader()), expected);
     assert!(!old.exists());
 }

@@ -33,7 +33,11 @@ impl ElectionLog {
             (old, new) if old == new => {}
             (_, Some(new)) if new == id => info!(module = "raft", "{id:x} became leader at term {term}"),
             (Some(old), Some(new)) => {
-                info!(module = "raft", leader = hostname, "raft.node: {id:x} changed leader from {old:x} to {new:x} at term {term}");
+                info!(
+                    module = "raft",
+                    leader = hostname,
+                    "raft.node: {id:x} changed leader from {old:x} to {new:x} at term {term}"
+                );
             }
             (None, Some(new)) => {
                 info!(module = "raft", leader = hostname, "raft.node: {id:x} elected leader {new:x} at term {term}");
@@ -61,7 +65,9 @@ pub(super) fn store_changed(event: &Event, store: &Store) {
     let reason = &new.status.message;
     match new.status.state {
         NodeState::Ready => info!(module = "dispatcher", hostname, "worker {id} was successfully registered"),
-        NodeState::Down => warn!(module = "dispatcher", hostname, "{reason}: setting worker {id} status to NodeStatus_DOWN"),
+        NodeState::Down => {
+            warn!(module = "dispatcher", hostname, "{reason}: setting worker {id} status to NodeStatus_DOWN")
+        }
         _ => {}
     }
 }
