@@ -61,13 +61,12 @@ fn node_root_cannot_reach_the_daemon() {
             "the binary on a node contains no solutions"
         );
 
-        // `containers` is an empty directory for monitoring stacks to mount, even while a container exists.
-        let list = "-mindepth 1 -maxdepth 2 -printf '%P\\n' | sort";
-        for find in
-            [format!("find /var/lib/swarmlab/ {list}"), privileged(&format!("find /host/var/lib/swarmlab/ {list}"))]
-        {
-            assert_eq!(root(&c.user, "manager1", &find).trim(), "containers\nvolumes");
-        }
+        // Of a container's files, only its log is visible.
+        let list = "-mindepth 1 -printf '%P\\n' | sed -E 's/[0-9a-f]{64}/ID/g' | LC_ALL=C sort";
+        let from_shell = root(&c.user, "manager1", &format!("find /var/lib/swarmlab/ {list}"));
+        assert_eq!(from_shell.trim(), "containers\nvolumes");
+        let from_container = root(&c.user, "manager1", &privileged(&format!("find /host/var/lib/swarmlab/ {list}")));
+        assert_eq!(from_container.trim(), "containers\ncontainers/ID\ncontainers/ID/ID-json.log\nvolumes");
         assert_eq!(root(&c.user, "manager1", "find /run -name images.sock"), "", "only the daemon may pull");
 
         // Root can neither remove the socket nor add files to the daemon's directories.

@@ -83,3 +83,20 @@ fn a_log_without_max_size_is_never_rotated() {
     assert!(sizes.trim().parse::<u64>().unwrap() >= 200 << 20, "{sizes}");
     assert_eq!(c.ok("manager1 logs big").lines().next(), Some("line"));
 }
+
+#[test]
+fn a_log_fills_a_small_disk_until_it_is_truncated() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 0);
+    let sh = |script: &str| c.user.sh("manager1", script).trim().to_owned();
+    c.user.ok(&["fault", "--cluster", "c", "disk", "manager1", "16M"]);
+    c.ok(&format!("manager1 run -d --init --name flood {IMAGE} sleep infinity"));
+
+    sh("docker exec flood sh -c 'head -c 4M /dev/zero >/proc/1/fd/1'");
+    assert!(sh("df /").contains("100%"));
+    assert!(sh("du -sm /var/lib/docker | cut -f 1").parse::<u32>().unwrap() >= 14);
+
+    sh("truncate -s 0 /var/lib/docker/containers/*/*-json.log");
+    sh("docker exec flood sh -c 'echo >/proc/1/fd/1; echo again >/proc/1/fd/1'");
+    c.until("manager1 logs --tail 1 flood", |out| out == "again");
+}
