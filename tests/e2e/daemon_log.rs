@@ -26,6 +26,7 @@ fn failed_tasks_and_refused_joins_are_logged_once_and_without_secrets() {
           --secret password --env PASSWORD=hunter2 swarmlab/tools:1.0 sh -c 'exit 3'");
     let failure = r#"level=error msg="fatal task error" error="task: non-zero exit (3)""#;
     await_line(&c, &["manager1"], &[failure, "task.name=broken.1."]);
+    assert!(c.user.sh("manager1", "journalctl -u docker").contains(failure));
     c.ok("manager1 service rm broken");
 
     let token = c.ok("manager1 swarm join-token -q worker");
@@ -43,7 +44,8 @@ fn failed_tasks_and_refused_joins_are_logged_once_and_without_secrets() {
     let logs = log(&c, "manager1") + &log(&c, "worker1");
     assert_eq!(logs.matches(failure).count(), 1, "{logs}");
     assert!(!logs.contains("hunter2") && !logs.contains(token.rsplit('-').next().unwrap()), "{logs}");
-    assert!(logs.lines().all(|line| line.starts_with("time=\"") && line.contains("Z\" level=")), "{logs}");
+    let mut from_daemon = logs.lines().filter(|line| !line.contains("Z systemd: "));
+    assert!(from_daemon.all(|line| line.starts_with("time=\"") && line.contains("Z\" level=")), "{logs}");
 }
 
 #[test]

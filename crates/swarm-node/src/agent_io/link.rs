@@ -1,6 +1,7 @@
 //! An agent's connection to a remote manager. The connection carries the agent's session. This module also sends task
 //! logs when the manager requests them.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,8 +83,13 @@ impl Link {
                 Ok(connection) => run(connection, logs, frames, &mailbox, &wrap).await,
                 Err(error) => Err(error),
             };
-            let reason = down.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
-            let _ = mailbox.send(wrap(LinkEvent::Down(reason))).await;
+            let reason = match down {
+                // For this, rustls has a long message about its own manual.
+                Err(TransportError::Lost(error)) if error.kind() == ErrorKind::UnexpectedEof => TransportError::Closed,
+                Err(error) => error,
+                Ok(()) => TransportError::Closed,
+            };
+            let _ = mailbox.send(wrap(LinkEvent::Down(reason.to_string()))).await;
         });
         Self { queue: Some(queue), task: Some(task) }
     }

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use swarm_manager::manager::Manager;
 use swarm_manager::store::{Event, Store};
-use swarm_types::{NodeId, NodeState, Object};
+use swarm_types::{NodeId, NodeState, Object, Reachability};
 use tokio::sync::oneshot;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use super::handle::Reply;
 use crate::transport::wire::{Answer, Issued};
@@ -18,6 +18,8 @@ pub(super) struct ElectionLog {
     /// The leader's Raft ID.
     leader: Option<u64>,
     is_candidate: bool,
+    /// The Raft IDs of the members that don't answer this manager, while it is the leader.
+    unreachable: Vec<u64>,
 }
 
 impl ElectionLog {
@@ -48,7 +50,25 @@ impl ElectionLog {
         if manager.is_candidate() && !self.is_candidate {
             info!(module = "raft", "{id:x} is starting a new election at term {term}");
         }
-        *self = Self { leader, is_candidate: manager.is_candidate() };
+        self.leader = leader;
+        self.is_candidate = manager.is_candidate();
+        self.observe_members(manager);
+    }
+
+    /// Logs the members that have stopped answering. A connection to a machine that has lost power doesn't fail for a long time.
+    fn observe_members(&mut self, manager: &Manager) {
+        let known = std::mem::take(&mut self.unreachable);
+        for (node, status) in manager.manager_statuses() {
+            if status.reachability != Reachability::Unreachable {
+                continue;
+            }
+            if !known.contains(&status.raft_id) {
+                let hostname = hostname(manager.store(), node);
+                let error = "the manager is unreachable";
+                error!(error, module = "raft", hostname, peer = status.addr, "error sending message to peer");
+            }
+            self.unreachable.push(status.raft_id);
+        }
     }
 }
 
