@@ -13,8 +13,8 @@ mod configuration;
 mod daemon_json;
 mod dockerd;
 mod error;
-mod log_level;
 mod log_format;
+mod log_level;
 mod serve;
 mod state_dir;
 mod tasks;
@@ -170,7 +170,8 @@ fn write_checkpoint(state_dir: &Path) -> ExitCode {
 fn run_daemon(config_path: &Path) -> ExitCode {
     let filter = log_level::filter(LevelFilter::INFO);
     let Ok(log) = BoundedLog::of_stderr() else { return ExitCode::FAILURE };
-    let subscriber = tracing_subscriber::fmt().event_format(log_format::DockerdFormat::default()).with_writer(Mutex::new(log));
+    let subscriber =
+        tracing_subscriber::fmt().event_format(log_format::DockerdFormat::default()).with_writer(Mutex::new(log));
     let subscriber = subscriber.with_env_filter(filter).with_filter_reloading();
     let log_level = LogLevel::of(subscriber.reload_handle());
     subscriber.init();
