@@ -26,7 +26,7 @@ const SECRET_PREFIXES: [&str; 2] = ["SWMTKN-", "SWMKEY-"];
 /// many were suppressed.
 const WINDOW: Duration = Duration::from_secs(60);
 const MAX_LINES: usize = 100;
-const MAX_REPEATS: usize = 3;
+const MAX_REPEATS: usize = 5;
 
 /// The format of the daemon's log.
 #[derive(Default)]
@@ -191,9 +191,9 @@ mod tests {
         let start = Instant::now();
         let mut quota = Quota::default();
         assert_eq!((0..10).filter_map(|_| quota.admit(start, &"same")).count(), MAX_REPEATS);
-        assert_eq!(quota.admit(start, &"other"), Some(7));
+        assert_eq!(quota.admit(start, &"other"), Some(5));
 
-        assert_eq!((0..200).filter_map(|number| quota.admit(start, &number)).count(), 96);
-        assert_eq!(quota.admit(start + WINDOW, &"same"), Some(104));
+        assert_eq!((0..200).filter_map(|number| quota.admit(start, &number)).count(), 94);
+        assert_eq!(quota.admit(start + WINDOW, &"same"), Some(106));
     }
 }
