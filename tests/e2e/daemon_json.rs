@@ -119,7 +119,7 @@ fn labels_resources_and_log_defaults_reach_tasks_and_containers() {
     let info = c.docker("worker1 info");
     let warning = format!("{FILE}: \"data-root\" is ignored");
     assert!(info.out.contains("Logging Driver: local") && info.err.contains(&warning), "{info:?}");
-    await_log(&c, "worker1", |line| line.contains(&warning));
+    await_log(&c, "worker1", |line| line.contains(&warning.replace('"', "\\\"")));
     c.user.sh("worker1", "test ! -e /srv/docker");
 }
 
