@@ -30,6 +30,7 @@ mod delivery;
 mod encrypted;
 mod engine_resources;
 mod fault;
+mod firewall;
 mod forward;
 mod frozen;
 mod homework;

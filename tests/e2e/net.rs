@@ -14,7 +14,7 @@ fn bare_node_shows_its_interfaces_and_faults() {
         assert!(page.starts_with("node node1\n\ninterfaces\n"), "{page}");
         assert!(has_row(&page, &["eth0", "veth", "up", "mtu", "1500", "02:42:0a:4d:00:0b", "10.77.0.11/24"]), "{page}");
         assert!(has_row(&page, &["default", "eth0", "via", "10.77.0.1"]), "{page}");
-        assert!(!page.contains("table "), "{page}");
+        assert!(page.contains("jump DOCKER-USER") && !page.contains("table inet"), "{page}");
 
         // A fault appears as an nftables table.
         user.ok(&["fault", "--cluster", "c", "block", "node1", "--port", "4789/udp", "--peer", "node2"]);

@@ -25,6 +25,7 @@ pub mod stand_ins;
 pub mod stopwatch;
 pub mod trial;
 pub mod tunnel;
+mod ufw;
 
 pub use container_runtime::is_default_name;
 pub use lab_images::IN_PAGE;

@@ -14,7 +14,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 /// The programs' names.
-pub const NAMES: [&str; 16] = [
+pub const NAMES: [&str; 17] = [
     "apk",
     "apt",
     "apt-get",
@@ -31,6 +31,7 @@ pub const NAMES: [&str; 16] = [
     "halt",
     "shutdown",
     "sudo",
+    "ufw",
 ];
 
 /// Runs the stand-in for one of the [`NAMES`].
@@ -41,6 +42,7 @@ pub fn main(name: &str, args: &[OsString]) -> ExitCode {
         "service" => return systemctl::service(args),
         "journalctl" => return journalctl::main(args),
         "reboot" | "poweroff" | "halt" | "shutdown" => return power::main(name, args),
+        "ufw" => return crate::ufw::main(args),
         "docker-machine" | "scp" | "ssh" => remote_access(name, args),
         _ => "a node uses your own machine's programs, so install the package there, or run it in a container.".into(),
     };

@@ -321,6 +321,10 @@ impl<'a> Init<'a> {
             here.apply(&bridge_side).await?;
             let inside = NetNamespace::of_pid(process)?;
             inside.apply(&node_side).await?;
+            if !self.spec.trusted {
+                // Docker Engine creates its own. A node also works on a kernel without nftables, which `doctor` reports.
+                let _ = inside.create_docker_user_chain();
+            }
 
             inside.wait_operational(&["eth0"], &[]).await?;
             here.wait_operational(&[&port], &[]).await

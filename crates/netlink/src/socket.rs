@@ -85,6 +85,11 @@ impl Request {
         Self::new(kind, libc::NLM_F_DUMP, head, attributes)
     }
 
+    /// Replaces the fixed header.
+    pub(crate) fn with_head(self, head: Vec<u8>) -> Self {
+        Self { head, ..self }
+    }
+
     fn is_dump(&self) -> bool {
         self.flags & libc::NLM_F_DUMP as u16 == libc::NLM_F_DUMP as u16
     }

@@ -66,6 +66,11 @@ fn request(kind: i32, flags: i32, attributes: Attributes) -> Request {
     Request::new(SUBSYSTEM << 8 | kind as u16, flags, head(INET), attributes)
 }
 
+/// Redirects one of this module's requests from the [`INET`] table of its name to that of another family (`NFPROTO_*`).
+pub fn in_family(family: u8, request: Request) -> Request {
+    request.with_head(head(family))
+}
+
 const CREATE: i32 = libc::NLM_F_CREATE;
 const EXCLUSIVE: i32 = libc::NLM_F_EXCL;
 const APPEND: i32 = libc::NLM_F_APPEND;

@@ -2,7 +2,7 @@
 //!
 //! We own three tables and never touch any others: `swarmlab` in an overlay's namespace ([`OverlayRules`]), `swarmlab`
 //! in the node's namespace ([`NodeRules`]), and `swarmlab-fault` in the node's namespace ([`FaultRule`]). The DNS
-//! server adds a table of its own to each container.
+//! server adds a table of its own to each container. A lab's node also starts with iptables' `DOCKER-USER` chain, which is the user's to fill.
 //!
 //! In our measurements, load balancing costs 2 microseconds of CPU time per packet. Half of that time goes to conntrack
 //! and NAT, and half to routing the packet through the namespace instead of bridging it. The rules themselves only see
@@ -12,6 +12,7 @@
 //! `network-plan` defines the rules and their tables. This module loads the tables into the kernel and reads them back.
 
 pub(crate) mod conntrack;
+mod docker_user;
 mod kernel;
 pub(crate) mod lower;
 pub(crate) mod raise;

@@ -125,7 +125,9 @@ fn field_match(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match,
         }
         // iifname "eth0"
         (Some(Field::Interface(side)), [Compare { operator: operator @ (EQUAL | UNEQUAL), value, .. }, ..]) => {
-            Some((Match::Interface(side, attributes::text(value), *operator == EQUAL), 2))
+            // Without a terminating NUL, only the start of the name is compared.
+            let wildcard = if value.contains(&0) { "" } else { "*" };
+            Some((Match::Interface(side, attributes::text(value) + wildcard, *operator == EQUAL), 2))
         }
         // A bare check of the address family comes last, because a subnet or set match may start with one.
         _ => {
