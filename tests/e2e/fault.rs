@@ -1,5 +1,5 @@
 //! Tests network faults between nodes: which traffic they block, which traffic they let through, and that traffic
-//! resumes when the faults are removed. The tests use the `bare` engine, because faults don't depend on what runs on
+//! resumes when the faults are removed. Most use the `bare` engine, because faults don't depend on what runs on
 //! the nodes.
 #![allow(clippy::unwrap_used)]
 
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{User, eventually, users};
+use crate::support::{Cluster, User, eventually, users};
 
 const PORT: u16 = 8000;
 
@@ -194,4 +194,41 @@ fn restart_node1_and_its_server(user: &User) {
         let line = format!("timeout 5 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
         if user.sh("node2", &line) == "reached\n" { Ok(()) } else { Err("not yet".into()) }
     });
+}
+
+#[test]
+fn a_low_path_mtu_stalls_large_overlay_responses_unless_the_network_allows_for_it() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 1);
+    let listed = "worker1: the path MTU is 1400 bytes\n";
+    assert_eq!(fault(&c.user, "mtu worker1 1400"), listed);
+
+    // The fault is on the disk with the stopped playground.
+    c.user.ok(&["cluster", "stop", "c"]);
+    c.user.ok(&["cluster", "up", "c"]);
+    assert_eq!(fault(&c.user, "ls"), listed);
+
+    // The swarm itself keeps working, so it can start these tasks.
+    let large = format!("-e PADDING={} swarmlab/web:1.0", "x".repeat(30_000));
+    for (network, options) in [("usual", ""), ("narrow", "--opt com.docker.network.driver.mtu=1400")] {
+        c.until("manager1 node ls --format {{.Status}}", |out| out == "Ready\nReady");
+        c.ok(&format!("manager1 network create -d overlay {options} {network}"));
+        for node in ["manager1", "worker1"] {
+            let placement = format!("--network {network} --constraint node.hostname=={node}");
+            c.ok(&format!("manager1 service create -d --name {network}-{node} {placement} {large}"));
+        }
+    }
+
+    let fetch = |network: &str, from: &str, to: &str, path: &str, seconds: u32| {
+        let client = c.container_of(from, &format!("{network}-{from}"));
+        format!("{from} exec {client} curl -s -m {seconds} {network}-{to}{path}")
+    };
+    for (from, to) in [("manager1", "worker1"), ("worker1", "manager1")] {
+        c.until(&fetch("usual", from, to, "/", 5), |page| page.contains("version: 1.0"));
+        assert_eq!(c.docker(&fetch("usual", from, to, "/env", 2)).code, Some(28), "from {from}");
+        c.until(&fetch("narrow", from, to, "/env", 20), |page| page.len() > 30_000);
+    }
+
+    assert_eq!(fault(&c.user, "heal"), format!("healed: {listed}"));
+    c.until(&fetch("usual", "manager1", "worker1", "/env", 20), |page| page.len() > 30_000);
 }

@@ -171,6 +171,17 @@ pub enum FaultAction {
         #[command(flatten)]
         riddle: Riddle,
     },
+    /// Lower the MTU between a node and the others, so that large overlay packets are lost
+    Mtu {
+        /// The node
+        node: String,
+        /// The largest packet that gets through, from 576 to 1499 bytes; the nodes' own TCP connections aren't affected
+        #[arg(value_parser = clap::value_parser!(u16).range(576..=1499))]
+        bytes: u16,
+        /// Only affect traffic to and from this other node
+        #[arg(long, value_name = "NODE")]
+        peer: Option<String>,
+    },
     /// Give a node a small disk for everything but /root, or resize it; the first time, this restarts the node
     Disk {
         /// The node
@@ -262,7 +273,7 @@ fn describe_small_disk(node: &str, bytes: u64) -> String {
     format!("{node}: has a disk of {} MiB", bytes >> 20)
 }
 
-const SUPPORTED: &str = "`swarmlab fault kill|pause|start|block|partition|loss|delay|disk|heal|ls ...`, \
+const SUPPORTED: &str = "`swarmlab fault kill|pause|start|block|partition|loss|delay|mtu|disk|heal|ls ...`, \
      `swarmlab backup take|restore NODE` and `curl [-sSf] localhost:PORT`";
 
 /// The reason why a `lab$` command is invalid. It displays as a single line that says what was expected.
@@ -335,7 +346,7 @@ impl FaultAction {
         match self {
             Self::Pause { node } | Self::Start { node } | Self::Disk { node, .. } => vec![node],
             Self::Kill { nodes, .. } | Self::Delay { nodes, .. } => nodes.iter().map(String::as_str).collect(),
-            Self::Block { node, peer, .. } | Self::Loss { node, peer, .. } => {
+            Self::Block { node, peer, .. } | Self::Loss { node, peer, .. } | Self::Mtu { node, peer, .. } => {
                 std::iter::once(node).chain(peer).map(String::as_str).collect()
             }
             Self::Partition { nodes, from } => nodes.iter().chain(from).map(String::as_str).collect(),
@@ -359,7 +370,7 @@ impl FaultAction {
             }
             Self::Heal { node } => heal(cluster, node.as_deref()),
             Self::Ls { format } => list(cluster, *format, false),
-            Self::Block { .. } | Self::Partition { .. } | Self::Loss { .. } | Self::Delay { .. } => {
+            Self::Block { .. } | Self::Partition { .. } | Self::Loss { .. } | Self::Delay { .. } | Self::Mtu { .. } => {
                 let fault = self.fault(cluster)?;
                 cluster.fault(&fault).map(|()| format!("{fault}\n"))
             }
@@ -390,6 +401,10 @@ impl FaultAction {
             Self::Loss { node, percent, peer } => {
                 require_distinct_peer(&node, peer.as_deref())?;
                 Fault::Loss { node, percent, peer }
+            }
+            Self::Mtu { node, bytes, peer } => {
+                require_distinct_peer(&node, peer.as_deref())?;
+                Fault::Mtu { node, bytes, peer }
             }
             Self::Delay { ms, jitter, .. } if jitter > ms => {
                 return Err(EngineError::Spec(format!("a jitter of {jitter} ms is more than the delay of {ms} ms")));
@@ -551,6 +566,7 @@ mod tests {
             ("swarmlab fault delay worker1 0", "0"),
             ("swarmlab fault disk worker1 32", "expected a size from 8M to 1G"),
             ("swarmlab fault disk worker1 2G", "expected a size from 8M to 1G"),
+            ("swarmlab fault mtu worker1 1500", "576..=1499"),
             ("curl", "<URL>"),
             ("curl -o file localhost:80", "-o"),
             ("curl http://example.org/", "must use plain HTTP and point to localhost"),

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -66,6 +66,16 @@ pub enum Fault {
         /// displayed instead of `node`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<String>,
+    },
+    /// Lowers the MTU of the paths between a node and the others, without telling them. Longer packets are lost, unless they are
+    /// TCP.
+    Mtu {
+        /// The node.
+        node: String,
+        /// The length of the longest IP packet that gets through.
+        bytes: u16,
+        /// Limits the fault to the path to this other node.
+        peer: Option<String>,
     },
 }
 
@@ -168,7 +178,7 @@ impl Fault {
         match &mut open {
             Self::Block { among, .. } => among.clear(),
             Self::Delay { among, .. } => among.clear(),
-            Self::Partition { .. } | Self::Loss { .. } => {}
+            Self::Partition { .. } | Self::Loss { .. } | Self::Mtu { .. } => {}
         }
         open
     }
@@ -176,7 +186,7 @@ impl Fault {
     /// Returns the nodes that the fault involves.
     pub fn nodes(&self) -> Vec<&str> {
         let (first, second): (&[String], &[String]) = match self {
-            Self::Block { node, peer, .. } | Self::Loss { node, peer, .. } => {
+            Self::Block { node, peer, .. } | Self::Loss { node, peer, .. } | Self::Mtu { node, peer, .. } => {
                 (std::slice::from_ref(node), peer.as_ref().map_or(&[], std::slice::from_ref))
             }
             Self::Partition { nodes, from } => (nodes, from),
@@ -188,7 +198,9 @@ impl Fault {
     /// Returns the node where the fault is applied, or `None` for a partition, which is applied on all its nodes.
     pub fn at(&self) -> Option<&str> {
         match self {
-            Self::Block { node, .. } | Self::Loss { node, .. } | Self::Delay { node, .. } => Some(node),
+            Self::Block { node, .. } | Self::Loss { node, .. } | Self::Delay { node, .. } | Self::Mtu { node, .. } => {
+                Some(node)
+            }
             Self::Partition { .. } => None,
         }
     }
@@ -196,7 +208,8 @@ impl Fault {
     /// Returns `true` if adding `other` replaces this fault.
     fn replaced_by(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Loss { node, peer, .. }, Self::Loss { node: node2, peer: peer2, .. }) => {
+            (Self::Loss { node, peer, .. }, Self::Loss { node: node2, peer: peer2, .. })
+            | (Self::Mtu { node, peer, .. }, Self::Mtu { node: node2, peer: peer2, .. }) => {
                 (node, peer) == (node2, peer2)
             }
             (Self::Delay { node, .. }, Self::Delay { node: node2, .. }) => node == node2,
@@ -247,6 +260,7 @@ impl fmt::Display for Fault {
             Self::Loss { node, percent, peer } => {
                 write!(f, "{node}: {percent} % of the packets{} are lost", between(peer))
             }
+            Self::Mtu { node, bytes, peer } => write!(f, "{node}: the path MTU{} is {bytes} bytes", between(peer)),
             Self::Delay { ms, among, .. } if !among.is_empty() => {
                 write!(f, "one of {}: outgoing packets are delayed by {ms} ms", among.join(", "))
             }
@@ -285,6 +299,8 @@ pub struct NodeFaults {
     pub rules: Vec<FaultRule>,
     /// The delay on the node's interface.
     pub delay: Option<Delay>,
+    /// The other nodes whose packets cross a path with a low MTU, each with that MTU in bytes.
+    pub path_mtus: Vec<(Ipv4Addr, u16)>,
 }
 
 /// Translates faults into rules and delays for each affected node.
@@ -326,6 +342,15 @@ pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFau
             Fault::Delay { node, ms, jitter, .. } => {
                 let millis = |ms: u32| Duration::from_millis(ms.into());
                 all.entry(node.clone()).or_default().delay = Some(Delay { mean: millis(*ms), jitter: millis(*jitter) });
+            }
+            Fault::Mtu { node, bytes, peer } => {
+                let Some(near) = nodes.iter().find(|near| near.name == *node) else { continue };
+                let is_far = |far: &&NodeSpec| far.name != *node && peer.as_ref().is_none_or(|peer| far.name == *peer);
+                // Each end drops what it receives from the other.
+                for far in nodes.iter().filter(is_far) {
+                    all.entry(near.name.clone()).or_default().path_mtus.push((far.address, *bytes));
+                    all.entry(far.name.clone()).or_default().path_mtus.push((near.address, *bytes));
+                }
             }
         }
     }
@@ -420,6 +445,19 @@ mod tests {
     }
 
     #[test]
+    fn a_low_mtu_applies_to_both_ends_of_its_paths_and_replaces_the_previous_one() {
+        let mtu = |bytes, peer: Option<&str>| Fault::Mtu { node: "a".into(), bytes, peer: peer.map(str::to_owned) };
+        let all = add(&[mtu(1300, None), mtu(1200, Some("b"))], mtu(1400, None)).unwrap();
+        let compiled = compile(&all, &nodes());
+
+        let [m, a, b] = [11, 12, 13].map(|host| Ipv4Addr::new(10, 77, 0, host));
+        assert_eq!(compiled["a"].path_mtus, [(b, 1200), (m, 1400), (b, 1400)]);
+        assert_eq!(compiled["b"].path_mtus, [(a, 1200), (a, 1400)]);
+        assert_eq!(compiled["m"].path_mtus, [(a, 1400)]);
+        assert_eq!(heal(&all, Some("b")), [mtu(1400, None)]);
+    }
+
+    #[test]
     fn a_block_becomes_one_rule_for_each_port() {
         let block = Fault::Block {
             node: "a".into(),
@@ -468,6 +506,7 @@ mod tests {
         let all = [
             partition(&["m"], &["a"]),
             delay("a", 5),
+            Fault::Mtu { node: "a".into(), bytes: 1400, peer: Some("b".into()) },
             Fault::Loss { node: "a".into(), percent: 12.5, peer: None },
             Fault::Block {
                 node: "a".into(),

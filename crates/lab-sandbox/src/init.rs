@@ -593,7 +593,12 @@ impl<'a> Init<'a> {
         let delayed = async { NetNamespace::of_pid(pid)?.set_delay("eth0", faults.delay).await };
         let by_kernel = self.runtime.block_on(delayed).map_err(refused)?;
         self.set_delay_line(index, if by_kernel { None } else { faults.delay })?;
-        let filtered = async { NetNamespace::of_pid(pid)?.apply_faults(&faults.rules).await };
+        let filtered = async {
+            NetNamespace::current()?.send_single_segments(&line_names(index).port, !faults.path_mtus.is_empty())?;
+            let inside = NetNamespace::of_pid(pid)?;
+            inside.limit_path_mtus(&faults.path_mtus)?;
+            inside.apply_faults(&faults.rules).await
+        };
         self.runtime.block_on(filtered).map(drop).map_err(refused)
     }
 

@@ -68,7 +68,7 @@ fn is_secret_and_in_force(fault: &str, broken: &FaultState) -> bool {
     let is_this_fault = |injected: &Fault| match injected {
         Fault::Block { node, among, .. } => mentions("block") && mentions(node) && !among.is_empty(),
         Fault::Delay { node, among, .. } => mentions("delay") && mentions(node) && !among.is_empty(),
-        Fault::Partition { .. } | Fault::Loss { .. } => false,
+        Fault::Partition { .. } | Fault::Loss { .. } | Fault::Mtu { .. } => false,
     };
     let has_killed = mentions("kill") && broken.nodes.iter().any(|down| mentions(&down.name));
 

@@ -20,6 +20,7 @@ mod entries;
 mod execute;
 mod observe;
 mod packet_port;
+mod path_mtu;
 mod pin;
 pub(crate) mod program;
 pub(crate) mod remembered;
