@@ -10,6 +10,7 @@ use crate::support::{Cluster, eventually, users};
 
 /// Commands, and what ufw 0.36.2 printed for them on Debian 12 with logging turned off.
 const REAL_UFW: &str = include_str!("firewall/ufw-0.36.2.txt");
+const SERVE: &str = "swarmlab lab-image web --port 8000 >/dev/null 2>&1 &";
 const ANSWERS: &str = "0";
 const REFUSED: &str = "7";
 const DROPPED: &str = "28";
@@ -80,8 +81,8 @@ fn the_firewall_works_the_same_on_docker_engine() {
 
 fn filter_ports(c: &Cluster) {
     let ufw = |line: &str| c.user.sh("node1", &format!("ufw {line}"));
-    c.ok("node1 run -d -p 8080:80 swarmlab/web:1.0");
-    c.user.sh("node1", "swarmlab lab-image web --port 8000 >/dev/null 2>&1 &");
+    c.ok("node1 run -d --restart always -p 8080:80 swarmlab/web:1.0");
+    c.user.sh("node1", SERVE);
     request(c, "node2", "node1:8000", ANSWERS);
 
     ufw("enable");
@@ -112,10 +113,12 @@ fn filter_ports(c: &Cluster) {
     request(c, "node1", "node3:8000", DROPPED);
     request(c, "node3", "node1:8000", ANSWERS);
 
-    // This is what a boot does: it finds the files, and no rules in the kernel.
-    c.user.sh("node1", "cp -r /etc/ufw saved && ufw --force reset && ufw reload");
-    request(c, "node2", "node1:8000", ANSWERS);
-    c.user.sh("node1", "cp saved/* /etc/ufw && ufw reload");
+    // The rules are back after a power cut.
+    c.power("node1", "kill");
+    c.power("node1", "start");
+    assert!(ufw("status").starts_with("Status: active"));
+    c.user.sh("node1", SERVE);
+    request(c, "node3", "node1:8000", ANSWERS);
     request(c, "node2", "node1:8000", REFUSED);
     ufw("disable");
     request(c, "node2", "node1:8000", ANSWERS);
