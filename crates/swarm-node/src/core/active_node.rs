@@ -463,7 +463,7 @@ impl ActiveNode {
     fn link_event(&mut self, now: Timestamp, event: LinkEvent) {
         match event {
             LinkEvent::Up => self.agent.handle(now, Input::Connected),
-            LinkEvent::Message(message) => self.deliver(now, message),
+            LinkEvent::Message(message) => self.agent_log.deliver(&mut self.agent, now, message),
             LinkEvent::Down(reason) => {
                 self.agent_log.session_failed(&reason);
                 self.link = AgentLink::None;
@@ -587,7 +587,7 @@ impl ActiveNode {
 
     fn handle_local_agent_message(&mut self, now: Timestamp, message: DispatcherMessage) {
         if matches!(self.link, AgentLink::Local) {
-            self.deliver(now, message);
+            self.agent_log.deliver(&mut self.agent, now, message);
         }
     }
 

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use swarm_agent::{Input, StoredTask};
+use swarm_agent::{Agent, Input, StoredTask};
 use swarm_types::{DispatcherMessage, ManagerPeer, NodeId, Task, TaskId, TaskState, Timestamp};
 use tracing::{error, info};
-
-use super::active_node::ActiveNode;
 
 const TIMED_OUT: &str = "rpc error: code = DeadlineExceeded desc = context deadline exceeded";
 
@@ -19,32 +17,30 @@ pub(super) struct AgentLog {
     failed_tasks: BTreeSet<TaskId>,
 }
 
-impl ActiveNode {
-    /// Passes a manager's message to the agent, and logs what it does to the session.
-    pub fn deliver(&mut self, now: Timestamp, message: DispatcherMessage) {
-        if let DispatcherMessage::SessionInvalid { reason, leader } = &message {
-            // A manager that isn't the leader sends every new agent on.
-            if leader.is_some() && !self.agent.in_session() {
-                self.agent_log.manager = None;
-            }
-            self.agent_log.session_failed(reason);
-        }
-
-        self.agent.handle(now, Input::Message(message));
-        match (self.agent_log.in_session, self.agent.in_session()) {
-            (false, true) => self.agent_log.session_opened(),
-            (true, false) => self.agent_log.session_failed("a change of this node's assignments was lost"),
-            _ => {}
-        }
-    }
-}
-
 impl AgentLog {
     /// The failures among the `restored` tasks were logged by an earlier daemon.
     pub fn new(node: NodeId, restored: &[StoredTask]) -> Self {
         let tasks = restored.iter().map(|stored| &stored.task);
         let failed_tasks = tasks.filter(|task| has_failed(task)).map(|task| task.id).collect();
         Self { node, manager: None, in_session: false, failed_tasks }
+    }
+
+    /// Passes a manager's message to the agent, and logs what it does to the session.
+    pub fn deliver(&mut self, agent: &mut Agent, now: Timestamp, message: DispatcherMessage) {
+        if let DispatcherMessage::SessionInvalid { reason, leader } = &message {
+            // A manager that isn't the leader sends every new agent on.
+            if leader.is_some() && !agent.in_session() {
+                self.manager = None;
+            }
+            self.session_failed(reason);
+        }
+
+        agent.handle(now, Input::Message(message));
+        match (self.in_session, agent.in_session()) {
+            (false, true) => self.session_opened(),
+            (true, false) => self.session_failed("a change of this node's assignments was lost"),
+            _ => {}
+        }
     }
 
     pub fn connecting(&mut self, manager: &ManagerPeer) {
