@@ -73,6 +73,13 @@ impl RaftLink {
     }
 }
 
+/// An open connection to a peer.
+struct Link {
+    sending: Sending,
+    /// Gets a value when the peer closes the connection without a refusal.
+    closed: tokio::sync::oneshot::Receiver<()>,
+}
+
 /// Sends the queued messages. `loss` names both ends of the link, and is reported to `lost` after each failure.
 async fn send(
     loss: Loss,
@@ -80,15 +87,17 @@ async fn send(
     mut messages: mpsc::Receiver<Vec<u8>>,
     lost: mpsc::Sender<Loss>,
 ) {
-    let mut link: Option<Sending> = None;
+    let mut link: Option<Link> = None;
     let mut backoff = FIRST_BACKOFF;
     let mut retry_at = Instant::now();
 
     while let Some(message) = messages.recv().await {
+        // A write to a closed connection succeeds, which would make a restarted peer wait for two more heartbeats.
+        link.take_if(|link| link.closed.try_recv().is_ok());
         if link.is_none() && Instant::now() >= retry_at {
             match connect(&loss, &credentials, &lost).await {
-                Ok(sending) => {
-                    link = Some(sending);
+                Ok(opened) => {
+                    link = Some(opened);
                     backoff = FIRST_BACKOFF;
                 }
                 Err(error) => {
@@ -100,7 +109,7 @@ async fn send(
         }
 
         let sent = match &mut link {
-            Some(sending) => matches!(timeout(SEND_TIMEOUT, sending.send_bytes(&message)).await, Ok(Ok(()))),
+            Some(link) => matches!(timeout(SEND_TIMEOUT, link.sending.send_bytes(&message)).await, Ok(Ok(()))),
             None => false,
         };
         if !sent {
@@ -120,7 +129,7 @@ async fn connect(
     loss: &Loss,
     credentials: &watch::Receiver<Arc<Credentials>>,
     lost: &mpsc::Sender<Loss>,
-) -> Result<Sending, TransportError> {
+) -> Result<Link, TransportError> {
     let config = credentials.borrow().client.clone();
     let mut connection = dial(&loss.addr, config).await?;
     connection.hello(Request::Raft { from: loss.from }, 0).await?;
@@ -128,13 +137,16 @@ async fn connect(
 
     let loss = loss.clone();
     let lost = lost.clone();
+    let (on_close, closed) = tokio::sync::oneshot::channel();
     // The only message that the peer ever sends is a refusal. Reading also detects a closed connection and processes
     // TLS messages.
     tokio::spawn(async move {
         if let Ok(Err(refusal)) = receiving.receive::<Answer<()>>().await {
             error!(error = %refusal, module = "raft", peer = loss.addr, "error sending message to peer");
             let _ = lost.send(Loss { refusal: Some(refusal), ..loss }).await;
+        } else {
+            let _ = on_close.send(());
         }
     });
-    Ok(sending)
+    Ok(Link { sending, closed })
 }
