@@ -2,6 +2,7 @@
 //! this machine's file system. The test needs root.
 #![allow(clippy::unwrap_used)]
 
+mod daemon_json;
 mod laptop_networks;
 
 use std::io::{BufRead, BufReader};

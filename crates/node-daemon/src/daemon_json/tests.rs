@@ -69,7 +69,7 @@ fn invalid_values_have_dockers_messages() {
         {"bip": "10.0.0.1"} => parse bip failed: invalid CIDR address: 10.0.0.1
         {"default-address-pools": [{"base": "10.0.0.0/16", "size": 8}]} => than the target size of that pool (/8)
         {"default-address-pools": [{"base": "10.0.0.0/16"}]} => is not in canonical form
-        {"metrics-addr": "9323"} => listen tcp: address 9323: missing port in address"#;
+        {"metrics-addr": "9323"} => error parsing tcp address: address 9323: missing port in address"#;
     for (text, message) in table.trim().lines().map(|row| row.trim().split_once(" => ").unwrap()) {
         assert!(first_line(text).ends_with(message), "{text}: {}", first_line(text));
     }

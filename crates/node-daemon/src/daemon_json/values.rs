@@ -78,7 +78,9 @@ impl Parsed {
 
     fn read_log(&mut self, log: Driver) -> Checked {
         let name = if log.name.is_empty() { DEFAULT_DRIVER } else { &log.name };
-        let failed = |why: &str| Mistake::AtStart(format!("failed to start daemon: failed to set log opts: {why}"));
+        // Docker repeats itself here.
+        let prefix = "failed to start daemon: failed to set log opts: failed to set log opts";
+        let failed = |why: &str| Mistake::AtStart(format!("{prefix}: {why}"));
 
         if DRIVERS.contains(&name) {
             log_limits(name, &log.options).map_err(|error| failed(&error.message))?;
@@ -233,7 +235,8 @@ fn mirror(url: &str) -> Checked<&str> {
 }
 
 fn metrics_addr(text: &str) -> Checked<SocketAddr> {
-    let failed = |why: String| Mistake::AtStart(format!("failed to start metrics server: listen tcp: {why}"));
+    let failed =
+        |why: String| Mistake::AtStart(format!("failed to start metrics server: error parsing tcp address: {why}"));
     let (host, port) =
         text.rsplit_once(':').ok_or_else(|| failed(format!("address {text}: missing port in address")))?;
     let port = port.parse().map_err(|_| failed(format!("address {port}: invalid port")))?;
@@ -278,7 +281,7 @@ fn pool(index: usize, entry: &Value) -> Checked<Option<SubnetPool>> {
     let failed = |why: &str| {
         Mistake::AtStart(format!(
             "failed to start daemon: Error initializing network controller: error obtaining controller instance: could \
-             not construct local address space: network at index {index} ({text}-{size}) {why}"
+             not construct local address space: network at index {index} (&{{{text} {size}}}) {why}"
         ))
     };
     let not_canonical = || failed("is not in canonical form");
