@@ -213,9 +213,9 @@ impl LocalNode {
             && UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
         {
             eprintln!(
-                "swarmlab: this node advertises {address}, but this machine doesn't have that address. If it has changed, \
-                 leave the swarm and join it again. On the only manager, run `docker swarm init --force-new-cluster \
-                 --advertise-addr ADDRESS` instead, and join the other nodes again"
+                "swarmlab: this node advertises {address}, but this machine doesn't have that address. That's \
+                 normal behind NAT. If the address has changed, leave the swarm and join it again. On the only manager, run \
+                 `docker swarm init --force-new-cluster --advertise-addr ADDRESS` instead, and join the other nodes again"
             );
         }
     }

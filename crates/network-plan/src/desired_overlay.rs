@@ -17,7 +17,7 @@ use crate::{NetPlan, Observed};
 /// The address and port that a node uses for VXLAN traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Underlay {
-    /// The address at which the node receives VXLAN packets.
+    /// The node's own address for VXLAN packets. Behind NAT, it's the unspecified address of the underlay's family.
     pub data_path: IpAddr,
     /// The VXLAN UDP port.
     pub port: u16,

@@ -109,7 +109,7 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
     // The parameters of a VXLAN link can't be changed in place.
     if let Some(existing) = seen
         && let LinkKind::Vxlan(wanted) = link.kind
-        && existing.vxlan != Some(wanted)
+        && !existing.vxlan.is_some_and(|vxlan| vxlan.satisfies(wanted))
     {
         steps.push(Step::Delete(link.name.clone()));
         seen = None;
@@ -301,6 +301,19 @@ mod tests {
 
         observed.links.get_mut("vxlan0").unwrap().vxlan = Some(vxlan(4097));
         assert_eq!(diff(&observed, &plan), vec![]);
+    }
+
+    #[test]
+    fn a_vxlan_link_without_a_source_address_is_kept_in_either_family() {
+        let from = |local: &str| VxlanPlan { local: local.parse().unwrap(), ..vxlan(4097) };
+        let link = ObservedLink { vxlan: Some(from("0.0.0.0")), up: true, ..ObservedLink::default() };
+        let observed = Observed { links: BTreeMap::from([("vxlan0".into(), link)]), ..Observed::default() };
+
+        for (local, is_recreated) in [("0.0.0.0", false), ("::", false), ("10.0.0.1", true)] {
+            let links = vec![LinkPlan::new("vxlan0", LinkKind::Vxlan(from(local)))];
+            let steps = diff(&observed, &NetPlan { links, ..NetPlan::default() });
+            assert_eq!(steps.contains(&Step::Delete("vxlan0".into())), is_recreated, "{local}");
+        }
     }
 
     /// In this test, another program has detached the VXLAN link from its bridge, and an endpoint has left the network

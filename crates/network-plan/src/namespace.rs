@@ -52,8 +52,17 @@ pub struct VxlanPlan {
     pub vni: u32,
     /// The UDP port that all VXLAN tunnel endpoints (VTEPs) use.
     pub port: u16,
-    /// The source address of the encapsulated packets.
+    /// The source address of the encapsulated packets. If it's unspecified, the routes choose one.
     pub local: IpAddr,
+}
+
+impl VxlanPlan {
+    /// Returns whether an existing link has the `wanted` parameters. The kernel doesn't report the family of an
+    /// unspecified source address.
+    pub(crate) fn satisfies(self, wanted: Self) -> bool {
+        let both_unspecified = self.local.is_unspecified() && wanted.local.is_unspecified();
+        (self.vni, self.port) == (wanted.vni, wanted.port) && (self.local == wanted.local || both_unspecified)
+    }
 }
 
 /// The flags of a bridge port. The default matches the kernel's.

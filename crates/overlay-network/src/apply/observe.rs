@@ -141,6 +141,7 @@ fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -
     // This driver always creates VXLAN links with learning off and ARP proxying on. If a link is configured
     // differently, don't report its VXLAN parameters.
     let vxlan = link.vxlan.filter(|vxlan| vxlan.proxy && !vxlan.learning);
+    let any = std::net::Ipv4Addr::UNSPECIFIED.into();
 
     ObservedLink {
         index: link.index,
@@ -149,7 +150,7 @@ fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -
         mtu: link.mtu,
         master: link.master.and_then(name_of),
         port: port.unwrap_or_default(),
-        vxlan: vxlan.and_then(|vxlan| Some(VxlanPlan { vni: vxlan.id, port: vxlan.port, local: vxlan.local? })),
+        vxlan: vxlan.map(|vxlan| VxlanPlan { vni: vxlan.id, port: vxlan.port, local: vxlan.local.unwrap_or(any) }),
         addresses: Vec::new(),
         up: link.up,
         carrier: link.carrier,

@@ -65,7 +65,7 @@ impl EspTunnel {
     ) -> Result<Self, NetError> {
         let pin = config.netns_dir.join(PIN);
         let existed = NetNamespace::is_pinned(&pin);
-        let started = Self::try_start(config.data_path, &pin, node, secrets).await;
+        let started = Self::try_start(config, &pin, node, secrets).await;
         if started.is_err() && !existed {
             // Ignore cleanup errors, because the original error is more useful.
             let _ = NetNamespace::unpin(&pin);
@@ -74,7 +74,7 @@ impl EspTunnel {
     }
 
     async fn try_start(
-        local: IpAddr,
+        config: &OverlayConfig,
         pin: &Path,
         node: &NetNamespace,
         secrets: Vec<SecretBytes>,
@@ -83,7 +83,11 @@ impl EspTunnel {
         // namespace. So pass `None`, which makes the daemon's own user namespace the owner.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
-        let socket = node.within(|| esp_socket(local))?.map_err(io(format!("open a socket for ESP at {local}")))?;
+
+        // The keys depend on the address that other nodes see, which behind NAT isn't the socket's.
+        let local = config.data_path;
+        let source = config.source_in(node).await?;
+        let socket = node.within(|| esp_socket(source))?.map_err(io(format!("open a socket for ESP at {source}")))?;
 
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
         let wake = Arc::new(wake.map_err(|errno| io("create an eventfd")(errno.into()))?);
@@ -103,6 +107,7 @@ impl EspTunnel {
     pub async fn settle(&self) -> Result<(), NetError> {
         let mut device = LinkPlan::new(DEVICE, LinkKind::Existing);
         device.addresses = vec![Cidr::host(self.local)];
+        device.only_these_addresses = true;
         device.mtu = Some(DEVICE_MTU);
         let destination = if self.local.is_ipv4() { Cidr::ALL_IPV4 } else { Cidr::ALL_IPV6 };
         let routes = vec![RoutePlan { destination, via: None, dev: DEVICE.into() }];

@@ -11,7 +11,7 @@ use crate::overlay_config::OverlayConfig;
 use crate::plan::overlay::{
     self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, RemotePort, ingress_veth_name, veth_name,
 };
-use crate::plan::{DesiredOverlay, Mac, NetPlan, Observed, diff};
+use crate::plan::{DesiredOverlay, Mac, NetPlan, Observed, Underlay, diff};
 use crate::rules::conntrack::only_adds_backends;
 use crate::rules::{OverlayRules, Protocol, VirtualService};
 
@@ -22,6 +22,8 @@ pub(super) struct Joined {
     /// The namespace that carries the VXLAN packets: the node's own namespace or, if the network is encrypted, the ESP
     /// tunnel's namespace.
     pub underlay: Arc<NetNamespace>,
+    /// The source address of the VXLAN packets, from [`OverlayConfig::source_in`].
+    pub source: IpAddr,
     pin: PathBuf,
     /// The network namespace that each endpoint's container had when it was attached. Used to detect that a container
     /// has exited and its PID has been reused.
@@ -44,14 +46,33 @@ fn namespace_id(pid: u32) -> Result<NamespaceId, NetError> {
 }
 
 impl Joined {
-    pub fn new(network: OverlayNetwork, namespace: NetNamespace, underlay: Arc<NetNamespace>, pin: PathBuf) -> Self {
+    pub fn new(
+        network: OverlayNetwork,
+        namespace: NetNamespace,
+        underlay: Arc<NetNamespace>,
+        source: IpAddr,
+        pin: PathBuf,
+    ) -> Self {
         let desired = DesiredOverlay::new(network);
-        Self { desired, namespace, underlay, pin, inside: BTreeMap::new(), backends: BTreeSet::new(), applied: None }
+        Self {
+            desired,
+            namespace,
+            underlay,
+            source,
+            pin,
+            inside: BTreeMap::new(),
+            backends: BTreeSet::new(),
+            applied: None,
+        }
     }
 
     /// Returns the plan for the namespace, including the containers' veth pairs.
     pub fn plan(&self, config: &OverlayConfig) -> NetPlan {
-        self.desired.plan(config.underlay())
+        self.desired.plan(self.vxlan_endpoint(config))
+    }
+
+    fn vxlan_endpoint(&self, config: &OverlayConfig) -> Underlay {
+        Underlay { data_path: self.source, port: config.port }
     }
 
     /// Applies the plan to the namespace, but doesn't recreate missing veth pairs, because their containers may have
@@ -69,7 +90,7 @@ impl Joined {
     /// container. Skipping the sysctls is safe, because [`Self::settle`] sets them whenever the network's configuration
     /// changes.
     pub async fn settle_tables(&self, config: &OverlayConfig) -> Result<(), NetError> {
-        let plan = self.desired.tables(config.underlay());
+        let plan = self.desired.tables(self.vxlan_endpoint(config));
         let observed = self.namespace.observe(&plan).await.map_err(self.context())?;
         if DesiredOverlay::has_its_links(&observed) {
             self.execute_plan(plan, &observed).await

@@ -9,6 +9,7 @@
 //! old daemon left them until they are set again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,13 +49,7 @@ impl OverlayDriver {
     /// Opens a driver in the caller's network namespace. Overlay namespaces that a previous daemon left behind are
     /// reused by [`ensure`](Self::ensure) or removed by [`retain`](Self::retain).
     pub async fn open(config: OverlayConfig) -> Result<Self, NetError> {
-        let ip = config.data_path;
-        if ip.is_unspecified() || ip.is_multicast() || config.port == 0 {
-            let port = config.port;
-            return Err(NetError::Invalid(format!(
-                "cannot receive VXLAN packets on {ip} port {port}: a unicast address and a non-zero port are required"
-            )));
-        }
+        config.check()?;
         // Open the node's namespace through its file, so that the handle refers to the same namespace on every thread.
         let node = Arc::new(NetNamespace::at(Path::new("/proc/thread-self/ns/net"))?);
         Ok(Self { config, node, joined: BTreeMap::new(), secrets: Vec::new(), tunnel: None })
@@ -75,6 +70,23 @@ impl OverlayDriver {
             tunnel.rotate(secrets.clone());
         }
         self.secrets = secrets;
+    }
+
+    /// Changes the node's [data path address](OverlayConfig::data_path). Containers stay attached. Each network moves to
+    /// the new address in its next [`ensure`](Self::ensure).
+    ///
+    /// # Errors
+    /// Fails, and changes nothing, unless the address is a unicast address.
+    pub fn set_data_path(&mut self, data_path: IpAddr) -> Result<(), NetError> {
+        let config = OverlayConfig { data_path, ..self.config.clone() };
+        config.check()?;
+
+        if config != self.config {
+            // The tunnel's keys are derived from the address.
+            self.tunnel = None;
+            self.config = config;
+        }
+        Ok(())
     }
 
     /// Returns the namespace that carries a network's VXLAN packets, starting the ESP tunnel if needed.
@@ -146,6 +158,7 @@ impl OverlayDriver {
     /// Takes the network out of the driver and updates its configuration, or opens its namespace if it is new.
     async fn take_or_join(&mut self, network: &OverlayNetwork) -> Result<Joined, NetError> {
         let underlay = self.underlay(network).await?;
+        let source = self.config.source_in(&underlay).await?;
         let pin = self.pin(&network.id);
 
         // Another program may have removed the namespace's pin (its bind mount). Our handle kept the namespace alive, so
@@ -158,11 +171,12 @@ impl OverlayDriver {
             Some(mut joined) => {
                 joined.desired.network = network.clone();
                 joined.underlay = underlay;
+                joined.source = source;
                 Ok(joined)
             }
             None => {
                 let namespace = NetNamespace::pinned(&pin, self.config.users.as_deref())?;
-                Ok(Joined::new(network.clone(), namespace, underlay, pin))
+                Ok(Joined::new(network.clone(), namespace, underlay, source, pin))
             }
         }
     }

@@ -34,11 +34,15 @@ pub struct NetworkFacts {
 }
 
 impl NetworkFacts {
-    /// Returns whether `other` has a different node ID, address or data path port. Such a change invalidates all
-    /// existing network state.
+    /// Returns whether `other` has a different node ID or data path port, and so is from another swarm. Such a change
+    /// invalidates all existing network state.
     pub(super) fn has_different_identity(&self, other: &Self) -> bool {
-        let identity = |facts: &Self| (facts.node, facts.address, facts.data_path, facts.data_path_port);
-        identity(self) != identity(other)
+        (self.node, self.data_path_port) != (other.node, other.data_path_port)
+    }
+
+    /// Returns whether the other nodes reach the node at different addresses in `other`.
+    pub(super) fn has_different_addresses(&self, other: &Self) -> bool {
+        (self.address, self.data_path) != (other.address, other.data_path)
     }
 }
 

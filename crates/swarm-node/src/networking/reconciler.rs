@@ -239,13 +239,27 @@ impl NetworkReconciler {
         if self.facts.as_ref() == Some(&facts) {
             return;
         }
-        if self.facts.as_ref().is_some_and(|before| before.has_different_identity(&facts)) {
-            self.tear_down().await;
+        match &self.facts {
+            Some(before) if before.has_different_identity(&facts) => self.tear_down().await,
+            Some(before) if before.has_different_addresses(&facts) => self.change_addresses(&facts).await,
+            _ => {}
         }
         if let Err(error) = self.file.write(&facts) {
             warn!("{error}");
         }
         self.apply_facts(facts).await;
+    }
+
+    /// Moves the node to new addresses. Its containers stay attached, and are announced again when gossip restarts.
+    async fn change_addresses(&mut self, facts: &NetworkFacts) {
+        info!("this node now advertises {}, and receives overlay traffic at {}", facts.address, facts.data_path);
+        self.stop_gossip().await;
+        self.records.retain(|owner, _| *owner == facts.node);
+        if let Some(driver) = &mut self.driver
+            && let Err(error) = driver.set_data_path(facts.data_path)
+        {
+            warn!("failed to move the overlay networks to the new address: {error}");
+        }
     }
 
     /// Applies the initial or an updated network configuration from the managers.
@@ -337,6 +351,14 @@ impl NetworkReconciler {
         }
     }
 
+    async fn stop_gossip(&mut self) {
+        if let Some(gossip) = self.gossip.take() {
+            gossip.leave().await;
+        }
+        self.events = None;
+        self.peers.clear();
+    }
+
     /// Tears down all networks after the node has left the swarm.
     async fn tear_down(&mut self) {
         for (container, _) in std::mem::take(&mut self.local) {
@@ -346,12 +368,8 @@ impl NetworkReconciler {
             self.dns.update(|names| names.remove_network(&network.to_string()));
         }
 
-        if let Some(gossip) = self.gossip.take() {
-            gossip.leave().await;
-        }
-        self.events = None;
+        self.stop_gossip().await;
         self.records.clear();
-        self.peers.clear();
         self.dirty.clear();
         self.verified.clear();
         self.facts = None;
