@@ -9,12 +9,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::model::network;
 use super::table::*;
-use super::{BridgeRules, IngressRules, NodeRules, Protocol, PublishedPort};
+use super::{BridgeRules, IngressRules, NodeRules, PublishedPort};
 
 /// The table's name.
 pub const TABLE: &str = "swarmlab";
-/// The IANA port for VXLAN, which Docker also uses.
-const VXLAN: u16 = 4789;
 
 const BRIDGES: &str = "bridges";
 const INTERNAL: &str = "internal-bridges";
@@ -73,7 +71,6 @@ fn chains(sets: &[Set], bridges: &BTreeMap<&str, &BridgeRules>, ingress: Option<
     let dnat_rules = published(ingress.map_or(&[], |ingress| &ingress.to), &has_set);
     let mut chains = vec![
         Chain::filter("raw-prerouting", Hook::Prerouting, RAW, raw_prerouting()),
-        Chain::filter("raw-output", Hook::Output, RAW, vec![untracked()]),
         Chain::filter("forward", Hook::Forward, FILTER, forward(&has_set)),
     ];
 
@@ -260,18 +257,14 @@ fn published_in_family(family: Family, ingress: &[IpAddr], has_set: &impl Fn(&st
 /// machines could use that to reach services that listen only on loopback, so these rules drop such packets. Our own
 /// NAT traffic isn't affected, because it has no loopback address at this hook.
 ///
-/// The last rule exempts VXLAN packets from connection tracking, because they don't form request and reply pairs.
+/// VXLAN packets stay tracked, as in Docker. Exempting them would hide them from the node's own NAT rules.
 fn raw_prerouting() -> Vec<Rule> {
     let loopback = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0));
     let foreign = |end| {
         let matches = [Match::interface_is_not(Side::In, "lo"), Match::Network(end, loopback, 8)];
         Rule::new(matches, Action::Drop)
     };
-    vec![foreign(End::Destination), foreign(End::Source), untracked()]
-}
-
-fn untracked() -> Rule {
-    Rule::new([Match::Port(Protocol::Udp, End::Destination, VXLAN)], Action::Untracked)
+    vec![foreign(End::Destination), foreign(End::Source)]
 }
 
 /// Returns the forwarding rules. They accept established connections, isolate internal bridges, and let new connections

@@ -17,8 +17,7 @@ use crate::rules::table::{Action, Rule};
 
 /// The order in which the base chains of a node's or an overlay's table are shown, ahead of its other chains. The kernel
 /// lists chains in the order of their creation, which depends on the table's history.
-const BASE_CHAINS: [&str; 7] =
-    ["raw-prerouting", "raw-output", "forward", "prerouting", "input", "output", "postrouting"];
+const BASE_CHAINS: [&str; 6] = ["raw-prerouting", "forward", "prerouting", "input", "output", "postrouting"];
 
 impl NetNamespace {
     pub(super) fn inspect_tables(&self) -> Result<Vec<Table>, NetError> {

@@ -173,7 +173,7 @@ fn count_arrivals(node: &Node, v4: bool, percent: f64, packets: u32) -> u32 {
 }
 
 #[test]
-fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
+fn a_vxlan_tunnel_is_tracked_and_is_cut_with_its_port() {
     in_namespaces(|| {
         let node = Node::new();
         let tunnel = |net: &Net, own: IpAddr, other: IpAddr, inside: &str| {
@@ -190,9 +190,9 @@ fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
         let through = ([10, 9, 9, 2], PORT).into();
         assert_eq!(node.net.connect(through).unwrap().server, "outside");
 
-        // Conntrack follows the connection inside the tunnel, but not the VXLAN packets that carry it.
+        // Conntrack follows the connection inside the tunnel, and the VXLAN packets too, so NAT rules see them.
         match node.net.run(|| std::fs::read_to_string("/proc/thread-self/net/nf_conntrack")) {
-            Ok(flows) => assert!(flows.contains("dst=10.9.9.2") && !flows.contains("port=4789"), "{flows}"),
+            Ok(flows) => assert!(flows.contains("dst=10.9.9.2") && flows.contains("port=4789"), "{flows}"),
             Err(error) => println!("note: cannot read the conntrack table: {error}"),
         }
 
