@@ -11,6 +11,7 @@ extern crate test_skip;
 
 mod access_keys;
 mod accidents;
+mod addresses;
 mod build;
 mod check_waits;
 mod classroom;

@@ -19,3 +19,6 @@ pub use error::ErrorBody;
 pub use filters::{FilterError, Filters};
 pub use query::{Query, QueryError, QueryParams};
 pub use version::ApiVersion;
+
+/// The response header in which swarmlab's engine sends a warning, where Docker's response has no field for one.
+pub const WARNING_HEADER: &str = "swarmlab-warning";

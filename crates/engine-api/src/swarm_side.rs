@@ -3,6 +3,7 @@
 //! The interface is a trait so that the handlers don't depend on the event loop or on the connections between nodes.
 //! Handlers for containers don't use it, and call the container engine directly.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -24,6 +25,12 @@ pub trait Swarm: Send + Sync + 'static {
 
     /// Creates a swarm with this node as its first manager.
     fn init(&self, options: InitOptions) -> SwarmReply<'_, NodeId>;
+
+    /// Returns the addresses among which [`init`](Self::init) has to choose one to advertise. The list is empty if the
+    /// options name an address.
+    fn advertise_candidates(&self, _options: &InitOptions) -> Vec<IpAddr> {
+        Vec::new()
+    }
 
     /// Joins a swarm.
     fn join(&self, options: JoinOptions) -> SwarmReply<'_, NodeId>;

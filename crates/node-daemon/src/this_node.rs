@@ -1,5 +1,6 @@
 //! Implements the Engine API's `Swarm` trait with this node's event loop and networks.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use engine_api::{NetworkStatus, Swarm, SwarmReply};
@@ -30,6 +31,10 @@ impl Swarm for ThisNode {
 
     fn init(&self, options: InitOptions) -> SwarmReply<'_, NodeId> {
         self.node.swarm_init(options).boxed()
+    }
+
+    fn advertise_candidates(&self, options: &InitOptions) -> Vec<IpAddr> {
+        swarm_node::core::advertise_candidates(options)
     }
 
     fn join(&self, options: JoinOptions) -> SwarmReply<'_, NodeId> {

@@ -217,6 +217,13 @@ impl Client {
         read_json(self.send_with(headers, "POST", path, query, Body::Json(body)).await?, path).await
     }
 
+    /// Sends a `POST` request with a JSON body, and also returns the engine's [warning](docker_api::WARNING_HEADER).
+    pub(crate) async fn post_with_warning(&self, path: &str, body: Value) -> Answer<(Value, Option<String>)> {
+        let response = self.send("POST", path, "", Body::Json(body)).await?;
+        let warning = response.header(docker_api::WARNING_HEADER).map(str::to_owned);
+        Ok((read_json(response, path).await?, warning))
+    }
+
     /// Sends a `GET` request with additional headers.
     pub async fn get_as(&self, headers: Vec<(&'static str, String)>, path: &str) -> Answer {
         read_json(self.send_with(headers, "GET", path, "", Body::Empty).await?, path).await

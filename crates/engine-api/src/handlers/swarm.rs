@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use docker_api::query::{Forced, UpdateSwarm};
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
 use swarm_manager::ca::format_unlock_key;
 use swarm_manager::control_api::{ControlErrorKind, ControlRequest, ControlResponse, Rotate};
@@ -31,8 +31,23 @@ pub(crate) async fn init(mut call: Call) -> Result {
     let current = call.api.swarm.info().await.cluster.map(|cluster| cluster.spec.clone()).unwrap_or_default();
     let options = convert::swarm::read_init(&body, &current)?;
     check_swarm_compatible(&call)?;
+    let candidates = call.api.swarm.advertise_candidates(&options);
     let id = call.api.swarm.init(options).await?;
-    Ok(reply::json(Value::from(id.to_string())))
+    let mut answer = reply::json(Value::from(id.to_string()));
+
+    // A lab's node has a default address, so it can succeed where Docker Engine refuses to choose.
+    if let [first, second, ..] = candidates[..] {
+        let chosen = call.api.swarm.info().await.node_addr;
+        let warning = format!(
+            "this node has multiple addresses ({first} and {second}), and advertises {chosen}. Docker Engine would \
+             refuse to choose - specify one with --advertise-addr"
+        );
+        tracing::warn!("{warning}");
+        if let Ok(value) = HeaderValue::try_from(warning) {
+            answer.headers_mut().insert(docker_api::WARNING_HEADER, value);
+        }
+    }
+    Ok(answer)
 }
 
 /// `POST /swarm/join`

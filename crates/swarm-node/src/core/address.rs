@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 
-use super::{NodeError, NodeErrorKind};
+use super::{InitOptions, NodeError, NodeErrorKind};
 use crate::transport::SWARM_PORT;
 
 /// Parses a listen address. If the host part is empty, uses the `default` address, or all interfaces if `default` is
@@ -54,8 +54,19 @@ pub(super) fn data_path_addr(text: &str) -> Result<Option<IpAddr>, NodeError> {
     }
 }
 
-/// Returns the system's only IPv4 address. Fails if the system has none or several.
-pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
+/// Returns the addresses among which `docker swarm init` has to choose one to advertise. The list is empty if the
+/// options name an address.
+pub fn advertise_candidates(options: &InitOptions) -> Vec<IpAddr> {
+    let named =
+        listen_addr(&options.listen_addr, None).and_then(|listen| advertise_addr(&options.advertise_addr, listen));
+    match named {
+        Ok(None) => system_addrs().into_iter().map(|(_, ip)| ip).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the system's IPv4 addresses, each with the name of its interface.
+fn system_addrs() -> Vec<(String, IpAddr)> {
     let mut found: Vec<(String, IpAddr)> = Vec::new();
     for (name, ips) in interfaces() {
         // Skip Docker's own bridge interfaces, as Docker does.
@@ -64,8 +75,12 @@ pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
         }
         found.extend(ips.into_iter().filter(|ip| ip.is_ipv4()).map(|ip| (name.clone(), ip)));
     }
+    found
+}
 
-    match &found[..] {
+/// Returns the system's only IPv4 address. Fails if the system has none or several.
+pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
+    match &system_addrs()[..] {
         [] => Err(invalid("could not find the system's IP address - specify one with --advertise-addr")),
         [(_, ip)] => Ok(*ip),
         [(one, a), (two, b), ..] if one == two => Err(invalid(format!(

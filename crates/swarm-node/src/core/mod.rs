@@ -58,6 +58,7 @@ use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
 
+pub use address::advertise_candidates;
 pub use handle::NodeHandle;
 /// An error with Docker's wording. Its `kind` determines the HTTP status.
 pub use swarm_manager::control_api::ControlError as NodeError;

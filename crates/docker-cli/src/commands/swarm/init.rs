@@ -43,7 +43,10 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         "DefaultAddrPool": flags.default_addr_pool,
         "SubnetSize": flags.default_addr_pool_mask_length,
     });
-    let node = context.client.post("/swarm/init", "", Some(request)).await.map_err(with_address_hint)?;
+    let (node, warning) = context.client.post_with_warning("/swarm/init", request).await.map_err(with_address_hint)?;
+    if let Some(warning) = warning {
+        context.warn(format_args!("WARNING: {warning}"));
+    }
 
     let node = node.as_str().unwrap_or("");
     context.print(&format!("Swarm initialized: current node ({node}) is now a manager.\n\n"));
