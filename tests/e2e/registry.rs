@@ -178,3 +178,42 @@ fn credentials_are_not_exposed(c: &Cluster) {
         "{shown}"
     );
 }
+
+#[test]
+fn an_image_that_was_pulled_by_digest_is_listed_and_pruned() {
+    needs!(Namespaces);
+    const REPOSITORY: &str = "127.0.0.1:5000/app";
+    let c = Cluster::one(1, 0);
+    c.ok("manager1 run -d -p 5000:5000 swarmlab/registry:1.0");
+    let built_in = c.ok("manager1 images -q");
+
+    // The image adds no layer, so only its settings distinguish it from a built-in one.
+    c.user.sh(
+        "manager1",
+        &format!(
+            "mkdir app; printf 'FROM swarmlab/tools:1.0\nENV V=1' >app/Dockerfile; docker build -t {REPOSITORY} app"
+        ),
+    );
+    let pushed = c.until(&format!("manager1 push {REPOSITORY}"), |_| true);
+    let digest = pushed.split(' ').find(|word| word.starts_with("sha256:")).unwrap();
+    let pinned = format!("{REPOSITORY}@{digest}");
+    let list = |name: &str| {
+        c.ok(&format!("manager1 images --digests --format {{{{.Repository}}}}:{{{{.Tag}}}}@{{{{.Digest}}}} {name}"))
+    };
+    assert_eq!(list(&format!("{REPOSITORY}:latest")), format!("{REPOSITORY}:latest@{digest}"));
+
+    c.ok(&format!("manager1 rmi {REPOSITORY}"));
+    c.ok(&format!("manager1 pull {pinned}"));
+    for name in [REPOSITORY, &pinned, "127.0.0.1:5000/*"] {
+        assert_eq!(list(name), format!("{REPOSITORY}:<none>@{digest}"), "{name}");
+    }
+    c.ok("manager1 image prune -f");
+    assert_eq!(c.ok("manager1 images -q"), built_in);
+
+    // A tag in another repository neither shows the digest nor keeps the image from `prune --all`.
+    c.ok(&format!("manager1 pull {pinned}"));
+    c.ok(&format!("manager1 tag {pinned} other:1"));
+    assert_eq!(list("other"), "other:1@<none>");
+    c.ok("manager1 image prune --all -f");
+    assert_eq!(c.ok("manager1 images -q"), built_in);
+}

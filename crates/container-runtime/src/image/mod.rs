@@ -97,6 +97,11 @@ impl Image {
         self.layers.iter().map(|l| l.size).sum()
     }
 
+    /// Returns whether this is one of the built-in images, and not merely based on one.
+    pub fn is_built_in(&self) -> bool {
+        self.machine_userland && builtin::images().is_ok_and(|all| all.iter().any(|(image, _)| image.id == self.id))
+    }
+
     /// Returns the size to show to users, in bytes. For the built-in images it includes their program, which is this binary
     /// and so isn't in any layer.
     pub fn shown_size(&self) -> u64 {

@@ -30,12 +30,15 @@ pub(crate) fn list(call: &Call) -> Result {
             && since.is_none_or(|at| created(info) > at)
     });
 
-    // Only show the tags that match the `reference` filter, and the images that have such a tag.
+    // Only show the names that match the `reference` filter, and the images that have such a name. A tag keeps the
+    // digests of its repository.
     if filters.contains("reference") {
-        for info in &mut images {
-            info.tags.retain(|tag| filters.get("reference").any(|pattern| reference_matches(pattern, tag)));
+        let matches = |name: &str| filters.get("reference").any(|pattern| reference_matches(pattern, name));
+        for ImageInfo { tags, digests, .. } in &mut images {
+            tags.retain(|tag| matches(tag));
+            digests.retain(|digest| matches(digest) || tags.iter().any(|tag| repository(tag) == repository(digest)));
         }
-        images.retain(|info| !info.tags.is_empty());
+        images.retain(|info| !info.tags.is_empty() || !info.digests.is_empty());
     }
     Ok(reply::json(summaries(call, &images)))
 }
@@ -46,9 +49,13 @@ fn time_of_image(call: &Call, name: Option<&str>) -> Result<Option<i64>> {
     Ok(Some(created(&call.api.engine.runtime().images().inspect(name)?)))
 }
 
-fn reference_matches(pattern: &str, tag: &str) -> bool {
-    let name = tag.rsplit_once(':').map_or(tag, |(name, _)| name);
-    glob(pattern.as_bytes(), tag.as_bytes()) || glob(pattern.as_bytes(), name.as_bytes())
+fn reference_matches(pattern: &str, name: &str) -> bool {
+    glob(pattern.as_bytes(), name.as_bytes()) || glob(pattern.as_bytes(), repository(name).as_bytes())
+}
+
+/// Returns the first part of `REPOSITORY@DIGEST` or `REPOSITORY:TAG`.
+fn repository(name: &str) -> &str {
+    name.split_once('@').or_else(|| name.rsplit_once(':')).map_or(name, |(repository, _)| repository)
 }
 
 /// Matches a glob pattern. As in Go's `path.Match`, `*` and `?` don't match a slash.

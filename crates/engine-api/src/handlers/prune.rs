@@ -41,12 +41,6 @@ pub(crate) fn add_shared(images: &[ImageInfo], lines: &mut [Value]) {
     }
 }
 
-/// Returns whether an image is built into swarmlab. Built-in images are never pruned, because they use no disk space
-/// and the node couldn't pull them again.
-fn is_built_in(image: &Image) -> bool {
-    image.machine_userland && image.layers.len() == 1
-}
-
 /// `POST /images/prune`
 pub(crate) fn images(call: &Call) -> Result {
     let wanted = PruneFilter::read(call, &["dangling", "label", "label!", "until"])?;
@@ -64,7 +58,8 @@ pub(crate) fn images(call: &Call) -> Result {
             continue;
         }
         let is_selected = wanted.matches(created, |key| image.config.labels.get(key).map(String::as_str));
-        let is_needed = is_built_in(image) || used.contains(&image.id) || call.api.engine.is_used_by_build(&image.id);
+        // Built-in images use no disk space, and the node couldn't pull them again.
+        let is_needed = image.is_built_in() || used.contains(&image.id) || call.api.engine.is_used_by_build(&image.id);
         if is_selected && !is_needed {
             removed.extend(remove_image(call, info));
         }
@@ -75,11 +70,11 @@ pub(crate) fn images(call: &Call) -> Result {
     Ok(reply::json(json!({"ImagesDeleted": deleted, "SpaceReclaimed": freed})))
 }
 
-/// Removes an image by each of its tags, or by its ID if it has none. Returns the entries for `ImagesDeleted`.
+/// Removes an image's tags, and then the image with the digests that are left. Returns the entries for `ImagesDeleted`.
 fn remove_image(call: &Call, info: &ImageInfo) -> Vec<Value> {
     let runtime = call.api.engine.runtime();
     let mut removed = Vec::new();
-    let names = if info.tags.is_empty() { std::slice::from_ref(&info.image.id) } else { &info.tags };
+    let names = info.tags.iter().chain([&info.image.id]);
 
     // If a container has started using the image in the meantime, the removal fails and the image is kept.
     let force = false;
