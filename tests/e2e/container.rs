@@ -168,3 +168,19 @@ fn any_container_user_can_open_dev_stdout_and_stderr() {
     c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
     assert_eq!(c.ok(&format!("manager1 exec -u 1000 one {script}")), "two");
 }
+
+#[test]
+fn reported_pids_are_those_that_the_nodes_shells_see() {
+    needs!(Namespaces);
+    for c in Cluster::each(1, 0) {
+        let command_of = |pid: &str| c.user.sh("manager1", &format!("cat /proc/{pid}/cmdline")).replace('\0', " ");
+        c.ok("manager1 run -d --name probe swarmlab/tools:1.0 sleep 4321");
+        let pid = c.ok("manager1 inspect -f {{.State.Pid}} probe");
+        assert!(command_of(&pid).ends_with("sleep 4321 "), "{pid}");
+
+        let top = c.ok("manager1 top probe");
+        let row: Vec<&str> = top.lines().nth(1).unwrap().split_whitespace().collect();
+        let status = c.user.sh("manager1", &format!("cat /proc/{pid}/status"));
+        assert!(row[1] == pid && status.contains(&format!("\nPPid:\t{}\n", row[2])), "{top}\n{status}");
+    }
+}

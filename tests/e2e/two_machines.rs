@@ -4,6 +4,7 @@
 
 mod daemon_json;
 mod laptop_networks;
+mod pids;
 
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;

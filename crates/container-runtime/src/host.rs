@@ -7,7 +7,8 @@
 //! User-supplied paths, such as bind mount sources and volumes, are resolved on the host, so that symlinks can't lead
 //! out of the host's filesystem.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::Path;
 
 use nix::libc;
 use nix::mount::{MsFlags, mount};
@@ -20,6 +21,10 @@ use crate::error::{Context, Error, Result};
 /// The environment variable that identifies the [`Host`] namespaces. It holds the PID of their init process, as the
 /// daemon sees it. If the variable is unset, the daemon runs in the same namespaces as the node's users.
 pub const HOST: &str = "SWARMLAB_HOST";
+
+/// The environment variable that a daemon gets if its users are outside its PID namespace, as on a node that is a whole
+/// machine. It holds the path at which the daemon can read the users' `/proc`.
+pub const OUTER_PROC: &str = "SWARMLAB_OUTER_PROC";
 
 /// Opens a pidfd. It becomes readable when the process exits, and can be passed to `setns` to join its namespaces.
 ///
@@ -70,19 +75,20 @@ impl Host {
         setns(host, CloneFlags::CLONE_NEWNS)
     }
 
-    /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see.
+    /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see. Returns 0 if the process
+    /// has exited or they can't see it.
     pub fn number_of(self, pid: i32) -> i32 {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         // `NSpid` lists the process's PID in each namespace, from the reading process's namespace to the innermost one.
         let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
-        numbers.split_whitespace().nth(1).and_then(|number| number.parse().ok()).unwrap_or(pid)
+        numbers.split_whitespace().nth(1).and_then(|number| number.parse().ok()).unwrap_or(0)
     }
 
     fn process(self, number: i32) -> Option<i32> {
         let processes = std::fs::read_dir("/proc").ok()?.flatten();
         processes
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .find(|pid| *pid != number && self.number_of(*pid) == number)
+            .find(|pid| number > 0 && self.number_of(*pid) == number)
     }
 
     /// Joins the user, PID and IPC namespaces of this `Host`. Call this in a forked process, whose children will then
@@ -103,6 +109,23 @@ impl Host {
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC | crate::atime::atime_flags(c"/proc");
         mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>)
     }
+}
+
+/// Translates `pid` from the daemon's PID namespace to that of the [`OUTER_PROC`], if there is one. Returns 0 if the
+/// process has exited.
+pub(crate) fn outer_number_of(pid: i32) -> i32 {
+    match std::env::var_os(OUTER_PROC) {
+        Some(proc) => number_in(Path::new(&proc), pid).unwrap_or(0),
+        None => pid,
+    }
+}
+
+fn number_in(proc: &Path, pid: i32) -> Option<i32> {
+    // A pidfd's `fdinfo` gives the PID in the namespace of the `/proc` through which it's read, or -1 after the exit.
+    let process = open_process(pid).ok()?;
+    let info = std::fs::read_to_string(proc.join(format!("self/fdinfo/{}", process.as_raw_fd()))).ok()?;
+    let number = info.lines().find_map(|line| line.strip_prefix("Pid:"))?;
+    number.trim().parse().ok().filter(|number| *number > 0)
 }
 
 /// Translates a PID that the Docker API reports on this node into the caller's PID namespace. Returns `None` if the

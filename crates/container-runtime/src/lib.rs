@@ -76,7 +76,7 @@ pub use descriptor::close_all_but;
 pub use durable::now_nanos;
 pub use error::{Error, Kind, Result};
 pub use files::{Change, ChangeKind, Copying, PathStat, Pieces, Source, SourcesError, Unpacking};
-pub use host::{HOST, Host, on_host, open_process, process};
+pub use host::{HOST, Host, OUTER_PROC, on_host, open_process, process};
 pub use id::{ContainerId, hex, random_id};
 pub use log::Stream;
 pub use resolution::{NameService, Resolution, own_hosts, resolution};

@@ -30,6 +30,9 @@ const READY_FD: &str = "SWARMLAB_READY_FD";
 /// daemon's mounts disappear when it exits and don't conflict with Docker Engine, which uses the same path.
 const PINS: &str = "/var/run/docker/netns";
 
+/// Where the machine's `/proc` stays mounted, so that the daemon can report PIDs as the machine's users see them.
+const MACHINE_PROC: &str = "/var/run/docker/netns/.proc";
+
 const GROUPS: &str = "/sys/fs/cgroup";
 
 /// The signals that stop the node. The first signal lets the daemon shut down gracefully, and a second one kills the
@@ -150,16 +153,21 @@ fn isolate() -> Result<(), SandboxError> {
     // Let mounts that are later made on the machine appear in this namespace, but not the other way around.
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("isolate the node's mounts"))?;
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    mount(Some("proc"), "/proc", Some("proc"), plain | container_runtime::atime_flags(c"/proc"), none)
-        .map_err(io_error("mount /proc"))?;
     mount(Some("tmpfs"), PINS, Some("tmpfs"), plain, Some("mode=755,size=1m"))
-        .map_err(io_error(format!("mount {PINS}")))
+        .map_err(io_error(format!("mount {PINS}")))?;
+
+    fs::create_dir(MACHINE_PROC).map_err(io_error(format!("create {MACHINE_PROC}")))?;
+    mount(Some("/proc"), MACHINE_PROC, none, MsFlags::MS_BIND | MsFlags::MS_REC, none)
+        .map_err(io_error(format!("mount {MACHINE_PROC}")))?;
+    mount(Some("proc"), "/proc", Some("proc"), plain | container_runtime::atime_flags(c"/proc"), none)
+        .map_err(io_error("mount /proc"))
 }
 
 /// Keeps the daemon running until it's asked to stop, and writes a byte to `ready_write` whenever it becomes ready.
 fn supervise(mut daemon: Command, log: &Path, ready_write: &OwnedFd) -> Result<i32, SandboxError> {
     // SAFETY: The closure only makes one async-signal-safe system call.
     unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
+    daemon.env(container_runtime::OUTER_PROC, MACHINE_PROC);
 
     let mut was_ever_ready = false;
     loop {

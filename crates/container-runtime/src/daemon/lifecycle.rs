@@ -133,7 +133,9 @@ impl<K: ContainerMetadata> Runtime<K> {
         let mut donor = None;
         if let Network::Container(name) = &plan.network {
             let (other, pid) = self.donor(entry, name)?;
-            plan.network_path = Some(format!("/proc/{}/ns/net", self.known_as(pid)).into());
+            // The container opens this path in the host's `/proc`, or in the daemon's if there is no separate host.
+            let pid = self.host().map_or(pid, |host| host.number_of(pid));
+            plan.network_path = Some(format!("/proc/{pid}/ns/net").into());
             let hostname = other.record().hostname();
             replace_hostname(&mut plan, hostname);
             donor = Some(other);

@@ -240,9 +240,10 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.inner.setup.host
     }
 
-    /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see.
+    /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see. Returns 0 if they can't
+    /// see the process.
     pub fn known_as(&self, pid: i32) -> i32 {
-        self.host().map_or(pid, |host| host.number_of(pid))
+        self.host().map_or_else(|| crate::host::outer_number_of(pid), |host| host.number_of(pid))
     }
 
     /// Returns whether resource limits are enforced.
