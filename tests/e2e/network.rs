@@ -234,3 +234,30 @@ fn failed_second_attachment_leaves_no_dns_record_on_the_first_network() {
     c.refused("manager1 start ghost", 1, "failed to set up container networking: network second");
     c.until("manager1 exec asks sh -c 'nslookup asks && ! nslookup ghost'", |_| true);
 }
+
+#[test]
+fn a_node_refuses_the_second_of_an_overlay_and_a_bridge_that_overlap() {
+    needs!(Namespaces);
+    const OVERLAP: &str = "Pool overlaps with other one on this address space";
+    let c = Cluster::one(1, 0);
+
+    // The managers don't know the nodes' bridges, so they accept a part of `docker0`'s subnet.
+    c.ok("manager1 network create -d overlay --attachable --subnet 172.17.5.0/24 clash");
+    c.ok("manager1 service create -d --name web --network clash swarmlab/web:1.0");
+    let tasks = "manager1 service ps web --no-trunc --format '{{.CurrentState}} {{.Error}}'";
+    c.until(tasks, |out| out.lines().any(|task| task.starts_with("Rejected") && task.contains(OVERLAP)));
+    c.ok("manager1 service rm web");
+    c.refused("manager1 run --rm --network clash swarmlab/tools:1.0 true", 125, OVERLAP);
+    c.ok("manager1 run -d --name client swarmlab/tools:1.0 sleep 1000");
+    c.refused("manager1 network connect clash client", 1, OVERLAP);
+
+    // This overlay takes a part of the subnet that the next bridge would get.
+    c.ok("manager1 network create -d overlay --attachable --subnet 172.19.0.0/24 first");
+    c.ok("manager1 network connect first client");
+    c.refused("manager1 network create --subnet 172.19.0.0/16 second", 1, OVERLAP);
+    c.ok("manager1 network create second");
+    assert_eq!(c.ok("manager1 network inspect second -f '{{(index .IPAM.Config 0).Subnet}}'"), "172.20.0.0/16");
+
+    // The refused containers gave their addresses back.
+    c.until("manager1 network rm clash", |out| out == "clash");
+}

@@ -42,6 +42,7 @@ impl Engine {
         self.check_mode(&mut request)?;
         self.check_options(&options)?;
         self.resolve_host_gateway(&mut request.config)?;
+        request.swarm.iter().try_for_each(|overlay| self.check_overlay_subnets(overlay))?;
         request.config.name = name.filter(|name| !name.is_empty());
 
         let began = Instant::now();

@@ -8,7 +8,7 @@ use overlay_network::plan::{AddressPool, SubnetPool, choose_subnet};
 use overlay_network::{BridgeDriver, BridgeNetwork};
 use swarm_types::{Cidr, Labels};
 
-use super::define::{forbidden, invalid};
+use super::define::{invalid, pool_overlaps};
 use super::registry::LocalNetwork;
 use super::{Networks, internal};
 use crate::{Engine, lock};
@@ -61,9 +61,10 @@ impl Networks {
         *lock(&self.defaults) = defaults;
     }
 
-    /// Returns an unused subnet from the address pools, or `None` if all are in use.
-    pub(super) async fn choose_subnet(&self, driver: &BridgeDriver) -> Result<Option<Cidr>> {
-        let occupied = driver.occupied().await.map_err(internal)?;
+    /// Returns an unused subnet from the address pools that avoids `overlays`, or `None` if all are in use.
+    pub(super) async fn choose_subnet(&self, driver: &BridgeDriver, overlays: &[Cidr]) -> Result<Option<Cidr>> {
+        let mut occupied = driver.occupied().await.map_err(internal)?;
+        occupied.extend(overlays);
         Ok(choose_subnet(lock(&self.defaults).pools(), &occupied))
     }
 
@@ -84,7 +85,7 @@ impl Networks {
 
         let others = driver.networks().filter(|network| network.id != current.id);
         if others.flat_map(|network| &network.pools).any(|pool| pool.subnet.overlaps(address)) {
-            return Err(forbidden("invalid pool request: Pool overlaps with other one on this address space"));
+            return Err(pool_overlaps());
         }
         Ok(pool_around(address))
     }

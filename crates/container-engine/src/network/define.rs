@@ -25,6 +25,11 @@ pub(super) fn forbidden(message: impl Into<String>) -> Error {
     Error::new(Kind::Forbidden, message)
 }
 
+/// Returns Docker's error for a subnet that is already in use.
+pub(super) fn pool_overlaps() -> Error {
+    forbidden("invalid pool request: Pool overlaps with other one on this address space")
+}
+
 /// A parsed subnet configuration from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct SubnetConfig {
@@ -120,7 +125,7 @@ impl Definition {
         for other in others {
             let Some(other_bridge) = &other.bridge else { continue };
             if other_bridge.pools.iter().any(|pool| overlaps_wanted(pool.subnet)) {
-                return Err(forbidden("invalid pool request: Pool overlaps with other one on this address space"));
+                return Err(pool_overlaps());
             }
             if other_bridge.bridge == bridge.bridge {
                 return Err(forbidden(format!(

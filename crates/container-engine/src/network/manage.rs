@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 
 use container_runtime::{Error, Kind, Result, random_id};
 use overlay_network::{GATEWAY_BRIDGE, INGRESS_ENDPOINT};
-use swarm_types::{IpamConfig, Labels, NetworkSpec};
+use swarm_types::{Cidr, IpamConfig, Labels, NetworkSpec};
 
 use super::super::{Engine, lock};
 use super::define::{Definition, forbidden};
 use super::registry::{LocalNetwork, PREDEFINED};
-use super::{Networks, internal};
+use super::{Networks, internal, overlap};
 
 impl Engine {
     /// Returns the node's local networks.
@@ -50,7 +50,7 @@ impl Engine {
         self.config().networks.add_options("bridge", &mut spec.driver.get_or_insert_default().options);
         let requested = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
         let definition = Definition::read(spec, id)?;
-        Ok(self.inner.networks.create(definition, &name, &requested).await?.id)
+        Ok(self.inner.networks.create(definition, &name, &requested, &self.overlay_subnets()).await?.id)
     }
 
     /// Removes a network. Fails if a running container is connected to it.
@@ -95,7 +95,14 @@ impl Networks {
     }
 
     /// Creates a network. This holds the bridge driver's lock, so that no two networks get the same name or subnet.
-    async fn create(&self, definition: Definition, name: &str, requested: &[IpamConfig]) -> Result<LocalNetwork> {
+    /// The network must not overlap the subnets of `overlays` either.
+    async fn create(
+        &self,
+        definition: Definition,
+        name: &str,
+        requested: &[IpamConfig],
+        overlays: &[Cidr],
+    ) -> Result<LocalNetwork> {
         let mut driver = self.driver.lock().await;
         let driver = driver.as_mut().map_err(|unavailable| unavailable.clone())?;
         if lock(&self.registry).by_name(name).is_some() {
@@ -114,13 +121,16 @@ impl Networks {
         }
 
         let chosen = match definition.needs_subnet() {
-            true => self.choose_subnet(driver).await?,
+            true => self.choose_subnet(driver, overlays).await?,
             false => None,
         };
         let network = definition.complete(chosen, &random_id()?, &others)?;
         let network = Definition::with_requested_ipam(network, requested);
 
         if let Some(bridge) = &network.bridge {
+            let subnets: Vec<Cidr> = bridge.pools.iter().map(|pool| pool.subnet).collect();
+            overlap::check(&subnets, overlays)?;
+
             // Persist the network before creating the bridge, so that a crash can't leave an untracked bridge.
             lock(&self.registry).insert(network.clone())?;
             if let Err(error) = driver.ensure(bridge).await {
@@ -153,7 +163,7 @@ impl Networks {
         };
 
         let definition = Definition::read(spec, random_id()?)?;
-        match self.create(definition, GATEWAY_BRIDGE, &[]).await {
+        match self.create(definition, GATEWAY_BRIDGE, &[], &[]).await {
             // A concurrent call has just created the network.
             Err(error) if error.kind == Kind::Conflict => {
                 lock(&self.registry).by_name(GATEWAY_BRIDGE).cloned().ok_or(error)

@@ -16,6 +16,7 @@
 //! | `publish`, `filter` | published ports and their firewall rules |
 //! | `naming` | `/etc/hosts`, `resolv.conf` and DNS servers |
 //! | `options` | links and driver options |
+//! | `overlap` | conflicts between the subnets of bridges and overlays |
 //! | `gateway` | `docker_gwbridge`, for overlays and the ingress network |
 //! | `swarm` | the interface to the swarm's networks |
 //!
@@ -41,6 +42,7 @@ mod live;
 mod manage;
 mod naming;
 mod options;
+mod overlap;
 mod plug;
 mod publish;
 mod registry;

@@ -212,6 +212,7 @@ impl Engine {
                 }
                 ResolvedNetwork::Local(_) => None,
                 ResolvedNetwork::Swarm(attachment) => {
+                    self.check_overlay_subnets(attachment)?;
                     overlays.push((attachment.clone(), interface.clone()));
                     info_of(attachment)
                 }
