@@ -59,6 +59,7 @@ pub fn main() -> ExitCode {
         // Under its own name, the first argument selects the mode.
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),
         (_, Some("attendant")) => daemon::main(rest),
+        (_, Some(lab_cluster::background::SUPERVISOR)) => lab_cluster::background::supervise(rest),
         (_, Some("forwarder")) => forward::main(rest),
         (_, Some(lab_images::gateway::MODE)) => lab_images::gateway::main(rest),
         (_, Some(lab_images::helper::MODE)) => lab_images::helper::main(rest),

@@ -1,4 +1,4 @@
-//! Tests forwarding published ports to the learner's machine. The tests use the `bare` engine and fake the nodes'
+//! Tests forwarding published ports to the learner's machine. Most tests use the `bare` engine and fake the nodes'
 //! Docker API, through which the forwarder discovers the ports.
 #![allow(clippy::unwrap_used)]
 
@@ -10,9 +10,11 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use crate::support::{User, eventually, processes, users};
+use crate::support::{Cluster, User, eventually, processes, users};
 
 /// A fake Docker API for one node.
 #[derive(Clone, Default)]
@@ -157,6 +159,32 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             left => Err(format!("{left:?}")),
         });
     }
+}
+
+#[test]
+fn a_forwarder_or_image_gateway_that_dies_is_restarted_until_its_cluster_is_down() {
+    needs!(Namespaces);
+    let c = Cluster::plain(1);
+    let port = free_port();
+    c.ok(&format!("node1 run -d -p {port}:80 swarmlab/web:1.0"));
+    let await_port = || eventually("the port is reachable", || get((Ipv4Addr::LOCALHOST, port)).map(drop));
+    await_port();
+
+    for mode in ["forwarder", "image-gateway", "forwarder"] {
+        let find = || c.user.processes().into_iter().find(|(_, line)| line.contains(mode)).map(|(pid, _)| pid);
+        let killed = find().unwrap();
+        kill(Pid::from_raw(killed), Signal::SIGKILL).unwrap();
+        eventually("another one starts", || find().filter(|pid| *pid != killed).map(drop).ok_or(mode.to_owned()));
+        await_port();
+    }
+    assert_eq!(ports(&c.user)[0]["url"], format!("http://localhost:{port}"));
+    c.refused("node1 pull nosuch", 1, "nosuch:latest can't be downloaded: swarmlab is offline");
+
+    c.user.ok(&["cluster", "down", "c"]);
+    eventually("the helpers have exited", || match c.user.processes() {
+        left if left.is_empty() => Ok(()),
+        left => Err(format!("{left:?}")),
+    });
 }
 
 fn await_closed_and_unlisted(user: &User, port: u16) {

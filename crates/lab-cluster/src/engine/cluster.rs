@@ -343,8 +343,8 @@ impl SandboxCluster {
     /// Starts the port forwarder. The lab works without it, so a failure only prints a warning.
     fn forward_ports(&self, listen: Option<IpAddr>) {
         let start = || {
-            let mut command = background::command("forwarder", self.sandbox.dir())?;
-            command.env_clear().args(listen.map(|address| address.to_string())).spawn()
+            let mut command = background::supervised("forwarder", self.sandbox.dir(), [])?;
+            command.args(listen.map(|address| address.to_string())).spawn()
         };
         match start() {
             Ok(child) => self.helpers.lock().unwrap_or_else(PoisonError::into_inner).push(child),
@@ -362,7 +362,7 @@ impl SandboxCluster {
 
         let start = || {
             let listener = gateway::listen(&self.sandbox, self.record.nodes.iter().map(|node| node.name.as_str()))?;
-            let mut command = background::command(gateway::MODE, self.sandbox.dir())?;
+            let mut command = background::supervised(gateway::MODE, self.sandbox.dir(), std::env::vars_os())?;
             command.arg(&disks).arg(serde_json::to_string(&access)?).stdin(OwnedFd::from(listener)).spawn()
         };
         let child = start().map_err(|source| SandboxError::Io { what: "start the image gateway".into(), source })?;

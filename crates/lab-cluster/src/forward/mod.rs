@@ -3,7 +3,7 @@
 //!
 //! It runs outside the sandbox as `swarmlab forwarder DIR [ADDR]`, and exits when its connection to the sandbox's init
 //! process closes. That init process opens the sockets to the nodes (see `dial`) and stores the list of forwarded ports
-//! for `swarmlab start` and `swarmlab status`.
+//! for `swarmlab start` and `swarmlab status`. If the forwarder dies, [`background`](crate::background) restarts it.
 //!
 //! `watch` queries the nodes' Docker APIs, `published` derives the ports from the responses, and `relay` forwards the
 //! traffic. SCTP isn't forwarded, because few learners' machines support it.
