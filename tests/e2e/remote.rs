@@ -53,6 +53,26 @@ fn remote_run_leaves_the_swarm_unchanged() {
 }
 
 #[test]
+fn chapter_3_runs_as_many_steps_on_other_machines_as_the_book_says() {
+    needs!(Namespaces);
+    let page = include_str!("../../book/src/several-machines.md").replace('\n', " ");
+    assert!(page.contains("26 of chapter 3's 39 steps"));
+
+    let c = Cluster::plain(2);
+    c.ok("node1 swarm init");
+    let token = c.ok("node1 swarm join-token -q worker");
+    c.ok(&format!("node2 swarm join --token {token} 10.77.0.11:2377"));
+
+    let mut command = c.user.command(&["run", "chapter-3", "--engine", "remote", "--format", "plain"]);
+    let done = command.env("DOCKER_HOST", format!("unix://{}", c.socket("node1").display())).output().unwrap();
+    let output = text(&done);
+    for words in ["This swarm can run 26 of 39 steps", "26 of 39 steps passed, 13 skipped"] {
+        assert!(done.status.success() && output.contains(words), "{words}: {output}");
+    }
+    assert_eq!(c.ok("node1 service ls -q"), "");
+}
+
+#[test]
 fn interrupted_remote_run_removes_its_objects() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);

@@ -331,6 +331,9 @@ impl<'a> Executor<'a> {
         let mut watch = Watch::new(rule);
         let mut last_progress = Instant::now();
 
+        let differs = self.cluster.external_swarm().is_some_and(|swarm| reach::prints_other_nodes(command, swarm));
+        let recording_mode = if differs { RecordingMode::Ignored } else { step.recording };
+
         loop {
             let poll_began = Instant::now();
             listen(Event::Command(&command.node, &self.line_to_run(command)));
@@ -343,7 +346,7 @@ impl<'a> Executor<'a> {
             let (done, timed_out) = self.command(command, step.timeout)?;
             self.refusal = self.cluster.take_refusal();
 
-            let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
+            let Some(compared) = lab::judge_recording(command, recording_mode, &done.output) else {
                 return Ok(Finished { done, timed_out, compared: None });
             };
 

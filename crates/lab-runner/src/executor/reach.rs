@@ -3,7 +3,7 @@
 //! Steps that can't run there are skipped with a reason. This module predicts them from their text, which doesn't show what
 //! a script or stack file does. The executor skips such a step once the proxy has forbidden one of its requests.
 
-use lab::{Check, LAB_NODE, Location, Probe, Step};
+use lab::{Check, Command, LAB_NODE, Location, Probe, Step};
 
 use lab_cluster::engine::ExternalSwarm;
 
@@ -153,22 +153,33 @@ fn machine_command(line: &str) -> Option<String> {
     })
 }
 
-/// Returns whether a step depends on the number or names of the nodes.
+/// Returns whether a step needs the number or names of the lab's nodes.
+///
+/// An author who has set `skip.remote` on the checks that count nodes vouches that the step's commands work on any swarm.
 fn counts_machines(step: &Step) -> bool {
-    let mut texts = Vec::new();
-    for command in step.commands_to_run() {
-        texts.push(command.line.clone());
-        texts.extend(command.recording.as_ref().map(|recording| recording.text.clone()));
-    }
+    let (exempt, checks): (Vec<&Check>, _) = step.checks.iter().partition(|check| check.skip.contains_key("remote"));
+    let check_counts = |check: &&Check| match check.probe() {
+        Probe::Object(object) if object.is_node() => true,
+        // The `Debug` output includes the names, paths, filters and commands of every kind of check.
+        probe => refers_to_nodes(&format!("{probe:?} {:?}", check.expect)),
+    };
+    let command_counts = |command: &Command| refers_to_nodes(&without_removed_constraints(&command.line));
 
-    for check in step.checks.iter().filter(|check| !check.skip.contains_key("remote")) {
-        match check.probe() {
-            Probe::Object(object) if object.is_node() => return true,
-            // The `Debug` output includes the names, paths, filters and commands of every kind of check.
-            probe => texts.push(format!("{probe:?} {:?}", check.expect)),
-        }
-    }
-    texts.iter().any(|text| refers_to_nodes(text))
+    checks.iter().any(check_counts) || (exempt.is_empty() && step.commands_to_run().iter().any(command_counts))
+}
+
+/// Drops the values of `--constraint-rm`, which works whether or not the node that a constraint names exists.
+fn without_removed_constraints(line: &str) -> String {
+    let mut parts = line.split("--constraint-rm ");
+    let first = parts.next().unwrap_or_default();
+    let rest = parts.map(|part| part.split_once(' ').map_or("", |(_, after_value)| after_value));
+    std::iter::once(first).chain(rest).collect()
+}
+
+/// Returns whether a command prints something else than the chapter shows, because the swarm has other nodes.
+pub fn prints_other_nodes(command: &Command, swarm: ExternalSwarm) -> bool {
+    let recorded = command.recording.as_ref().map_or("", |recording| &recording.text);
+    !swarm.same_machines && (refers_to_nodes(&command.line) || refers_to_nodes(recorded))
 }
 
 fn refers_to_nodes(text: &str) -> bool {
@@ -206,14 +217,36 @@ mod tests {
         let skip_reason = |id: &str, swarm| remote_skip_reason(lab.step(id).unwrap(), swarm);
 
         // These steps run on any swarm.
-        for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
+        for id in [
+            "create",
+            "ls",
+            "inspect",
+            "logs",
+            "scale",
+            "restart-never",
+            "spread",
+            "global",
+            "pending",
+            "gifts",
+            "tidy",
+        ] {
             assert_eq!(skip_reason(id, other_nodes), None, "{id}");
         }
 
-        // These need the nodes that the lab describes.
-        for id in ["spread", "global", "ready", "pending"] {
-            assert!(skip_reason(id, other_nodes).unwrap().contains("number or names"), "{id}");
-            assert_eq!(skip_reason(id, same_nodes), None, "{id}");
+        // This one needs the nodes that the lab describes.
+        assert!(skip_reason("workers-only", other_nodes).unwrap().contains("number or names"));
+        assert_eq!(skip_reason("workers-only", same_nodes), None);
+
+        // So does a command that depends on the nodes, unless the author has marked the checks that count them.
+        let mut unmarked = lab.step("global").unwrap().clone();
+        unmarked.checks.iter_mut().for_each(|check| check.skip.clear());
+        assert!(remote_skip_reason(&unmarked, other_nodes).is_some());
+
+        // Output is compared unless it shows other nodes.
+        for (id, differs) in [("ls", false), ("spread", true), ("pending", true)] {
+            let command = &lab.step(id).unwrap().commands[0];
+            assert_eq!(prints_other_nodes(command, other_nodes), differs, "{id}");
+            assert!(!prints_other_nodes(command, same_nodes), "{id}");
         }
 
         // These need access to a node, so they never run.
