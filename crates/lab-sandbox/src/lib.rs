@@ -62,6 +62,7 @@ mod restart;
 mod root;
 mod saved_copy;
 pub mod service;
+mod service_connection;
 mod service_manager;
 pub mod share;
 mod small_disk;
@@ -94,6 +95,7 @@ pub use program::{allows_programs, build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::{DAEMON_STATE, HOST_DIR, HOST_FILES, IMAGE_LAYERS, NODE_MARKER, NODE_STATE};
+pub use service_connection::ServiceConnection;
 
 /// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,19 +7,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use nix::mount::{MsFlags, mount};
-use nix::sys::stat::{Mode, SFlag, mknod};
 
 use crate::mounts::{bind, make_dir};
 use crate::new_root::NewRoot;
 use crate::service::Unit;
 use crate::{NodeSpec, SandboxError, SandboxSpec, internet, io_error, state};
 
-/// The directories that configure the machine's own services. A node has its own.
-const MACHINE_SERVICES: [&str; 3] = ["docker", "systemd", "ufw"];
-
-/// The read-only layers of a node's `/etc`.
+/// The layers of a node's `/etc` that are in memory.
 pub struct Layers {
-    /// The directory that holds them, which is in memory.
     dir: PathBuf,
 }
 
@@ -29,22 +24,15 @@ impl Layers {
         Self { dir }
     }
 
-    /// Writes the layers.
+    /// Writes the files that describe the node.
     pub fn create(&self, spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
-        let [own, hiding] = self.read_only();
+        let own = self.own();
         make_dir(&own.join("docker"))?;
         for (name, text) in network_files(spec, node) {
             fs::write(own.join(name), text).map_err(io_error(format!("write {name}")))?;
         }
         for unit in [Unit::Service, Unit::Socket] {
             NewRoot(&own).link(unit.file(), unit.link_in_etc())?;
-        }
-
-        // Only a trusted sandbox has all of the machine's `/etc`.
-        make_dir(&hiding)?;
-        for name in MACHINE_SERVICES.iter().filter(|name| Path::new("/etc").join(name).exists()) {
-            mknod(&hiding.join(name), SFlag::S_IFCHR, Mode::empty(), 0)
-                .map_err(io_error(format!("hide the machine's /etc/{name}")))?;
         }
         Ok(())
     }
@@ -58,8 +46,7 @@ impl Layers {
 
         // Without overlayfs, bind-mount each file over the machine's file of the same name, if there is one.
         bind(Path::new("/etc"), target, MsFlags::empty())?;
-        let [own, _] = self.read_only();
-        for file in fs::read_dir(own).map_err(io_error("list the node's files in /etc"))?.flatten() {
+        for file in fs::read_dir(self.own()).map_err(io_error("list the node's files in /etc"))?.flatten() {
             let covered = target.join(file.file_name());
             if covered.is_file() {
                 bind(&file.path(), &covered, MsFlags::empty())?;
@@ -68,8 +55,8 @@ impl Layers {
         Ok(())
     }
 
-    fn read_only(&self) -> [PathBuf; 2] {
-        ["own", "hiding"].map(|name| self.dir.join(name))
+    fn own(&self) -> PathBuf {
+        self.dir.join("own")
     }
 
     fn mount_overlay(&self, target: &Path, changes: &Path) -> std::io::Result<()> {
@@ -81,11 +68,9 @@ impl Layers {
 
         // The lower layers are new at every boot, which an index forbids. Without `volatile`, cutting a node's power would
         // flush all of the machine's file system.
-        let [own, hiding] = self.read_only();
         let options = format!(
-            "lowerdir={}:{}:/etc,upperdir={},workdir={},index=off,volatile,userxattr",
-            own.display(),
-            hiding.display(),
+            "lowerdir={}:/etc,upperdir={},workdir={},index=off,volatile,userxattr",
+            self.own().display(),
             upper.display(),
             work.display()
         );

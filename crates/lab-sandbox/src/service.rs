@@ -3,12 +3,9 @@
 //! This is the only way from a node's host to its daemon's side, so a request carries no path, text or file, and a reply
 //! carries no file. `systemctl`, `journalctl` and `reboot` are its clients.
 
-use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-
-use crate::{SandboxError, io_error, protocol};
 
 /// The directory of the init process's sockets. A node's users can't change it.
 pub const DIR: &str = "/run/swarmlab-init";
@@ -188,29 +185,5 @@ impl std::fmt::Display for Exit {
                 write!(f, "code=killed, status={number}/{}", name.trim_start_matches("SIG"))
             }
         }
-    }
-}
-
-/// A connection from a program in a node to the node's init process.
-pub struct Connection(OwnedFd);
-
-impl Connection {
-    /// Connects.
-    ///
-    /// # Errors
-    /// Fails outside a lab's node, and for users other than root.
-    pub fn open() -> Result<Self, SandboxError> {
-        let socket = protocol::connect(&Path::new(DIR).join(SOCKET));
-        socket.map(Self).map_err(io_error("connect to the node's init process"))
-    }
-
-    /// Sends a request, and waits for as long as it takes.
-    ///
-    /// # Errors
-    /// Fails if the init process has too many connections.
-    pub fn ask(&self, request: Request) -> Result<Reply, SandboxError> {
-        protocol::send(self.0.as_fd(), &request, &[])?;
-        let closed = || SandboxError::Remote("the node's init process has closed the connection".into());
-        protocol::recv(self.0.as_fd())?.map(|(reply, _)| reply).ok_or_else(closed)
     }
 }

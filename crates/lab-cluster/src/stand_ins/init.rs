@@ -1,7 +1,7 @@
 //! The stand-ins' connection to the node's init process, which manages the daemon in place of systemd.
 
-use lab_sandbox::SandboxError;
-use lab_sandbox::service::{Connection, Reply, Request, Status};
+use lab_sandbox::service::{Reply, Request, Status};
+use lab_sandbox::{SandboxError, ServiceConnection};
 
 /// Why a stand-in couldn't do its job.
 #[derive(Debug, thiserror::Error)]
@@ -15,11 +15,11 @@ pub enum InitError {
 }
 
 /// A connection.
-pub struct Init(Connection);
+pub struct Init(ServiceConnection);
 
 impl Init {
     pub fn connect() -> Result<Self, InitError> {
-        Ok(Self(Connection::open()?))
+        Ok(Self(ServiceConnection::open()?))
     }
 
     /// Sends a request that is answered with the units' status.
