@@ -186,6 +186,8 @@ fn a_reload_applies_labels_and_registries_unless_the_file_is_invalid() {
     assert_eq!(c.ok(settings), reloaded);
 
     write(&c, "worker1", json!({"insecure-registries": ["manager1:5000"]}));
+    // Labs of earlier releases couldn't reload.
+    c.ok("worker1 pull manager1:5000/library/mirrored");
     reload(&c, "worker1");
     c.until("worker1 info", |out| out.contains("Insecure Registries:\n  manager1:5000\n"));
 }

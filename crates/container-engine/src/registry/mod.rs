@@ -130,10 +130,10 @@ impl Registries {
 impl Engine {
     fn remote(&self) -> Remote {
         let configured = self.config().registries.clone();
-        let skips_daemon_json = configured.is_some();
+        let has_loaded_settings = configured.is_some();
         let RegistryConfig { mut insecure, mirrors } = configured.unwrap_or_default();
         insecure.extend_from_slice(&self.registries().insecure);
-        Remote { insecure, mirrors, host: self.runtime().host(), skips_daemon_json, ..Remote::default() }
+        Remote { insecure, mirrors, host: self.runtime().host(), has_loaded_settings, ..Remote::default() }
     }
 
     /// Returns whether this node may pull from the Docker Hub mirror at `url`. A lab's node only uses mirrors inside the

@@ -23,8 +23,8 @@ pub struct Remote {
     pub public_only: bool,
     /// The file system in which to look for the settings, if it isn't this process's.
     pub host: Option<Host>,
-    /// Whether `insecure` and `mirrors` are complete, so that `daemon.json` isn't read.
-    pub skips_daemon_json: bool,
+    /// Whether a daemon has loaded `daemon.json` already, so that a mistake made in it since is no error.
+    pub has_loaded_settings: bool,
 }
 
 impl Remote {
@@ -122,12 +122,18 @@ impl Remote {
             Some(url) => (Vec::new(), self.server_at(url)?),
             None => (self.daemon_json()?.registry_mirrors, self.named_server(DOCKER_HUB_SERVER)?),
         };
-        let mirrors = self.mirrors.iter().chain(&daemon_mirrors).map(|url| self.server_at(url));
+        let is_new =
+            |url: &&String| !self.mirrors.iter().any(|known| known.trim_end_matches('/') == url.trim_end_matches('/'));
+        let mirrors = self.mirrors.iter().chain(daemon_mirrors.iter().filter(is_new)).map(|url| self.server_at(url));
         Ok((mirrors.collect::<Result<_>>()?, origin))
     }
 
+    /// Reads the file again. Labs that were written when no daemon could be restarted rely on that.
     fn daemon_json(&self) -> Result<trust::Settings> {
-        if self.skips_daemon_json { Ok(trust::Settings::default()) } else { trust::settings(self.host) }
+        match trust::settings(self.host) {
+            Err(_) if self.has_loaded_settings => Ok(trust::Settings::default()),
+            settings => settings,
+        }
     }
 
     /// Returns the server that an image names, to which `public_only` applies.

@@ -3,7 +3,7 @@
 //! Trusted certificates come from `/etc/docker/certs.d`, from the system's bundle, which `SSL_CERT_FILE` replaces, and from
 //! its certificate directories, which `SSL_CERT_DIR` replaces. `openssl-probe` knows where each distribution keeps those.
 //! `certs.d` may also hold a client certificate. These files are read on every use, from the filesystem that the node's users
-//! see, so an edit needs no restart. Outside a daemon, which has loaded its settings already, so is `/etc/docker/daemon.json`.
+//! see, so an edit needs no restart. So are the registries in `/etc/docker/daemon.json`.
 
 use std::fs::OpenOptions;
 use std::io::Read;
