@@ -4,6 +4,7 @@
 mod disk;
 mod lab;
 mod service;
+mod troubleshooting;
 
 use std::time::Duration;
 

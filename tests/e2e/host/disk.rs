@@ -1,7 +1,8 @@
 //! A node's disk keeps what a real one keeps, and can fill up.
 
 use super::{TOOLS, expect, fault, on_docker_engine, run, stop_and_resume, until};
-use crate::support::{Cluster, CommandResult};
+use crate::release_0_2_0::unpack;
+use crate::support::{Account, Cluster, CommandResult, users};
 
 fn files_outlast_power(c: &Cluster) {
     let kept = "/srv/db/orders /etc/docker/note /etc/own /var/log/own /home/own /mnt/own /own/file";
@@ -95,4 +96,23 @@ fn a_small_disk_fills_up_and_lasts() {
         fault(&c, "disk manager1 48M");
         expect(&c, "df -h /", 0, &[" 48M "]);
     }
+}
+
+#[test]
+fn disks_of_version_1_are_resumed() {
+    needs!(Namespaces);
+    let account = Account::new(users().pop().unwrap());
+    account.write("home.tar.gz", include_bytes!("../../fixtures/system-1/home.tar.gz"));
+    unpack(&account, "home.tar.gz", ".");
+
+    account.expect("cluster up play", 0, &[]);
+    account.expect("fault --cluster play ls", 0, &["node2: has a disk of 16 MiB", "node2: Docker isn't running"]);
+    for node in ["node1", "node2"] {
+        let exec = |line: &str, parts| account.expect(&format!("cluster exec play {node} {line}"), 0, parts);
+        exec("cat /srv/orders /etc/hosts", &["tea", "10.9.8.7 db"]);
+        exec("journalctl -b -1", &["Started docker.service"]);
+        exec("systemctl start docker", &[]);
+        exec("docker info -f {{.Labels}}", &["disk=ssd"]);
+    }
+    account.expect("cluster down play", 0, &[]);
 }
