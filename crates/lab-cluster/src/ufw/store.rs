@@ -66,7 +66,7 @@ impl Store {
     }
 
     /// Renames the files by adding `suffix`, even if they are damaged, and writes the defaults. Returns ufw's message.
-    #[allow(clippy::disallowed_methods, reason = "moves a file aside, to a name that is unused")]
+    #[allow(clippy::disallowed_methods, reason = "moves a file aside, as ufw does")]
     pub fn reset(&self, suffix: &str) -> Result<String, UfwError> {
         let mut message = String::new();
         for name in LISTS.map(|(_, name)| name).into_iter().chain([SETTINGS]) {
