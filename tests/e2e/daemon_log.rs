@@ -1,7 +1,12 @@
 //! Tests that a daemon's log explains what went wrong, in dockerd's format and words, and gives no secret away.
 #![allow(clippy::unwrap_used)]
 
-use crate::support::{Cluster, eventually};
+use std::time::Duration;
+
+use crate::support::{Cluster, within};
+
+/// A follower waits for 10 to 20 s before it starts an election, and a split vote repeats that.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn log(c: &Cluster, node: &str) -> String {
     c.user.ok(&["logs", "--cluster", "c", node])
@@ -9,7 +14,7 @@ fn log(c: &Cluster, node: &str) -> String {
 
 /// Waits until one of `nodes` has logged a line with all of `parts`.
 fn await_line(c: &Cluster, nodes: &[&str], parts: &[&str]) {
-    eventually(&format!("{nodes:?} logs {parts:?}"), || {
+    within(TIMEOUT, &format!("{nodes:?} logs {parts:?}"), || {
         let logs: String = nodes.iter().map(|node| log(c, node)).collect();
         if logs.lines().any(|line| parts.iter().all(|part| line.contains(part))) { Ok(()) } else { Err(logs) }
     });
