@@ -1,5 +1,5 @@
 # Says whether the log of the running `kettle` container is limited to 4 MB.
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2016
 
 format='{{.HostConfig.LogConfig.Type}}{{range $key, $value := .HostConfig.LogConfig.Config}} {{$key}}={{$value}}{{end}}'
 container=$(docker ps -q --filter label=com.docker.swarm.service.name=kettle | head -n 1)
