@@ -382,7 +382,8 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
 
 fn copy_etc(to: &Path) -> std::io::Result<()> {
     fs::create_dir(to)?;
-    etc::copy(Path::new("/etc"), to)?;
+    // A node in a container never runs dockerd.
+    etc::copy(Path::new("/etc"), to, false)?;
     // These empty files are mount points for the versions that Docker mounts into each container.
     for name in ["hosts", "hostname", "resolv.conf"] {
         fs::write(to.join(name), "")?;
