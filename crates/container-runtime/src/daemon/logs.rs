@@ -12,8 +12,8 @@ use crate::log::{self, LogEntry, LogFiles, LogReader, Stream};
 use crate::plan::Paths;
 use crate::shim::wire::Request;
 
-/// The subdirectory of the state directory that holds the logs, if the node's users are on a [`Host`](crate::Host). Whoever creates
-/// the host mounts it there in the place of `containers`, whose other files the users must not reach.
+/// The subdirectory of the state directory that holds the logs, if the node's users are on a [`Host`](crate::Host). The host's
+/// creator mounts it there in place of `containers`, whose other files the users must not reach.
 pub const HOST_LOGS: &str = "container-logs";
 
 /// Options for reading a container's log.

@@ -64,7 +64,7 @@ impl<'c> Observer<'c> {
             node => node,
         };
 
-        // Whoever works on a node may stop its daemon, so that is a state of the lab and not a failure of ours.
+        // Users can stop a node's daemon, so a stopped daemon is a lab state, not an internal error.
         match self.observe_on(node, check) {
             Observation::Trouble(_) if self.cluster.broken().is_ok_and(|broken| broken.has_stopped_daemon(node)) => {
                 Observation::Missing(format!("Docker isn't running on {node}; see `systemctl status docker` there"))
