@@ -50,7 +50,7 @@ pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
 /// Completes a container's log settings with the daemon's. As in Docker, the daemon's options only apply to its own
 /// driver.
 pub fn with_default_log(mut log: Driver, default: &Driver) -> Driver {
-    let default_name = if default.name.is_empty() { logging::DEFAULT_DRIVER } else { &default.name };
+    let default_name = logging::driver_or_default(&default.name);
     if log.name.is_empty() {
         log.name.clone_from(&default.name);
     }

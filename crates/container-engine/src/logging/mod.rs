@@ -21,6 +21,11 @@ pub const DRIVERS: [&str; 5] = ["gelf", "json-file", "local", "none", "syslog"];
 /// The log driver of a daemon that isn't configured otherwise.
 pub const DEFAULT_DRIVER: &str = "json-file";
 
+/// Returns the name of the log driver that `name` selects. An empty name selects [`DEFAULT_DRIVER`].
+pub fn driver_or_default(name: &str) -> &str {
+    if name.is_empty() { DEFAULT_DRIVER } else { name }
+}
+
 /// Returns how the node stores the output of a container with this log driver.
 pub(crate) fn storage(driver: &str) -> LogStorage {
     match driver {

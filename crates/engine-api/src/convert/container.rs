@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use container_engine::logging::DEFAULT_DRIVER;
+use container_engine::logging::driver_or_default;
 use container_engine::settings::{bytes, healthcheck, log_limits, requested_host, ulimit, with_default_log};
 use container_engine::{Attachment, CreateContainer, Record, RestartPolicy, Update};
 use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
@@ -49,7 +49,7 @@ pub(crate) fn read_create_with(body: &Value, default_log: &Driver) -> Result<Cre
     request.config_json = config_with_defaults(body);
     request.host_json = merge_defaults(host_template(), fields.get("HostConfig").unwrap_or(&Value::Null));
     request.host_json["NetworkMode"] = json!(request.network);
-    let driver = if request.log.name.is_empty() { DEFAULT_DRIVER } else { &request.log.name };
+    let driver = driver_or_default(&request.log.name);
     request.host_json["LogConfig"] = json!({"Type": driver, "Config": request.log.options});
     Ok(request)
 }

@@ -1,6 +1,6 @@
 //! Handlers for the engine itself: ping, version, info and disk usage.
 
-use container_engine::logging::DEFAULT_DRIVER;
+use container_engine::logging::driver_or_default;
 use container_engine::{EngineConfig, LocalState};
 use docker_api::ApiVersion;
 use docker_api::query::DiskUsage;
@@ -119,7 +119,7 @@ fn runtime_info(call: &Call) -> Value {
         "IPv4Forwarding": true, "Debug": config.debug,
         "NFd": 0, "OomKillDisable": false, "NGoroutines": 0,
         "SystemTime": docker_api::time::UnixTime::from_nanos(i128::from(container_runtime::now_nanos())).to_string(),
-        "LoggingDriver": if config.log.name.is_empty() { DEFAULT_DRIVER } else { config.log.name.as_str() },
+        "LoggingDriver": driver_or_default(&config.log.name),
         "CgroupDriver": if enforces_limits { "cgroupfs" } else { "none" },
         "CgroupVersion": if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() { "2" } else { "1" },
     })

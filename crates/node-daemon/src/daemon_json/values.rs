@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use container_engine::logging::{DEFAULT_DRIVER, DRIVERS};
+use container_engine::logging::{DEFAULT_DRIVER, DRIVERS, driver_or_default};
 use container_engine::registry::split_url;
 use container_engine::settings::log_limits;
 use container_engine::{Offer, OfferError};
@@ -77,7 +77,7 @@ impl Parsed {
     }
 
     fn read_log(&mut self, log: Driver) -> Checked {
-        let name = if log.name.is_empty() { DEFAULT_DRIVER } else { &log.name };
+        let name = driver_or_default(&log.name);
         // Docker repeats itself here.
         let prefix = "failed to start daemon: failed to set log opts: failed to set log opts";
         let failed = |why: &str| Mistake::AtStart(format!("{prefix}: {why}"));
