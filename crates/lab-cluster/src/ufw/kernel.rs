@@ -9,7 +9,6 @@ use std::ops::RangeInclusive;
 
 use netlink::filter::{self, Expression, Hook, Verdict};
 use netlink::{Error, Request, Socket};
-use nix::errno::Errno;
 use nix::libc;
 use overlay_network::Cidr;
 
@@ -32,7 +31,7 @@ type Condition = Vec<Expression>;
 
 /// Returns whether the firewall is active.
 pub fn is_loaded() -> Result<bool, UfwError> {
-    Ok(has_table(&Socket::open(netlink::Family::Netfilter)?)?)
+    Ok(socket()?.has_table(TABLE)?)
 }
 
 /// Replaces the kernel's rules in one transaction.
@@ -41,29 +40,16 @@ pub fn load(firewall: &Firewall) -> Result<(), UfwError> {
     for traffic in Traffic::ALL {
         requests.extend(chain(firewall, traffic));
     }
-    Ok(replace(requests)?)
+    Ok(socket()?.replace_table(TABLE, requests)?)
 }
 
 /// Removes the kernel's rules, if there are any.
 pub fn unload() -> Result<(), UfwError> {
-    Ok(replace(Vec::new())?)
+    Ok(socket()?.replace_table(TABLE, Vec::new())?)
 }
 
-fn replace(mut requests: Vec<Request>) -> Result<(), Error> {
-    let socket = Socket::open(netlink::Family::Netfilter)?;
-    if has_table(&socket)? {
-        requests.insert(0, filter::delete_table(TABLE));
-    }
-    socket.change_filter(&requests)
-}
-
-fn has_table(socket: &Socket) -> Result<bool, Error> {
-    match socket.tables() {
-        Ok(tables) => Ok(tables.iter().any(|table| table.family == filter::INET && table.name == TABLE)),
-        // This kernel has no nftables.
-        Err(error) if error.errno == Errno::EINVAL => Ok(false),
-        Err(error) => Err(error),
-    }
+fn socket() -> Result<Socket, Error> {
+    Socket::open(netlink::Family::Netfilter)
 }
 
 /// Returns the requests that create one base chain: the built-in exceptions, the user's rules, and the policy.
@@ -126,7 +112,8 @@ fn compile(rule: &Rule, family: Family) -> Vec<Vec<Expression>> {
     };
     let side = if selector.is_outgoing { libc::NFT_META_OIFNAME } else { libc::NFT_META_IIFNAME };
 
-    let mut common = vec![meta(libc::NFT_META_NFPROTO), compare(libc::NFT_CMP_EQ, [version as u8])];
+    let mut common =
+        vec![Expression::meta(libc::NFT_META_NFPROTO), Expression::compare(libc::NFT_CMP_EQ, [version as u8])];
     common.extend(selector.from.network.into_iter().flat_map(|from| network(source, from)));
     common.extend(selector.to.network.into_iter().flat_map(|to| network(destination, to)));
     common.extend(selector.interface.iter().flat_map(|name| interface(side, name)));
@@ -152,13 +139,17 @@ fn compile(rule: &Rule, family: Family) -> Vec<Vec<Expression>> {
 
 /// Returns the alternatives that match the port at `offset`.
 fn ports(offset: u32, ranges: &[RangeInclusive<u16>]) -> Vec<Condition> {
-    let port = || payload(libc::NFT_PAYLOAD_TRANSPORT_HEADER, offset, 2);
+    let port = || Expression::payload(libc::NFT_PAYLOAD_TRANSPORT_HEADER, offset, 2);
     let condition = |range: &RangeInclusive<u16>| {
         let first = range.start().to_be_bytes();
         let last = range.end().to_be_bytes();
         match first == last {
-            true => vec![port(), compare(libc::NFT_CMP_EQ, first)],
-            false => vec![port(), compare(libc::NFT_CMP_GTE, first), compare(libc::NFT_CMP_LTE, last)],
+            true => vec![port(), Expression::compare(libc::NFT_CMP_EQ, first)],
+            false => vec![
+                port(),
+                Expression::compare(libc::NFT_CMP_GTE, first),
+                Expression::compare(libc::NFT_CMP_LTE, last),
+            ],
         }
     };
     if ranges.is_empty() { vec![Condition::new()] } else { ranges.iter().map(condition).collect() }
@@ -172,25 +163,25 @@ fn network(offset: u32, network: Cidr) -> Condition {
     };
     let mask = (!u128::MAX.unbounded_shr(network.prefix.into())).to_be_bytes()[..address.len()].to_vec();
 
-    let field = payload(libc::NFT_PAYLOAD_NETWORK_HEADER, offset, address.len() as u32);
-    vec![field, Expression::Mask { at: 0, mask }, compare(libc::NFT_CMP_EQ, address)]
+    let field = Expression::payload(libc::NFT_PAYLOAD_NETWORK_HEADER, offset, address.len() as u32);
+    vec![field, Expression::Mask { at: 0, mask }, Expression::compare(libc::NFT_CMP_EQ, address)]
 }
 
 fn interface(side: i32, name: &str) -> Condition {
     // Without the terminating NUL, only the start of the name is compared.
     let bytes = name.strip_suffix('+').map_or_else(|| format!("{name}\0"), str::to_owned);
-    vec![meta(side), compare(libc::NFT_CMP_EQ, bytes)]
+    vec![Expression::meta(side), Expression::compare(libc::NFT_CMP_EQ, bytes)]
 }
 
 fn protocol(number: u8) -> Condition {
-    vec![meta(libc::NFT_META_L4PROTO), compare(libc::NFT_CMP_EQ, [number])]
+    vec![Expression::meta(libc::NFT_META_L4PROTO), Expression::compare(libc::NFT_CMP_EQ, [number])]
 }
 
 fn state(bits: u32) -> Condition {
     vec![
         Expression::Connection { key: libc::NFT_CT_STATE.cast_unsigned(), to: 0 },
         Expression::Mask { at: 0, mask: bits.to_ne_bytes().into() },
-        compare(libc::NFT_CMP_NEQ, [0; 4]),
+        Expression::compare(libc::NFT_CMP_NEQ, [0; 4]),
     ]
 }
 
@@ -206,16 +197,4 @@ fn verdict(action: Action, transport: Option<Protocol>) -> Expression {
             code: Some(libc::NFT_REJECT_ICMPX_PORT_UNREACH as u8),
         },
     }
-}
-
-fn meta(key: i32) -> Expression {
-    Expression::Meta { key: key.cast_unsigned(), to: 0 }
-}
-
-fn payload(header: i32, offset: u32, length: u32) -> Expression {
-    Expression::Payload { base: header.cast_unsigned(), offset, length, to: 0 }
-}
-
-fn compare(operator: i32, value: impl Into<Vec<u8>>) -> Expression {
-    Expression::Compare { from: 0, operator: operator.cast_unsigned(), value: value.into() }
 }

@@ -133,6 +133,21 @@ fn numbers<const N: usize>(values: [u32; N]) -> Attributes {
 }
 
 impl Expression {
+    /// Loads packet metadata (`NFT_META_*`) into the first register.
+    pub fn meta(key: i32) -> Self {
+        Self::Meta { key: key.cast_unsigned(), to: 0 }
+    }
+
+    /// Loads `length` bytes at `offset` in a header (`NFT_PAYLOAD_*`) into the first register.
+    pub fn payload(header: i32, offset: u32, length: u32) -> Self {
+        Self::Payload { base: header.cast_unsigned(), offset, length, to: 0 }
+    }
+
+    /// Compares the first register with `value`, using `operator` (`NFT_CMP_*`).
+    pub fn compare(operator: i32, value: impl Into<Vec<u8>>) -> Self {
+        Self::Compare { from: 0, operator: operator.cast_unsigned(), value: value.into() }
+    }
+
     /// Encodes the expression as `NFTA_EXPR_NAME` and `NFTA_EXPR_DATA`.
     pub(super) fn attributes(&self) -> Attributes {
         let (name, list) = self.parts();

@@ -11,6 +11,7 @@ pub use listing::{Chain, Element, Hook, Rule, Set, Table};
 
 use std::num::NonZeroU32;
 
+use nix::errno::Errno;
 use nix::libc;
 
 use crate::attributes::Attributes;
@@ -318,6 +319,23 @@ impl Socket {
     /// Applies the requests atomically, as one transaction.
     pub fn change_filter(&self, requests: &[Request]) -> Result<(), Error> {
         self.transact(Attributes::new(), requests)
+    }
+
+    /// Returns whether the [`INET`] table `name` exists. A kernel without nftables has none.
+    pub fn has_table(&self, name: &str) -> Result<bool, Error> {
+        match self.tables() {
+            Ok(tables) => Ok(tables.iter().any(|table| table.family == INET && table.name == name)),
+            Err(error) if error.errno == Errno::EINVAL => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Deletes the [`INET`] table `name` if it exists, and applies the requests in the same transaction.
+    pub fn replace_table(&self, name: &str, mut requests: Vec<Request>) -> Result<(), Error> {
+        if self.has_table(name)? {
+            requests.insert(0, delete_table(name));
+        }
+        self.change_filter(&requests)
     }
 
     /// Like [`Self::change_filter`], but fails with `ERESTART` unless the ruleset is still at this

@@ -26,13 +26,7 @@ impl NetNamespace {
     /// Drops the packets from each address that are longer than its MTU, in bytes, unless they are TCP. Replaces all earlier
     /// limits. The link that delivers the packets must [send single segments](Self::send_single_segments).
     pub fn limit_path_mtus(&self, limits: &[(Ipv4Addr, u16)]) -> Result<(), NetError> {
-        let socket = self.filter()?;
-        let tables = socket.tables().map_err(netlink("list nftables tables"))?;
         let mut requests = Vec::new();
-        if tables.iter().any(|table| table.family == filter::INET && table.name == TABLE) {
-            requests.push(filter::delete_table(TABLE));
-        }
-
         if !limits.is_empty() {
             let hook =
                 Hook { kind: "filter".into(), point: libc::NF_INET_PRE_ROUTING.cast_unsigned(), priority: PRIORITY };
@@ -40,7 +34,7 @@ impl NetNamespace {
             requests
                 .extend(limits.iter().map(|(source, mtu)| filter::add_rule(TABLE, CHAIN, &drop_longer(*source, *mtu))));
         }
-        socket.change_filter(&requests).map_err(netlink(format!("change nftables table {TABLE}")))
+        self.filter()?.replace_table(TABLE, requests).map_err(netlink(format!("change nftables table {TABLE}")))
     }
 
     /// Turns a link's segmentation offload off or on. With it, a veth passes up to 64 KiB of a tunnelled TCP stream as one
@@ -52,23 +46,16 @@ impl NetNamespace {
 }
 
 fn drop_longer(source: Ipv4Addr, mtu: u16) -> [Expression; 9] {
-    let meta = |key: i32| Expression::Meta { key: key.cast_unsigned(), to: 0 };
-    let base = libc::NFT_PAYLOAD_NETWORK_HEADER.cast_unsigned();
-    let header = |offset, length| Expression::Payload { base, offset, length, to: 0 };
-    let compare = |operator: i32, value: &[u8]| Expression::Compare {
-        from: 0,
-        operator: operator.cast_unsigned(),
-        value: value.into(),
-    };
+    let header = |offset, length| Expression::payload(libc::NFT_PAYLOAD_NETWORK_HEADER, offset, length);
     [
-        meta(libc::NFT_META_NFPROTO),
-        compare(libc::NFT_CMP_EQ, &[libc::NFPROTO_IPV4 as u8]),
+        Expression::meta(libc::NFT_META_NFPROTO),
+        Expression::compare(libc::NFT_CMP_EQ, [libc::NFPROTO_IPV4 as u8]),
         header(SOURCE, 4),
-        compare(libc::NFT_CMP_EQ, &source.octets()),
-        meta(libc::NFT_META_L4PROTO),
-        compare(libc::NFT_CMP_NEQ, &[libc::IPPROTO_TCP as u8]),
+        Expression::compare(libc::NFT_CMP_EQ, source.octets()),
+        Expression::meta(libc::NFT_META_L4PROTO),
+        Expression::compare(libc::NFT_CMP_NEQ, [libc::IPPROTO_TCP as u8]),
         header(TOTAL_LENGTH, 2),
-        compare(libc::NFT_CMP_GT, &mtu.to_be_bytes()),
+        Expression::compare(libc::NFT_CMP_GT, mtu.to_be_bytes()),
         Expression::Decide(Verdict::Drop),
     ]
 }
