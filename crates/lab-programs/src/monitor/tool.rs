@@ -31,31 +31,43 @@ enum ToolError {
     InvalidRules { file: PathBuf, source: Box<RuleError> },
 }
 
+/// A command line that the stand-in supports.
+enum Command<'a> {
+    Query { server: &'a str, query: &'a str, as_json: bool },
+    CheckConfig(&'a Path),
+    CheckRules(&'a Path),
+}
+
+impl<'a> Command<'a> {
+    fn parse(args: &'a [String]) -> Option<Self> {
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        let (format, words) = take_format(&args);
+        match (format, &words[..]) {
+            (None | Some("promql" | "json"), &["query", "instant", server, query]) => {
+                Some(Self::Query { server, query, as_json: format == Some("json") })
+            }
+            (None, &["check", "config", file]) => Some(Self::CheckConfig(Path::new(file))),
+            (None, &["check", "rules", file]) => Some(Self::CheckRules(Path::new(file))),
+            _ => None,
+        }
+    }
+}
+
 pub(crate) fn supports(args: &[String]) -> bool {
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let (format, words) = take_format(&args);
-    matches!(
-        (format, &words[..]),
-        (None | Some("promql" | "json"), ["query", "instant", _, _]) | (None, ["check", "config" | "rules", _])
-    )
+    Command::parse(args).is_some()
 }
 
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
-    let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let (format, words) = take_format(&args);
-    let result = match (format, &words[..]) {
-        (None | Some("promql"), ["query", "instant", server, query]) => {
-            instant(server, query).map(|data| as_text(&data))
+    let Some(command) = Command::parse(&args) else {
+        explain("promtool", USAGE);
+        return ExitCode::from(2);
+    };
+    let result = match command {
+        Command::Query { server, query, as_json } => {
+            instant(server, query).map(|data| if as_json { format!("{}\n", data["result"]) } else { as_text(&data) })
         }
-        (Some("json"), ["query", "instant", server, query]) => {
-            instant(server, query).map(|data| format!("{}\n", data["result"]))
-        }
-        (None, ["check", "config", file]) => check(Path::new(file)),
-        (None, ["check", "rules", file]) => check_rules(Path::new(file)),
-        _ => {
-            explain("promtool", USAGE);
-            return ExitCode::from(2);
-        }
+        Command::CheckConfig(file) => check(file),
+        Command::CheckRules(file) => check_rules(file),
     };
 
     match result {
