@@ -1,4 +1,4 @@
-//! The parts of HTTP/1.1 (RFC 9112) that GET and HEAD need: formatting requests, parsing response heads and decoding
+//! The parts of HTTP/1.1 (RFC 9112) that our clients need: formatting requests, parsing response heads and decoding
 //! bodies. Trailers are skipped, and keep-alive is not supported.
 
 use std::io::{self, BufRead, Read};
@@ -30,16 +30,19 @@ pub(crate) fn host_and_port(authority: &str) -> (&str, Option<&str>) {
 /// Formats a request head. Entries in `headers` replace default headers with the same name.
 pub(crate) fn request(method: &str, url: &Url, headers: &[String]) -> String {
     let host = if url.port == 80 { url.host.clone() } else { format!("{}:{}", url.host, url.port) };
-    let given =
-        |name: &str| headers.iter().any(|line| line.split(':').next().is_some_and(|n| n.eq_ignore_ascii_case(name)));
     let mut text = format!("{method} {} HTTP/1.1\r\n", url.target);
     for (name, value) in [("Host", host.as_str()), ("User-Agent", "curl"), ("Accept", "*/*"), ("Connection", "close")] {
-        if !given(name) {
+        if !has_header(headers, name) {
             text.push_str(&format!("{name}: {value}\r\n"));
         }
     }
     headers.iter().for_each(|line| text.push_str(&format!("{line}\r\n")));
     text + "\r\n"
+}
+
+/// Returns whether one of these header lines is called `name`.
+pub(crate) fn has_header(lines: &[String], name: &str) -> bool {
+    lines.iter().any(|line| line.split(':').next().is_some_and(|given| given.eq_ignore_ascii_case(name)))
 }
 
 /// The status line and headers of a response.

@@ -1,6 +1,6 @@
-//! `curl URL ...`: HTTP/1.1 GET and HEAD with one connection per URL, using curl's messages and exit codes.
+//! `curl URL ...`: HTTP/1.1 with one connection per URL, using curl's messages and exit codes.
 //!
-//! Not supported: TLS, following redirects, request bodies, proxies and the progress meter. Unlike curl's, the messages
+//! Not supported: TLS, following redirects, uploading files, proxies and the progress meter. Unlike curl's, the messages
 //! contain no timings, so the same outcome always prints the same text.
 
 #[cfg(test)]
@@ -21,7 +21,9 @@ use crate::installed::explain;
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: curl [-sSfiI46] [-m SECONDS] [--connect-timeout SECONDS] [--unix-socket PATH] \
-                     [--rate N/UNIT] [-H HEADER] [-o FILE] [-w FORMAT] URL...";
+                     [--rate N/UNIT] [-H HEADER] [-X METHOD] [-d DATA] [-o FILE] [-w FORMAT] URL...";
+/// The values of `-X`.
+const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 
 #[derive(Debug, Clone, Default)]
 struct Options {
@@ -36,10 +38,37 @@ struct Options {
     /// The least time from the start of one transfer to the start of the next.
     period: Duration,
     unix_socket: Option<String>,
+    method: Option<String>,
+    /// The fields of a form, already encoded.
+    data: Vec<String>,
     headers: Vec<String>,
     outputs: Vec<String>,
     write_out: String,
     urls: Vec<String>,
+}
+
+impl Options {
+    fn method(&self) -> &str {
+        match &self.method {
+            Some(method) => method,
+            None if self.head => "HEAD",
+            None if self.data.is_empty() => "GET",
+            None => "POST",
+        }
+    }
+
+    /// Formats the request, with its body.
+    fn request(&self, url: &Url) -> String {
+        let body = self.data.join("&");
+        let mut headers = self.headers.clone();
+        if !self.data.is_empty() {
+            let length = body.len().to_string();
+            let defaults = [("Content-Length", length.as_str()), ("Content-Type", "application/x-www-form-urlencoded")];
+            let missing = defaults.iter().filter(|(name, _)| !http::has_header(&self.headers, name));
+            headers.extend(missing.map(|(name, value)| format!("{name}: {value}")));
+        }
+        http::request(self.method(), url, &headers) + &body
+    }
 }
 
 /// An invalid or unsupported command line.
@@ -200,6 +229,8 @@ fn read(args: Vec<String>) -> Result<Options, UsageError> {
             "--rate" => options.period = period(&value(&mut args)?).ok_or(UsageError::NotANumber(name))?,
             "--unix-socket" => options.unix_socket = Some(value(&mut args)?),
             "-H" | "--header" => options.headers.push(value(&mut args)?),
+            "-X" | "--request" => options.method = Some(value(&mut args)?),
+            "-d" | "--data" => options.data.push(value(&mut args)?),
             "-o" | "--output" => options.outputs.push(value(&mut args)?),
             "-w" | "--write-out" => options.write_out = value(&mut args)?,
             "--url" => options.urls.push(value(&mut args)?),
@@ -207,6 +238,15 @@ fn read(args: Vec<String>) -> Result<Options, UsageError> {
         }
     }
 
+    if let Some(method) = options.method.as_ref().filter(|method| !METHODS.contains(&method.as_str())) {
+        return Err(UsageError::UnknownOption(format!("-X {method}")));
+    }
+    if options.data.iter().any(|field| field.starts_with('@')) {
+        return Err(UsageError::UnknownOption("-d @FILE".into()));
+    }
+    if options.head && (options.method.is_some() || !options.data.is_empty()) {
+        return Err(UsageError::UnknownOption("-I with -X or -d".into()));
+    }
     if options.headers.iter().any(|line| line.contains(['\r', '\n'])) {
         return Err(UsageError::LineBreakInHeader);
     }
@@ -250,8 +290,8 @@ fn transmit(
 ) -> Result<(), CurlError> {
     let url = url::parse(url)?;
     let stream = connect(options, &url, deadline, transfer)?;
-    let method = if options.head { "HEAD" } else { "GET" };
-    let request = http::request(method, &url, &options.headers);
+    let method = options.method();
+    let request = options.request(&url);
     deadline.send_all(&stream, request.as_bytes()).map_err(CurlError::Send)?;
 
     let mut reader = io::BufReader::new(TimedReader(&stream, deadline));

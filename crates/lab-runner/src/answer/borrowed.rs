@@ -150,7 +150,7 @@ mod tests {
             ("docker rm $(docker inspect a | jq -r '.[0].Id')", "jq"),
             ("A=$(echo $(openssl rand -hex 9)) && timeout 5 /usr/bin/python3 a.py", "openssl,python3"),
             ("if true; then sh -c 'git init'; fi", "git"),
-            ("curl -X POST localhost", "curl"),
+            ("curl -L localhost", "curl"),
             ("/usr/bin/curl localhost", "curl"),
             ("docker exec web sh -c 'nslookup -type=mx a'", "nslookup"),
             ("docker compose up -d", "docker compose"),

@@ -56,8 +56,8 @@ const VIEWERS: &[&str] = &[
     "du",
 ];
 const READERS: &[&str] = &[
-    "cat", "cd", "curl", "cut", "echo", "grep", "head", "hostname", "jq", "less", "more", "netview", "ping", "sort",
-    "tail", "wc",
+    "cat", "cd", "cut", "echo", "grep", "head", "hostname", "jq", "less", "more", "netview", "ping", "sort", "tail",
+    "wc",
 ];
 const DOCKER_READS: &[&str] =
     &["ls", "list", "ps", "inspect", "logs", "info", "version", "images", "services", "events"];
@@ -112,8 +112,19 @@ fn reads(call: &Call) -> bool {
         _ if !call.outputs.is_empty() => false,
         ["docker", "exec" | "run" | "rm" | "stop" | "kill" | "start" | "restart", ..] => false,
         ["journalctl" | "df" | "du", ..] | ["systemctl", "status" | "is-active" | "is-enabled", ..] => true,
+        ["curl", args @ ..] => !args.iter().any(|arg| is_sending_option(arg)),
         ["docker", verbs @ ..] => verbs.iter().take(2).any(|verb| DOCKER_READS.contains(verb)),
         _ => READERS.contains(&call.program()),
+    }
+}
+
+/// Returns whether an argument of `curl` sends data or chooses the method, as `-d` and `-sX` do.
+fn is_sending_option(arg: &str) -> bool {
+    match arg.strip_prefix("--") {
+        Some(name) => ["data", "form", "json", "request", "upload-file"].iter().any(|start| name.starts_with(start)),
+        None => arg.strip_prefix('-').is_some_and(|letters| {
+            letters.trim_start_matches(['s', 'S', 'f', 'i', 'k', 'L', 'v']).starts_with(['d', 'F', 'T', 'X'])
+        }),
     }
 }
 
@@ -238,8 +249,14 @@ mod tests {
         );
         assert_classifies(
             only_reads,
-            &["docker node ls | grep a", "cat a"],
-            &["docker service rm a", "swarmlab fault heal", "echo > a"],
+            &["docker node ls | grep a", "cat a", "curl -sf -o/dev/null shop"],
+            &[
+                "curl -sd tea=assam shop",
+                "curl --json {} shop",
+                "docker service rm a",
+                "swarmlab fault heal",
+                "echo > a",
+            ],
         );
         assert_classifies(
             never_ends,

@@ -49,6 +49,22 @@ fn the_users_headers_replace_ours() {
     );
 }
 
+#[test]
+fn data_is_posted_as_a_form() {
+    let options = |line: &str| read(line.split(' ').map(str::to_owned).collect());
+    let request = |line| options(line).unwrap().request(&parse("shop").unwrap());
+
+    let form = request("-d tea=assam -sdquantity=2 shop");
+    let end = "Content-Length: 20\r\nContent-Type: application/x-www-form-urlencoded\r\n\r\ntea=assam&quantity=2";
+    assert!(form.starts_with("POST / ") && form.ends_with(end), "{form}");
+    let json = request("-X PUT -H content-type:application/json -d {} shop");
+    assert!(json.starts_with("PUT / ") && !json.contains("urlencoded"), "{json}");
+
+    for line in ["-d @file shop", "-I -d a shop", "-X HEAD shop"] {
+        assert!(options(line).is_err(), "{line} is left to the machine's curl");
+    }
+}
+
 fn fetch(reply: &str, method: &str) -> (u16, Result<String, String>) {
     let mut reader = reply.as_bytes();
     let head = read_head(&mut reader, method).unwrap();
