@@ -80,6 +80,7 @@ mod secret;
 mod serve;
 mod server;
 mod service;
+mod shop;
 mod support;
 mod swarm;
 mod tablets;

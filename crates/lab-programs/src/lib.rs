@@ -1,5 +1,5 @@
-//! The programs in the built-in lab images: web server, load balancer, monitor, registry, redeploy, console, init and
-//! network commands.
+//! The programs in the built-in lab images: web server, tea shop, load balancer, monitor, registry, redeploy, console,
+//! init and network commands.
 //!
 //! They are all part of the swarmlab binary. A lab runs dozens of them, so they use little memory and no async runtime.
 //!
@@ -24,6 +24,7 @@ mod redeploy;
 mod registry;
 mod resolve;
 mod server;
+mod shop;
 mod web;
 
 use std::io;
@@ -76,6 +77,9 @@ pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     match program.as_deref() {
         Some("web") => web::main(args.collect()),
         Some("probe") => web::probe(args.collect()),
+        Some("storefront") => shop::storefront::main(&Vec::from_iter(args)),
+        Some("orders") => shop::orders::main(),
+        Some("customers") => shop::customers::main(),
         Some("proxy") => proxy::main(args.collect()),
         Some("monitor") => monitor::main(args.collect()),
         Some("redeploy") => redeploy::main(args.collect()),
@@ -84,7 +88,7 @@ pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
         Some("init") => init::main(args.collect()),
         other => other.and_then(|name| applets::main(name, args.collect())).unwrap_or_else(|| {
             let names = APPLETS.join(", ");
-            eprintln!("swarmlab lab-image: unknown program {other:?}; expected one of web, probe, proxy, monitor, registry, redeploy, console, init, {names}");
+            eprintln!("swarmlab lab-image: unknown program {other:?}; expected one of web, probe, storefront, orders, customers, proxy, monitor, registry, redeploy, console, init, {names}");
             ExitCode::from(2)
         }),
     }

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use nix::sys::signal::{SigSet, Signal};
@@ -11,6 +12,11 @@ const MAX_HEAD: u64 = 16 << 10;
 const MAX_BODY: u64 = 64 << 10;
 /// The timeout for each read from and write to a client.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long open connections may take to finish after a stop signal. Docker kills the server after ten seconds.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
+
+/// The listener of [`listen_until_stopped`].
+static LISTENER: OnceLock<TcpListener> = OnceLock::new();
 
 #[derive(Debug, thiserror::Error)]
 #[error("failed to block signals: {0}")]
@@ -32,6 +38,24 @@ pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'sta
     stop.thread_block().map_err(SignalError)?;
     std::thread::spawn(move || std::process::exit(last(stop.wait().unwrap_or(Signal::SIGTERM))));
     Ok(())
+}
+
+/// On a stop signal, stops accepting connections at the listener of [`listen_until_stopped`], and exits with 0 if the open ones
+/// don't finish in time. Call this function before starting any other thread.
+pub(crate) fn stop_gracefully() -> Result<(), SignalError> {
+    exit_on_stop_signal(|signal| {
+        println!("stopping: {signal}");
+        if LISTENER.get().is_some_and(|listener| crate::connections::stop(listener).is_ok()) {
+            std::thread::sleep(SHUTDOWN_GRACE);
+        }
+        0
+    })
+}
+
+/// Like [`listen`], for a program that has called [`stop_gracefully`]. It can have only one such listener.
+pub(crate) fn listen_until_stopped(port: u16) -> Result<&'static TcpListener, ListenError> {
+    let listener = listen(port)?;
+    Ok(LISTENER.get_or_init(|| listener))
 }
 
 /// Listens on all IPv4 and IPv6 addresses. If IPv6 is unavailable, listens on the IPv4 addresses alone.

@@ -15,19 +15,18 @@
 //! The server shuts down gracefully: it stops accepting connections and exits once the open ones are served.
 
 use std::io::{self, Read};
-use std::net::{IpAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{IpAddr, TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::Signal;
 use prometheus::{Histogram, HistogramOpts, IntCounterVec, Opts, Registry, TextEncoder};
 use serde_json::json;
 
 use crate::addresses::Addresses;
-use crate::connections::{self, Connections};
+use crate::connections::Connections;
 use crate::fetch::{self, Server as Upstream};
 use crate::server::{self, ListenError, Request, SignalError};
 use crate::{lock, variable};
@@ -42,11 +41,6 @@ const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(5);
 const PAGES: &str = "/srv/www";
 /// The maximum size of a static file, in bytes.
 const MAX_PAGE_SIZE: u64 = 1 << 20;
-/// How long open connections may take to finish after a stop signal. Docker kills the server after ten seconds.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
-
-/// Set once the server listens.
-static LISTENER: OnceLock<TcpListener> = OnceLock::new();
 
 struct Server {
     version: String,
@@ -165,11 +159,10 @@ fn run(options: Options) -> Result<(), StartError> {
     let Options { version, port, unhealthy, delay, crash_after, exit_code } = options;
     let metrics = Metrics::new()?;
 
-    server::exit_on_stop_signal(shut_down)?;
+    server::stop_gracefully()?;
 
     sleep_secs(delay);
-    let listener = server::listen(port)?;
-    let listener = LISTENER.get_or_init(|| listener);
+    let listener = server::listen_until_stopped(port)?;
     println!("web {version} listening on port {port}");
     if let Some(seconds) = crash_after {
         std::thread::spawn(move || crash(seconds, exit_code));
@@ -189,15 +182,6 @@ fn run(options: Options) -> Result<(), StartError> {
     let connections = Connections::new(MAX_CONNECTIONS, THREAD_STACK_BYTES);
     connections.serve(listener, server::too_many, |stream| drop(serve(&server, stream)));
     Ok(())
-}
-
-/// Tells the server to stop, and gives it time to exit. Returns the exit code for when it hasn't.
-fn shut_down(signal: Signal) -> i32 {
-    println!("stopping: {signal}");
-    if LISTENER.get().is_some_and(|listener| connections::stop(listener).is_ok()) {
-        std::thread::sleep(SHUTDOWN_GRACE);
-    }
-    0
 }
 
 fn crash(seconds: f64, exit_code: u8) {

@@ -45,7 +45,7 @@ struct Builtin {
 
 const PROBE: &[&str] = &["CMD", EXE, "lab-image", "probe", "http://127.0.0.1/health"];
 
-const ALL: [Builtin; 12] = [
+const ALL: [Builtin; 17] = [
     Builtin {
         name: "swarmlab/tools:1.0",
         args: &["/bin/sh"],
@@ -115,7 +115,21 @@ const ALL: [Builtin; 12] = [
         Some(PROBE),
         "a web server that takes five seconds to listen",
     ),
+    shop("swarmlab/storefront:1.0", "storefront", &["--version", "1.0"], "the tea shop's storefront"),
+    shop("swarmlab/storefront:2.0", "storefront", &["--version", "2.0"], "the tea shop's storefront"),
+    shop("swarmlab/storefront:3.0", "storefront", &["--version", "3.0"], "the tea shop's storefront"),
+    shop("swarmlab/orders:1.0", "orders", &[], "the tea shop's order service"),
+    shop("swarmlab/customers:1.0", "customers", &[], "customers who order tea, and remember what was confirmed"),
 ];
+
+const fn shop(
+    name: &'static str,
+    program: &'static str,
+    args: &'static [&'static str],
+    description: &'static str,
+) -> Builtin {
+    Builtin { name, args, healthy: Some(PROBE), program: Some(program), port: Some(80), description }
+}
 
 const fn web(
     name: &'static str,
@@ -201,7 +215,7 @@ fn healthcheck(image_name: &str, test: &[&str]) -> serde_json::Value {
     }
 
     // Probe often, so that learners don't wait: a container becomes healthy immediately, or unhealthy after about
-    // three seconds. Versions 1.0 and 2.0 of the web image never become unhealthy, so they are probed less often.
+    // three seconds. Versions 1.0 and 2.0 of an image don't fail on purpose, so they are probed less often.
     // Most labs run many replicas of these versions, and probing each replica every second would use more CPU than
     // the rest of the lab.
     let timing = match image_name.rsplit_once(':').map(|(_, tag)| tag) {
