@@ -121,7 +121,8 @@ fn terminal(commands: &[Command]) -> Markup {
                 }
                 @if let Some(change) = change { (diff(change)) }
                 @if let Some(save) = &command.save {
-                    div.lab-note { "saved as " code { "$" (save) } " for later commands" }
+                    // A variable wouldn't do for a reader, because the next command is usually on another node.
+                    div.lab-note { "Copy what this prints, and put it in place of " code { "$" (save) } " below." }
                 }
                 @if let Some(recording) = command.recording.as_ref().filter(|recording| !recording.text.is_empty()) {
                     (output(&command.line, &recording.text))
