@@ -61,7 +61,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         Format::Table if args.sittings => {
             print_sittings(&rows, true);
             print_sittings(&rows, false);
-            say!("\nRun `swarmlab learn SITTING` to begin at any of them.");
+            say!("\nBegin at any of them in the book (`swarmlab serve`), or with `swarmlab learn SITTING`.");
         }
         Format::Table => print_table(&rows),
     }
@@ -111,9 +111,9 @@ fn print_table(rows: &[Row<'_>]) {
     print_sittings(rows, true);
     if let Some(deeper) = heading(rows, false) {
         say!("\n{deeper}. `swarmlab list --sittings` lists them.");
-        say!("Begin at any sitting with `swarmlab learn SITTING`.");
     }
-    say!("\nRun `swarmlab start CHAPTER` to work through a chapter, or `swarmlab run CHAPTER` to watch it run.");
+    say!("\n{}", super::help::ENTRANCE);
+    say!("Without a browser, `swarmlab learn` takes a chapter's or a sitting's number.");
 }
 
 fn on_path<'a>(rows: &[Row<'a>], core: bool) -> Vec<(&'a Sitting, bool)> {

@@ -61,7 +61,6 @@ mod work;
 /// Learn container orchestration by running it.
 #[derive(Debug, Parser)]
 #[command(name = "swarmlab", version = env!("SWARMLAB_VERSION"), disable_help_subcommand = true)]
-#[command(after_help = "New here? Run `swarmlab learn chapter-1` to open the first chapter.")]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -153,18 +152,19 @@ fn not_in_page() -> lab_runner::error::CliError {
 
 /// Returns the definition of all commands and their arguments.
 pub fn parser() -> clap::Command {
-    help::grouped(Cli::command())
+    help::full(Cli::command())
 }
 
 /// Parses the command line and runs the command.
-pub fn main(args: Vec<OsString>) -> ExitCode {
+pub fn main(mut args: Vec<OsString>) -> ExitCode {
     if daemon::in_node::is_node()
         && let Some(code) = daemon::in_node::main(&args)
     {
         return code;
     }
 
-    let cli = Cli::from_arg_matches(&parser().get_matches_from(args)).unwrap_or_else(|error| error.exit());
+    let parser = help::for_arguments(Cli::command(), &mut args);
+    let cli = Cli::from_arg_matches(&parser.get_matches_from(args)).unwrap_or_else(|error| error.exit());
     let code = dispatch(cli.command);
     if code != ExitCode::SUCCESS {
         repair::offer();

@@ -10,7 +10,7 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/commands.md");
 
 const INTRODUCTION: &str = "# Command reference
 
-This page is generated from `swarmlab --help`. To update it, run `RECORD=1 cargo test -p swarmlab --lib reference`.
+This page is generated from `swarmlab help`. To update it, run `RECORD=1 cargo test -p swarmlab --lib reference`.
 
 swarmlab exits with 0 on success, 1 if a step or check failed, and 2 if the command line is wrong or the command
 couldn't do its work. `swarmlab docker` is the Docker-compatible CLI and has its own `--help`.

@@ -15,12 +15,12 @@ pub fn is_node() -> bool {
     Path::new(NODE_MARKER).exists()
 }
 
-/// Runs a command line inside a node. Returns `None` for commands that work anywhere: `--help`, `--version` and
+/// Runs a command line inside a node. Returns `None` for commands that work anywhere: help, `--version` and
 /// `export`, which only reads files.
 pub fn main(args: &[OsString]) -> Option<ExitCode> {
     let words: Vec<String> = args.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let is_help_flag = |word: &String| matches!(word.as_str(), "-h" | "--help" | "-V" | "--version");
-    if words.iter().any(is_help_flag) || words.first().is_none_or(|first| first == "export") {
+    if words.iter().any(is_help_flag) || words.first().is_none_or(|first| first == "export" || first == "help") {
         return None;
     }
 
