@@ -1,9 +1,8 @@
 //! `cargo bench --bench restart`: measures `systemctl restart docker` on nodes without containers. Docker Engine is measured too if
 //! you start it as root with `tests/oracle/with-docker`.
 //!
-//! Two times are taken: until `systemctl` returns, which it does when the daemon answers, and until the node is an active member of
-//! its swarm again. The goal is three times the boot of five nodes in the same run. Among several managers, it applies only to the
-//! first time. The second one then depends on Raft's timers, as in Docker: a follower waits for a heartbeat, and a leader for an election.
+//! A restart counts until the node is an active member of its swarm again. The goal is three times the boot of five nodes in the same
+//! run. It doesn't apply to the leader of several managers, whose restart includes an election.
 
 mod common;
 
@@ -22,11 +21,10 @@ fn exec(cluster: &Cluster, node: &str, command: &[&str]) -> BenchResult<String> 
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Restarts a node's daemon, and returns the seconds until it answers, and until the node is back in the swarm.
-fn restart(cluster: &Cluster, node: &str) -> BenchResult<(f64, f64)> {
+/// Returns the seconds that a node takes to restart its daemon and return to the swarm.
+fn restart(cluster: &Cluster, node: &str) -> BenchResult<f64> {
     let began = Instant::now();
     exec(cluster, node, &["systemctl", "restart", "docker"])?;
-    let answers = began.elapsed().as_secs_f64();
 
     while exec(cluster, node, &["docker", "info", "--format", "{{.Swarm.LocalNodeState}}"])?.trim() != "active" {
         if began.elapsed() > TIMEOUT {
@@ -34,41 +32,30 @@ fn restart(cluster: &Cluster, node: &str) -> BenchResult<(f64, f64)> {
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    Ok((answers, began.elapsed().as_secs_f64()))
+    Ok(began.elapsed().as_secs_f64())
 }
 
 fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
-    let mut boot = seconds("five nodes booted and joined");
-    let mut worker = seconds("a worker is back");
-    let mut manager = seconds("the only manager is back");
+    let mut boot = Figure::new("five nodes booted and joined", "s", Vec::new());
+    let mut worker = Figure::new("a worker restarted", "s", Vec::new());
+    let mut manager = Figure::new("the only manager restarted", "s", Vec::new());
     for _ in 0..RUNS {
         let (cluster, took) = Cluster::up(engine, false)?;
         boot.values.push(took.as_secs_f64());
-        worker.values.push(restart(&cluster, "worker1")?.1);
-        manager.values.push(restart(&cluster, "manager1")?.1);
+        worker.values.push(restart(&cluster, "worker1")?);
+        manager.values.push(restart(&cluster, "manager1")?);
     }
 
-    let mut follower = ["a follower's daemon answers", "the follower is back"].map(seconds);
-    let mut leader = ["the leader's daemon answers", "the former leader is back"].map(seconds);
+    let mut follower = Figure::new("a follower of three managers restarted", "s", Vec::new());
+    let mut leader = Figure::new("the leader of three managers restarted", "s", Vec::new());
     for _ in 0..RUNS {
         let (cluster, _) = Cluster::with_nodes(engine, false, 3, 0)?;
-        for (node, [answers, is_back]) in [("manager3", &mut follower), ("manager1", &mut leader)] {
-            let times = restart(&cluster, node)?;
-            answers.values.push(times.0);
-            is_back.values.push(times.1);
-        }
+        follower.values.push(restart(&cluster, "manager3")?);
+        leader.values.push(restart(&cluster, "manager1")?);
     }
 
     let goal = Goal::AtMost((3.0 * boot.median() * 100.0).round() / 100.0);
-    let mut figures = vec![boot, worker.goal(goal), manager.goal(goal)];
-    for [answers, is_back] in [follower, leader] {
-        figures.extend([answers.goal(goal), is_back]);
-    }
-    Ok(figures)
-}
-
-fn seconds(label: &'static str) -> Figure {
-    Figure::new(label, "s", Vec::new())
+    Ok(vec![boot, worker.goal(goal), manager.goal(goal), follower.goal(goal), leader])
 }
 
 fn main() -> BenchResult<()> {
