@@ -66,6 +66,7 @@ impl Visits {
         ledger.append(visit)?;
 
         if ledger.lines() >= self.limit {
+            #[allow(clippy::disallowed_methods, reason = "rotates a file, and writes nothing")]
             std::fs::rename(&self.path, older_file).map_err(io_error(&self.path))?;
         }
         Ok(())
