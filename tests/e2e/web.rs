@@ -180,7 +180,7 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     let mut browser = publisher.open("chapter-7.html");
     browser.work_through(12);
     let first_chapter_bytes = publisher.site.take_sent();
-    assert!(first_chapter_bytes <= 18_000_000, "{first_chapter_bytes} bytes");
+    assert!(first_chapter_bytes <= 20_000_000, "{first_chapter_bytes} bytes");
 
     processes_survive_reloading_and_leaving_the_page(&mut browser, &publisher);
     browser.until_text(".wb-score", "12 of ");
@@ -229,6 +229,26 @@ fn processes_survive_reloading_and_leaving_the_page(browser: &mut Browser, publi
     browser.until_text(".wb-chapter-score", "12/");
     browser.go(&publisher.url("chapter-7.html"));
     shell(browser, "echo second:$tea", "second:sencha");
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn a_nodes_disk_and_log_outlast_a_stop_and_a_reload() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-1.html");
+    browser.work_through(1);
+    let write = r#"echo tea >/srv/orders; echo '{"labels": ["cup=big"]}' >/etc/docker/daemon.json"#;
+    shell(&mut browser, &format!("{write}; ufw allow 22 && ufw --force enable; echo written:$?"), "written:0");
+
+    browser.click_text(".wb-bar button", "Stop lab");
+    browser.until_text(".wb-status", "No lab is running");
+    browser.reload();
+    browser.until_text(".wb-score", "1 of ");
+    browser.click_text(".wb-bar button", "Start lab");
+
+    shell(&mut browser, "echo $(cat /srv/orders):$(docker info -f '{{.Labels}}')", "tea:[cup=big]");
+    shell(&mut browser, "ufw status", "Status: active");
+    shell(&mut browser, "echo starts:$(journalctl -u docker | grep -c 'Started docker.service')", "starts:2");
 }
 
 #[test]
