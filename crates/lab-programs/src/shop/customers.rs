@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::order::{Basket, Order, OrderId};
-use super::storefront::{RELEASES, Receipt};
+use super::release::RELEASES;
+use super::storefront::Receipt;
 use super::visits::{Audit, MAX_VISITS, Outcome, Report, Visit, Visits};
 use super::{CallError, Format, Response, StartError, call, pages};
 use crate::server::{self, Request};

@@ -13,6 +13,7 @@ mod order;
 mod order_book;
 pub(crate) mod orders;
 mod pages;
+mod release;
 pub(crate) mod storefront;
 #[cfg(test)]
 mod tests;

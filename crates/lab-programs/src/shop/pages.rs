@@ -3,17 +3,17 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::order::{MAX_QUANTITY, Order, Tea};
-use super::storefront::Storefront;
+use super::release::{Release, Task};
 use super::visits::{Report, clock};
 
 const STYLE: &str = include_str!("shop.css");
 
-pub(super) fn menu(storefront: &Storefront) -> Markup {
+pub(super) fn menu(release: &Release, task: &Task) -> Markup {
     let content = html! {
-        h1 { (storefront.release.motto) }
-        ul.teas { @for tea in storefront.release.teas { (offer(*tea)) } }
+        h1 { (release.motto) }
+        ul.teas { @for tea in release.teas { (offer(*tea)) } }
     };
-    shop_page(storefront, "Teas", &content)
+    shop_page(release, task, "Teas", &content)
 }
 
 fn offer(tea: Tea) -> Markup {
@@ -36,7 +36,7 @@ fn offer(tea: Tea) -> Markup {
     }
 }
 
-pub(super) fn receipt(storefront: &Storefront, order: &Order) -> Markup {
+pub(super) fn receipt(release: &Release, task: &Task, order: &Order) -> Markup {
     let listing = order.tea.listing();
     let content = html! {
         section.card.notice.(listing.key) {
@@ -47,10 +47,10 @@ pub(super) fn receipt(storefront: &Storefront, order: &Order) -> Markup {
             a.button href="/" { "Back to the shop" }
         }
     };
-    shop_page(storefront, "Your order", &content)
+    shop_page(release, task, "Your order", &content)
 }
 
-pub(super) fn failure(storefront: &Storefront, title: &str, reason: &str) -> Markup {
+pub(super) fn failure(release: &Release, task: &Task, title: &str, reason: &str) -> Markup {
     let content = html! {
         section.card.notice.spilt {
             (cup())
@@ -59,19 +59,19 @@ pub(super) fn failure(storefront: &Storefront, title: &str, reason: &str) -> Mar
             a.button href="/" { "Back to the shop" }
         }
     };
-    shop_page(storefront, title, &content)
+    shop_page(release, task, title, &content)
 }
 
-fn shop_page(storefront: &Storefront, title: &str, content: &Markup) -> Markup {
+fn shop_page(release: &Release, task: &Task, title: &str, content: &Markup) -> Markup {
     let body = html! {
         header {
             a.brand href="/" { "The Tea Shop" }
-            span.version { "version " (storefront.release.version) }
-            span.task { "served by " code { (storefront.task) } }
+            span.version { "version " (release.version) }
+            span.task { "served by " code { (task) } }
         }
         main { (content) }
     };
-    page(&format!("{title} · The Tea Shop"), storefront.release.theme, &body)
+    page(&format!("{title} · The Tea Shop"), release.theme, &body)
 }
 
 pub(super) fn report(Report { tally, audit }: &Report) -> Markup {

@@ -3,63 +3,17 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 
-use super::order::{Basket, Order, OrderId, Tea};
+use super::order::{Basket, Order, OrderId};
+use super::release::{RELEASES, Release, Task};
 use super::{CallError, Format, Response, StartError, call, pages};
 use crate::server::{self, Request};
 use crate::variable;
 
 /// How long to wait for the order service. Customers wait longer, so that they learn the reason.
 const TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A version of the storefront, which is also its image's tag.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Release {
-    pub version: &'static str,
-    /// The class of the page's body, which selects the colours and the layout.
-    pub theme: &'static str,
-    pub motto: &'static str,
-    pub teas: &'static [Tea],
-    /// Where it sends orders.
-    orders_path: &'static str,
-}
-
-const FIRST: Release = Release {
-    version: "1.0",
-    theme: "garden",
-    motto: "Three good teas, packed to order.",
-    teas: &[Tea::Assam, Tea::Sencha, Tea::Oolong],
-    orders_path: "/orders",
-};
-const SECOND: Release =
-    Release { version: "2.0", theme: "autumn", motto: "A new look, and now with rooibos.", teas: &Tea::ALL, ..FIRST };
-/// The bad release. It's healthy and looks fine, but it expects a newer order service than there is.
-const THIRD: Release = Release {
-    version: "3.0",
-    theme: "evening",
-    motto: "Now with express checkout.",
-    orders_path: "/v2/orders",
-    ..SECOND
-};
-pub(super) const RELEASES: [Release; 3] = [FIRST, SECOND, THIRD];
-
-/// The task that answers.
-#[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Task {
-    pub hostname: String,
-    pub slot: Option<String>,
-    pub node: Option<String>,
-}
-
-impl std::fmt::Display for Task {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}", self.hostname)?;
-        self.slot.iter().try_for_each(|slot| write!(f, ", slot {slot}"))?;
-        self.node.iter().try_for_each(|node| write!(f, ", on {node}"))
-    }
-}
 
 /// The part of a checkout's JSON that customers read.
 #[derive(Deserialize)]
@@ -113,7 +67,7 @@ impl Storefront {
     fn menu(&self, format: Format) -> Response {
         let teas: Vec<&str> = self.release.teas.iter().map(|tea| tea.listing().key).collect();
         match format {
-            Format::Html => Response::html(200, pages::menu(self)),
+            Format::Html => Response::html(200, pages::menu(&self.release, &self.task)),
             Format::Json => {
                 Response::json(200, &json!({ "version": self.release.version, "task": self.task, "teas": teas }))
             }
@@ -151,7 +105,7 @@ impl Storefront {
 
     fn receipt(&self, format: Format, status: u16, order: &Order) -> Response {
         match format {
-            Format::Html => Response::html(status, pages::receipt(self, order)),
+            Format::Html => Response::html(status, pages::receipt(&self.release, &self.task, order)),
             Format::Json => {
                 Response::json(status, &json!({ "version": self.release.version, "task": self.task, "order": order }))
             }
@@ -167,7 +121,7 @@ impl Storefront {
 
     fn failure(&self, format: Format, status: u16, title: &str, reason: &str) -> Response {
         match format {
-            Format::Html => Response::html(status, pages::failure(self, title, reason)),
+            Format::Html => Response::html(status, pages::failure(&self.release, &self.task, title, reason)),
             Format::Json => Response::refusal(status, reason),
             Format::Text => self.signed(status, &format!("{title}: {reason}")),
         }
