@@ -31,6 +31,7 @@ const PAGES: &[(&str, &str)] = pages![
     "homework",
     "from-docker-run",
     "troubleshooting",
+    "shop",
     "own-software",
     "first-real-cluster",
     "glossary",
@@ -143,6 +144,14 @@ fn troubleshooting() {
     reader.use_playground("");
     reader.run(CREATE_SHOP);
     reader.follow(Page::new(text("troubleshooting")).rest());
+}
+
+#[test]
+fn shop() {
+    needs!(Namespaces);
+    let mut reader = Reader::new();
+    reader.use_playground("");
+    reader.follow(Page::new(text("shop")).rest());
 }
 
 #[test]
