@@ -201,6 +201,21 @@ pub(crate) fn reason(status: u16) -> &'static str {
     }
 }
 
+/// What a route answers.
+#[derive(Debug)]
+pub(crate) struct Response {
+    pub status: u16,
+    /// The media type.
+    pub kind: &'static str,
+    pub body: String,
+}
+
+impl Response {
+    pub fn text(status: u16, body: impl Into<String>) -> Self {
+        Self { status, kind: "text/plain", body: body.into() }
+    }
+}
+
 /// Writes a response with `Connection: close`.
 pub(crate) fn respond(stream: &TcpStream, status: u16, kind: &str, body: &str) -> io::Result<()> {
     respond_with(stream, status, kind, "", body)

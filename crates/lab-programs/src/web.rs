@@ -28,7 +28,7 @@ use serde_json::json;
 use crate::addresses::Addresses;
 use crate::connections::Connections;
 use crate::fetch::{self, Server as Upstream};
-use crate::server::{self, ListenError, Request, SignalError};
+use crate::server::{self, ListenError, Request, Response, SignalError};
 use crate::{lock, variable};
 
 /// The maximum number of connections. It is enough for a lab's load test. Each connection has its own thread, so
@@ -202,18 +202,6 @@ fn spawn_udp_server(server: &Arc<Server>, port: u16) {
         }
         // Keep running, because most labs only need TCP.
         Err(e) => eprintln!("web: failed to listen on UDP port {port}: {e}"),
-    }
-}
-
-struct Response {
-    status: u16,
-    kind: &'static str,
-    body: String,
-}
-
-impl Response {
-    fn text(status: u16, body: impl Into<String>) -> Self {
-        Self { status, kind: "text/plain", body: body.into() }
     }
 }
 

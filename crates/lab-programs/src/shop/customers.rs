@@ -106,21 +106,21 @@ impl Customers {
 
     pub fn route(&self, request: &Request) -> Response {
         match (request.head.method.as_str(), request.head.path()) {
-            ("GET", "/health") => Response::text(200, "ok"),
+            ("GET", "/health") => Response::line(200, "ok"),
             ("GET", "/") => {
                 let since = super::parameter(request.head.query().as_bytes(), "since");
                 let Ok(since) = since.map_or(Ok(0), |text| text.parse()) else {
-                    return Response::text(400, "`since` needs the seconds since 1970, as `date +%s` prints them");
+                    return Response::line(400, "`since` needs the seconds since 1970, as `date +%s` prints them");
                 };
 
                 let report = self.report(since);
                 match Format::of(request) {
                     Format::Html => Response::html(200, pages::report(&report)),
                     Format::Json => Response::json(200, &report),
-                    Format::Text => Response::text(200, report),
+                    Format::Text => Response::line(200, report),
                 }
             }
-            _ => Response::text(404, "not found; try / or /?since=SECONDS"),
+            _ => Response::line(404, "not found; try / or /?since=SECONDS"),
         }
     }
 
@@ -152,7 +152,8 @@ fn audit(addresses: &[&String], confirmed: &[Order]) -> Audit {
 
 fn missing_at(address: &str, confirmed: &[Order]) -> Result<HashSet<OrderId>, CallError> {
     let mut missing = HashSet::new();
-    for orders in confirmed.chunks(IDS_PER_REQUEST) {
+    // Even without orders, ask once: a shop that doesn't answer mustn't look like one that has lost nothing.
+    for orders in confirmed.chunks(IDS_PER_REQUEST).chain(confirmed.is_empty().then_some(confirmed)) {
         let ids: Vec<OrderId> = orders.iter().map(|order| order.id).collect();
         let body = serde_json::to_vec(&ids).map_err(std::io::Error::from)?;
         missing.extend(call::<Vec<OrderId>>(address, "/missing", &body, PATIENCE)?);

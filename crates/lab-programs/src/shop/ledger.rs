@@ -37,7 +37,7 @@ struct Line<T> {
 pub(super) struct Position {
     inode: u64,
     bytes: u64,
-    pub lines: usize,
+    lines: usize,
 }
 
 /// An open ledger. Other processes wait until it's dropped.
@@ -110,9 +110,17 @@ impl<'a> Ledger<'a> {
         Ok(())
     }
 
-    /// Waits until the entries are on the disk.
-    pub fn sync(&self) -> Result<(), LedgerError> {
-        self.file.sync_data().map_err(io_error(self.path))
+    /// Like [`append`](Self::append), but waits until the entry is on the disk. If that fails, the entry is taken out again.
+    pub fn commit(&mut self, entry: &impl Serialize) -> Result<(), LedgerError> {
+        let before = *self.position;
+        self.append(entry)?;
+
+        let synced = self.file.sync_data();
+        if synced.is_err() {
+            *self.position = before;
+            self.file.set_len(before.bytes).map_err(io_error(self.path))?;
+        }
+        synced.map_err(io_error(self.path))
     }
 }
 

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::connections::Connections;
 use crate::fetch::{self, ClientRequest, Server};
-use crate::server::{self, ListenError, Request, SignalError};
+use crate::server::{self, ListenError, Request, Response, SignalError};
 
 const PORT: u16 = 80;
 const MAX_CONNECTIONS: usize = 64;
@@ -71,13 +71,6 @@ impl Format {
     }
 }
 
-#[derive(Debug)]
-struct Response {
-    status: u16,
-    kind: &'static str,
-    body: String,
-}
-
 /// The JSON body of every error.
 #[derive(Serialize, Deserialize)]
 struct Refusal {
@@ -85,12 +78,12 @@ struct Refusal {
 }
 
 impl Response {
-    fn text(status: u16, text: impl std::fmt::Display) -> Self {
-        Self { status, kind: "text/plain", body: format!("{text}\n") }
+    fn line(status: u16, text: impl std::fmt::Display) -> Self {
+        Self::text(status, format!("{text}\n"))
     }
 
     fn json(status: u16, value: &impl Serialize) -> Self {
-        Self { kind: "application/json", ..Self::text(status, serde_json::to_string(value).unwrap_or_default()) }
+        Self { kind: "application/json", ..Self::line(status, serde_json::to_string(value).unwrap_or_default()) }
     }
 
     fn html(status: u16, page: maud::Markup) -> Self {

@@ -1,6 +1,6 @@
 //! The order service's file. Every order in it is sealed with the service's key.
 //!
-//! The seal makes the key matter: a service with another key can't open the book, and nobody can type a lost order back in.
+//! The seal makes the key matter: a service with another key can't open the book, and an order that was edited by hand is refused.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ledger::{Ledger, LedgerError, Position};
 use super::order::{Basket, Order, OrderId};
 
-/// The most orders in a book. They take 75 MB on the disk, and about 40 MB of memory.
+/// The most orders in a book. They take 75 MB on the disk.
 const MAX_ORDERS: usize = 500_000;
 
 #[derive(Debug, thiserror::Error)]
@@ -66,11 +66,9 @@ impl OrderBook {
         if ledger.lines() >= MAX_ORDERS {
             return Err(BookError::Full);
         }
-        ledger.append(&entry)?;
-        let synced = ledger.sync();
+        ledger.commit(&entry)?;
 
         self.orders.insert(id, order);
-        synced?;
         Ok(order)
     }
 

@@ -1,4 +1,4 @@
-//! The order service, `swarmlab/orders`. It trusts whoever can reach it, so only the storefront should be able to.
+//! The order service, `swarmlab/orders`. It has no authentication, so only the storefront should be able to reach it.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -69,7 +69,7 @@ fn read_bounded(path: &str) -> io::Result<Vec<u8>> {
 pub(super) fn route(book: &mut OrderBook, request: &Request) -> Result<Response, BookError> {
     let path = request.head.path();
     Ok(match (request.head.method.as_str(), path) {
-        ("GET", "/health") => book.orders().map(|_| Response::text(200, "ok"))?,
+        ("GET", "/health") => book.orders().map(|_| Response::line(200, "ok"))?,
         ("GET", "/" | "/orders") => {
             let mut latest: Vec<&Order> = book.orders()?.values().collect();
             let count = latest.len();

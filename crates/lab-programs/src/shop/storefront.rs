@@ -53,7 +53,7 @@ impl Storefront {
         let path = request.head.path();
         match (request.head.method.as_str(), path) {
             ("GET", "/") => self.menu(format),
-            ("GET", "/health") => Response::text(200, "ok"),
+            ("GET", "/health") => Response::line(200, "ok"),
             ("POST", "/checkout") => self.checkout(format, &request.body),
             ("GET", _) if path.starts_with("/orders/") => self.look_up(format, &path["/orders/".len()..]),
             ("POST", "/missing") => match call::<Vec<OrderId>>(&self.orders, "/missing", &request.body, TIMEOUT) {
@@ -129,6 +129,6 @@ impl Storefront {
 
     /// Ends a text with the version and the task.
     fn signed(&self, status: u16, text: &str) -> Response {
-        Response::text(status, format!("{text}\nversion: {}\nserved by: {}", self.release.version, self.task))
+        Response::line(status, format!("{text}\nversion: {}\nserved by: {}", self.release.version, self.task))
     }
 }

@@ -120,7 +120,7 @@ fn customers_count_failures_and_find_lost_orders_after_their_own_restart() {
 fn a_server_that_is_no_shop_confirms_nothing_and_proves_nothing() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("visits.jsonl"), VISITS_1).unwrap();
-    let impostor = listen(|_| Response::text(200, "ok"));
+    let impostor = listen(|_| Response::line(200, "ok"));
     let customers = customers(directory.path(), &[&impostor]);
     customers.visit(&impostor, ASSAM);
 

@@ -47,7 +47,10 @@ impl Visits {
         for path in [visits.older_file(), visits.path.clone()] {
             visits.position = Position::default();
             let mut ledger = Ledger::open(&path, &mut visits.position)?;
-            ledger.read(|visit, _| remember(&mut visits.latest, limit, visit))?;
+            ledger.read(|visit, _| {
+                remember(&mut visits.latest, limit, visit);
+                Ok::<_, LedgerError>(())
+            })?;
         }
         Ok(visits)
     }
@@ -55,7 +58,8 @@ impl Visits {
     /// Remembers a visit. If that fails, it's only missing from the file.
     pub fn add(&mut self, visit: Visit) -> Result<(), LedgerError> {
         let stored = self.store(&visit);
-        remember(&mut self.latest, self.limit, visit).and(stored)
+        remember(&mut self.latest, self.limit, visit);
+        stored
     }
 
     fn store(&mut self, visit: &Visit) -> Result<(), LedgerError> {
@@ -112,12 +116,11 @@ impl Visits {
     }
 }
 
-fn remember(latest: &mut VecDeque<Visit>, limit: usize, visit: Visit) -> Result<(), LedgerError> {
+fn remember(latest: &mut VecDeque<Visit>, limit: usize, visit: Visit) {
     if latest.len() >= limit {
         latest.pop_front();
     }
     latest.push_back(visit);
-    Ok(())
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
