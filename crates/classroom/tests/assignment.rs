@@ -205,7 +205,7 @@ fn a_copied_exercise_includes_its_prerequisites() {
     let book = class::book();
     let again = copy(&book[0], "use-again", "again").unwrap();
     let chapter = std::str::from_utf8(again.get("exercises/again/chapter.md").unwrap()).unwrap();
-    assert!(chapter.contains("{step=create}") && !chapter.contains("{step=short-lived}"), "{chapter}");
+    assert!(chapter.contains("{step=create write}") && !chapter.contains("{step=short-lived}"), "{chapter}");
 }
 
 #[test]

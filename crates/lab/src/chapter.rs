@@ -24,6 +24,8 @@ use crate::table::{Sink, cut};
 
 /// The attribute of a demo whose result the reader is asked to predict.
 const PREDICT: &str = "predict";
+/// The attribute of a demo whose commands the reader is asked to write.
+const WRITE: &str = "write";
 
 /// A fenced block with a step id.
 pub(crate) struct Block {
@@ -63,8 +65,20 @@ impl Step {
     ///
     /// `chapter` must be the text that the step was parsed from.
     pub fn is_prediction(&self, chapter: &str) -> bool {
+        self.has_attribute(chapter, PREDICT)
+    }
+
+    /// Returns whether the step's block has the `write` attribute. Front ends hide such a step's commands until the reader has
+    /// written their own, or asks for them.
+    ///
+    /// `chapter` must be the text that the step was parsed from.
+    pub fn is_to_write(&self, chapter: &str) -> bool {
+        self.has_attribute(chapter, WRITE)
+    }
+
+    fn has_attribute(&self, chapter: &str, name: &str) -> bool {
         let fence = chapter.get(self.block.clone()).and_then(|block| block.lines().next());
-        fence.and_then(attributes).is_some_and(|list| list.split([' ', ',']).any(|word| word.trim() == PREDICT))
+        fence.and_then(attributes).is_some_and(|list| list.split([' ', ',']).any(|word| word.trim() == name))
     }
 }
 
@@ -177,7 +191,7 @@ impl Fence<'_> {
         for attribute in self.attributes.split([' ', ',']).map(str::trim).filter(|a| !a.is_empty()) {
             match attribute.split_once('=') {
                 Some(("step", value)) => id = value.trim_matches('"'),
-                None if attribute == PREDICT && language == "console" => {}
+                None if [PREDICT, WRITE].contains(&attribute) && language == "console" => {}
                 _ => self.report_unknown(attribute, sink),
             }
         }
@@ -195,11 +209,11 @@ impl Fence<'_> {
             sink.file,
             self.line,
             found,
-            "only the `step=ID` attribute, and `predict` in a `console` block (other settings belong in lab.toml)",
+            "only the `step=ID` attribute, and `predict` or `write` in a `console` block (other settings belong in lab.toml)",
         );
 
         let key = attribute.split('=').next().unwrap_or_default();
-        let others = ["step", PREDICT].into_iter().filter(|known| *known != attribute);
+        let others = ["step", PREDICT, WRITE].into_iter().filter(|known| *known != attribute);
         sink.found.push(diagnostic.did_you_mean(key, others));
     }
 

@@ -3,8 +3,8 @@
 use crate::model::{Check, LAB_NODE, Location};
 use crate::{CheckResult, Object, Probe, Status};
 
-const ADVICE: &str = "\n  why     ";
-const COMMAND: &str = "\n  look at it yourself: ";
+pub(crate) const ADVICE: &str = "\n  why     ";
+pub(crate) const COMMAND: &str = "\n  look at it yourself: ";
 
 /// The optional parts of a hint from [`state_hint`]. Reports store the hint as a single string, and this type extracts
 /// the parts from that string.

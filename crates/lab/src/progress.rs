@@ -63,6 +63,9 @@ pub struct StepProgress {
     /// swarmlab ran the step to prepare this cluster, so its commands aren't in the shell histories.
     #[serde(skip_serializing_if = "is_default")]
     pub replayed: bool,
+    /// The learner saw the exercise's solution before they had solved it. A reset doesn't undo that.
+    #[serde(skip_serializing_if = "is_default")]
+    pub helped: bool,
 }
 
 impl StepProgress {
@@ -74,6 +77,12 @@ impl StepProgress {
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
+}
+
+/// Returns whether a hint can be pasted in place of the solution.
+fn spells_out_solution(step: &Step, hint: &str) -> bool {
+    let is_quoted = |line: &str| hint.contains(&line.replace(" --detach", "")) || hint.contains(line);
+    !step.solution.is_empty() && step.solution.iter().all(|command| is_quoted(&command.line))
 }
 
 /// Something that the learner did, or that was observed in their lab.
@@ -120,6 +129,8 @@ pub enum ProgressEvent<'a> {
     Announced,
     /// The cluster was replaced. A [`Replayed`](Self::Replayed) event follows for each step that the new one has.
     Rebuilt,
+    /// The learner opened an exercise's solution.
+    SolutionOpened(&'a Step),
 }
 
 impl<'a> ProgressEvent<'a> {
@@ -136,6 +147,7 @@ impl<'a> ProgressEvent<'a> {
             | Self::Noticed(step, _)
             | Self::Typed(step, _)
             | Self::Solved(step)
+            | Self::SolutionOpened(step)
             | Self::Replayed(step)
             | Self::Reset(step) => Some(step),
             Self::Fault(_) | Self::Prepared(_) | Self::Announced | Self::Rebuilt => None,
@@ -241,6 +253,11 @@ impl Progress {
                 // `hints` counts the warning about the cost, and then each hint shown. Free hints skip the warning.
                 let requests_so_far = if costs { progress.hints } else { progress.hints.max(1) };
                 progress.hints = requests_so_far.min(step.hints.len()) + 1;
+
+                let shown = &step.hints[..progress.hints - 1];
+                if shown.iter().any(|hint| spells_out_solution(step, hint)) {
+                    self.show_solution(step);
+                }
             }
             ProgressEvent::MovedPast(step) => self.finish(lab, step, StepState::PassedBy),
 
@@ -273,7 +290,11 @@ impl Progress {
             }
             ProgressEvent::Passed(..) | ProgressEvent::Noticed(..) | ProgressEvent::Typed(..) => {}
 
-            ProgressEvent::Solved(step) => self.finish(lab, step, StepState::Skipped),
+            ProgressEvent::SolutionOpened(step) => self.show_solution(step),
+            ProgressEvent::Solved(step) => {
+                self.show_solution(step);
+                self.finish(lab, step, StepState::Skipped);
+            }
             ProgressEvent::Replayed(step) => {
                 let progress = self.step_mut(step);
                 progress.begun = true;
@@ -283,19 +304,26 @@ impl Progress {
             }
             ProgressEvent::Rebuilt => {
                 for progress in self.steps.values_mut() {
-                    let StepProgress { state, hints, tries, .. } = *progress;
+                    let StepProgress { state, hints, tries, helped, .. } = *progress;
                     let undone = state != StepState::Open;
-                    *progress = StepProgress { state, hints, tries, undone, ..StepProgress::default() };
+                    *progress = StepProgress { state, hints, tries, undone, helped, ..StepProgress::default() };
                 }
             }
             ProgressEvent::Prepared(step) => self.prepared(step),
             ProgressEvent::Reset(step) => {
                 self.prepared(Some(step));
                 // Keep the hint count, because hints may cost points.
-                let hints = self.step(step).hints;
-                *self.step_mut(step) = StepProgress { begun: true, hints, ..StepProgress::default() };
+                let StepProgress { hints, helped, .. } = self.step(step);
+                *self.step_mut(step) = StepProgress { begun: true, hints, helped, ..StepProgress::default() };
             }
             ProgressEvent::Announced => self.unannounced = None,
+        }
+    }
+
+    fn show_solution(&mut self, step: &Step) {
+        // Comparing one's own solution with the book's is no help.
+        if step.kind == StepKind::Exercise && self.step(step).state != StepState::Done {
+            self.step_mut(step).helped = true;
         }
     }
 

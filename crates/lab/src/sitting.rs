@@ -9,6 +9,7 @@
 //! ```
 
 use core::ops::Range;
+use std::collections::BTreeSet;
 
 use pulldown_cmark::{Event, Parser, Tag};
 
@@ -51,6 +52,11 @@ impl Sitting {
     /// Returns whether a step belongs to it.
     pub fn contains(&self, step: &Step) -> bool {
         self.steps.contains(&step.id)
+    }
+
+    /// Returns a key that sorts sittings by their numbers, so that `3.4` comes before `10.1`, whichever lab they are in.
+    pub fn rank(&self) -> Vec<u8> {
+        self.number.split('.').filter_map(|part| part.parse().ok()).collect()
     }
 
     fn parse(quote: &str, opener: Range<usize>) -> Option<Self> {
@@ -103,5 +109,29 @@ impl Lab {
             Some(empty) => Err(error(empty.opener.start, "a sitting without steps", "a step before the next sitting")),
             None => Ok(sittings),
         }
+    }
+
+    /// Returns the steps that bring a new cluster to the start of `step`: its sitting's starting state, and then the sitting's
+    /// earlier steps. A lab without sittings counts as one.
+    pub fn set_up(&self, sittings: &[Sitting], step: &Step) -> Vec<&Step> {
+        self.route(sittings.iter().find(|sitting| sitting.contains(step)), step)
+    }
+
+    /// Returns the steps that a cluster has been through at the start of `step`, if the reader began at the sitting `from`, or
+    /// else at the first step.
+    ///
+    /// A sitting's starting state consists of the earlier steps that it or a later sitting needs, so the reader can read on.
+    pub fn route(&self, from: Option<&Sitting>, step: &Step) -> Vec<&Step> {
+        let first = from.and_then(|sitting| self.step(sitting.steps.first()?)).map_or(1, |first| first.number);
+
+        // A step needs only earlier ones, so one pass backwards also finds the indirect needs.
+        let mut needed = BTreeSet::new();
+        for later in self.steps.iter().rev() {
+            if later.number >= first || needed.contains(&later.id) {
+                needed.insert(&later.id);
+                needed.extend(&later.needs);
+            }
+        }
+        self.steps.iter().filter(|earlier| earlier.number < step.number && needed.contains(&earlier.id)).collect()
     }
 }

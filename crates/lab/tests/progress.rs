@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use lab::ProgressEvent as Event;
-use lab::{Evidence, Lab, Progress, Step, StepKind, StepState, Typed};
+use lab::{Completion, Evidence, Lab, Progress, Step, StepKind, StepState, Typed};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -213,5 +213,27 @@ proptest! {
             let any_open = lab.steps.iter().any(|step| progress.step(step).state == StepState::Open);
             prop_assert!(!any_open || progress.current(&lab).is_some());
         }
+    }
+}
+
+#[test]
+fn only_the_learners_own_solution_completes_an_exercise_and_help_is_remembered() {
+    let lab = lab();
+    let task = lab.step("task").unwrap();
+    let mut evidence = Evidence::default();
+    evidence.started = true;
+    let solved = Event::Passed(task, evidence);
+
+    for (events, expected) in [
+        (vec![Event::Replayed(task)], Completion::Open),
+        (vec![Event::Solved(task)], Completion::Open),
+        (vec![Event::HintRequested { step: task, costs: false }, solved], Completion::Done),
+        (vec![solved, Event::SolutionOpened(task)], Completion::Done),
+        (vec![Event::SolutionOpened(task), solved], Completion::Helped),
+        (vec![Event::Solved(task), Event::Rebuilt, Event::Reset(task), solved], Completion::Helped),
+    ] {
+        let mut progress = Progress::default();
+        events.iter().for_each(|event| progress.apply(&lab, *event));
+        assert_eq!(progress.completion(task), expected, "{events:?}");
     }
 }

@@ -5,9 +5,9 @@
 //! standard Engine API is used, so these checks work on every engine.
 
 mod health;
-mod placement;
-mod service;
-mod snapshot;
+pub(crate) mod placement;
+pub(crate) mod service;
+pub(crate) mod snapshot;
 
 use core::borrow::Borrow;
 

@@ -6,26 +6,26 @@ use serde_json::Value;
 use super::snapshot::text;
 
 /// One constraint, such as `node.role == worker`.
-pub(super) struct Constraint<'s> {
-    pub(super) key: &'s str,
+pub(crate) struct Constraint<'s> {
+    pub(crate) key: &'s str,
     equal: bool,
     value: &'s str,
 }
 
 impl<'s> Constraint<'s> {
     /// Parses a constraint. Returns `None` if it has no operator; managers reject such a constraint too.
-    pub(super) fn parse(text: &'s str) -> Option<Self> {
+    pub(crate) fn parse(text: &'s str) -> Option<Self> {
         let equal = text.contains("==");
         let (key, value) = text.split_once(if equal { "==" } else { "!=" })?;
         Some(Self { key: key.trim(), equal, value: value.trim() })
     }
 
     /// Returns the constraint without spaces around its operator.
-    pub(super) fn normalized(&self) -> String {
+    pub(crate) fn normalized(&self) -> String {
         format!("{}{}{}", self.key, if self.equal { "==" } else { "!=" }, self.value)
     }
 
-    pub(super) fn allows(&self, node: &Value) -> bool {
+    pub(crate) fn allows(&self, node: &Value) -> bool {
         let actual = match self.key.to_ascii_lowercase().as_str() {
             "node.id" => Some(text(node, "/ID")),
             "node.hostname" => Some(text(node, "/Description/Hostname")),

@@ -11,7 +11,7 @@ const NANO: f64 = 1e9;
 const MIB: f64 = (1 << 20) as f64;
 
 /// Returns the service's properties, or `None` if no service has exactly this name.
-pub(super) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
+pub(crate) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
     let service = snapshot.service(wanted)?;
     let parts = [
         declaration(service),
@@ -33,22 +33,25 @@ fn text_or<'v>(value: &'v Value, pointer: &str, default: &'v str) -> &'v str {
     Some(text(value, pointer)).filter(|text| !text.is_empty()).unwrap_or(default)
 }
 
-fn texts<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v str> + use<'v> {
+pub(crate) fn texts<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v str> + use<'v> {
     list(value, pointer).filter_map(Value::as_str)
 }
 
-fn image(task_spec: &Value) -> &str {
+pub(crate) fn image(task_spec: &Value) -> &str {
     text(task_spec, "/ContainerSpec/Image").split('@').next().unwrap_or_default()
 }
 
 fn command(task_spec: &Value) -> String {
-    texts(task_spec, "/ContainerSpec/Command")
-        .chain(texts(task_spec, "/ContainerSpec/Args"))
-        .collect::<Vec<_>>()
-        .join(" ")
+    let words: Vec<&str> =
+        texts(task_spec, "/ContainerSpec/Command").chain(texts(task_spec, "/ContainerSpec/Args")).collect();
+    match words[..] {
+        // A whole command line in one argument names no program, so it mustn't look like the command that was meant.
+        [line] if line.contains(' ') => format!("'{line}'"),
+        _ => words.join(" "),
+    }
 }
 
-fn mode(service: &Value) -> &'static str {
+pub(crate) fn mode(service: &Value) -> &'static str {
     let modes = [("Global", "global"), ("GlobalJob", "global-job"), ("ReplicatedJob", "replicated-job")];
     let has = |key: &str| service["Spec"]["Mode"][key].is_object();
     modes.into_iter().find(|(key, _)| has(key)).map_or("replicated", |(_, mode)| mode)
@@ -136,7 +139,7 @@ fn node_of<'r>(snapshot: &Snapshot<'r>, task: &Value) -> Option<&'r Value> {
 }
 
 /// Returns the service's running tasks.
-pub(super) fn running<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Vec<&'r Value> {
+pub(crate) fn running<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Vec<&'r Value> {
     let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
     // A node that is down can't report on its tasks, so their last known status is stale.
     let reachable = |task: &&Value| node_of(snapshot, task).is_some_and(|node| text(node, "/Status/State") != "down");
@@ -144,7 +147,7 @@ pub(super) fn running<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Vec<&'r V
 }
 
 /// Returns whether a task's container was created with the settings that the service has now.
-fn is_current(task: &Value, service: &Value) -> bool {
+pub(crate) fn is_current(task: &Value, service: &Value) -> bool {
     ["ContainerSpec", "LogDriver"].iter().all(|key| task["Spec"][key] == service["Spec"]["TaskTemplate"][key])
 }
 

@@ -9,7 +9,7 @@ const STACK_LABEL: &str = "com.docker.stack.namespace";
 const NANOSECONDS_PER_DAY: f64 = 86_400e9;
 
 /// Responses of the Engine API, by path.
-pub(super) struct Snapshot<'r> {
+pub(crate) struct Snapshot<'r> {
     paths: &'static [&'static str],
     responses: Vec<&'r Value>,
 }
@@ -20,7 +20,7 @@ fn at<'v>(value: &'v Value, pointer: &str) -> Option<&'v Value> {
 }
 
 /// Returns the string at a JSON pointer, or `""` if there is none.
-pub(super) fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
+pub(crate) fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
     at(value, pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -37,14 +37,14 @@ pub(super) fn sorted<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<S
 }
 
 /// Like [`sorted`], but removes duplicates.
-pub(super) fn distinct<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<String> {
+pub(crate) fn distinct<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<String> {
     let mut all = sorted(all);
     all.dedup();
     all
 }
 
 /// Returns the map at a JSON pointer as a list of `NAME=value`.
-pub(super) fn pairs(value: &Value, pointer: &str) -> Vec<String> {
+pub(crate) fn pairs(value: &Value, pointer: &str) -> Vec<String> {
     let map = at(value, pointer).and_then(Value::as_object).into_iter().flatten();
     sorted(map.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())))
 }
@@ -55,15 +55,15 @@ pub(super) fn scaled(value: &Value, pointer: &str, per_unit: f64) -> Option<Valu
     Some(if number.fract() == 0.0 { json!(number as i64) } else { json!(number) })
 }
 
-pub(super) fn name(object: &Value) -> &str {
+pub(crate) fn name(object: &Value) -> &str {
     text(object, "/Spec/Name")
 }
 
-pub(super) fn hostname(node: &Value) -> &str {
+pub(crate) fn hostname(node: &Value) -> &str {
     text(node, "/Description/Hostname")
 }
 
-pub(super) fn stack_of(service: &Value) -> Option<&str> {
+pub(crate) fn stack_of(service: &Value) -> Option<&str> {
     service["Spec"]["Labels"][STACK_LABEL].as_str()
 }
 
@@ -77,7 +77,7 @@ pub(super) fn is_encrypted(network: &Value) -> bool {
 }
 
 impl<'r> Snapshot<'r> {
-    pub(super) fn new(paths: &'static [&'static str], responses: &'r [impl Borrow<Value>]) -> Self {
+    pub(crate) fn new(paths: &'static [&'static str], responses: &'r [impl Borrow<Value>]) -> Self {
         Self { paths, responses: responses.iter().map(Borrow::borrow).collect() }
     }
 
@@ -87,12 +87,12 @@ impl<'r> Snapshot<'r> {
     }
 
     /// Iterates over the objects in the response for `path`.
-    pub(super) fn all(&self, path: &str) -> impl Iterator<Item = &'r Value> + Clone + use<'r> {
+    pub(crate) fn all(&self, path: &str) -> impl Iterator<Item = &'r Value> + Clone + use<'r> {
         list(self.response(path), "")
     }
 
     /// Returns the service that has exactly this name.
-    pub(super) fn service(&self, wanted: &str) -> Option<&'r Value> {
+    pub(crate) fn service(&self, wanted: &str) -> Option<&'r Value> {
         self.all("/services").find(|service| name(service) == wanted)
     }
 

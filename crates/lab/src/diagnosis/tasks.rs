@@ -1,0 +1,92 @@
+//! Explains why a service's tasks don't start, or don't stay up.
+
+use serde_json::Value;
+
+use super::Finding;
+use crate::object::service::{image, is_current, mode, running, texts};
+use crate::object::snapshot::{Snapshot, name, text};
+
+/// The starts of the options of `docker service create` that beginners use, and that a program rarely has.
+const SERVICE_OPTIONS: [&str; 10] = [
+    "--name",
+    "--replicas",
+    "--publish",
+    "--constraint",
+    "--network",
+    "--mount",
+    "--secret",
+    "--restart-condition",
+    "--update-",
+    "--detach",
+];
+/// How much of a task's error is quoted, in characters.
+const MAX_QUOTED: usize = 200;
+
+/// Finds an option of `docker service create` that was written after the image.
+pub(super) fn misplaced_option(service: &Value) -> Option<Finding> {
+    let mut arguments = texts(service, "/Spec/TaskTemplate/ContainerSpec/Args").enumerate();
+    let is_option = |(index, word): &(usize, &str)| {
+        SERVICE_OPTIONS.iter().any(|option| word.starts_with(option))
+            || (*index == 0 && ["-p", "-e", "--env", "--mode"].contains(word))
+    };
+
+    let (_, option) = arguments.find(is_option)?;
+    Some(Finding::Cause(format!(
+        "`{option}` comes after the image, so it became part of the container's command. Docker's options go before the image."
+    )))
+}
+
+/// Explains the newest task that has the service's current settings, and is stuck or has ended for good.
+pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value) -> Option<Finding> {
+    let name = name(service);
+    let tasks = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"] && is_current(task, service));
+
+    let is_stuck = |task: &&Value| text(task, "/Status/State") == "pending" && text(task, "/DesiredState") == "running";
+    if let Some(error) = tasks.clone().filter(is_stuck).map(error_of).find(|error| !error.is_empty()) {
+        return Some(Finding::Clue(format!("A task of `{name}` is pending: {error}.")));
+    }
+
+    // The history of a service that runs now is no longer the problem.
+    if running(snapshot, service).into_iter().any(|task| is_current(task, service)) {
+        return None;
+    }
+    let ended = tasks.filter(|task| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete"));
+    ended_task(service, ended.max_by_key(|task| text(task, "/Status/Timestamp"))?)
+}
+
+fn ended_task(service: &Value, task: &Value) -> Option<Finding> {
+    let name = name(service);
+    let error = text(task, "/Status/Err");
+    let container = &task["Spec"]["ContainerSpec"];
+    let program = texts(container, "/Command").chain(texts(container, "/Args")).next().unwrap_or_default();
+
+    if error.contains("executable file not found") {
+        return Some(Finding::Cause(match program.contains(' ') {
+            true => format!(
+                "`{name}` looks for a program called `{program}`, because the quotes made that one word. Leave them out."
+            ),
+            false => format!("`{name}` can't start, because its image has no program called `{program}`."),
+        }));
+    }
+    if error.contains("No such image") {
+        let image = image(&task["Spec"]);
+        return Some(Finding::Cause(format!(
+            "`{name}` can't start, because there is no image `{image}`. `docker images` lists the names and tags."
+        )));
+    }
+
+    let is_restarted = matches!(text(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "" | "any");
+    let logs = format!("`docker service logs {name}`");
+    Some(Finding::Clue(match text(task, "/Status/State") {
+        "complete" if !is_restarted || mode(service).ends_with("job") => return None,
+        "complete" => format!(
+            "The program of `{name}` exits, so the swarm keeps replacing its task. {logs} shows what it printed."
+        ),
+        "rejected" => format!("The node rejects the tasks of `{name}`: {}.", error_of(task)),
+        _ => format!("The tasks of `{name}` fail ({}). {logs} shows what the program printed.", error_of(task)),
+    }))
+}
+
+fn error_of(task: &Value) -> String {
+    text(task, "/Status/Err").chars().take(MAX_QUOTED).collect()
+}
