@@ -197,6 +197,13 @@ impl Content {
         Ok(ids)
     }
 
+    /// Returns the ids of the labs that follow one another: the numbered ones, or all if none has a number.
+    pub fn chapter_ids(&self) -> Vec<String> {
+        let (numbered, others): (Vec<_>, Vec<_>) =
+            self.ids().unwrap_or_default().into_iter().partition(|id| chapter_number(id).is_some());
+        if numbered.is_empty() { others } else { numbered }
+    }
+
     /// Reads the chapter and the `lab.toml` of the lab `id`, with its example answers and scripts inlined.
     pub fn source(&self, id: &str) -> Result<Source, ContentError> {
         if let Self::Assignment(folder) = self {

@@ -76,6 +76,12 @@ pub fn sittings(source: &Source, lab: &Lab) -> Result<Vec<Sitting>, ContentError
     lab.sittings(&source.chapter_path, &source.chapter).map_err(|problem| ContentError::Malformed(vec![problem]))
 }
 
+/// Returns the sittings of a lab in `content`, or none if they are malformed. Building the book reports that.
+pub fn sittings_of(content: &Content, lab: &Lab) -> Vec<Sitting> {
+    let chapter = content.text(&content.chapter_file(&lab.id)).unwrap_or_default();
+    lab.sittings("", &chapter).unwrap_or_default()
+}
+
 /// Finds a sitting by its number, and returns it with its chapter's id. Returns `None` unless `name` looks like `3.2` and the
 /// book has sittings.
 pub fn find_sitting(content: &Content, name: &str) -> Result<Option<(String, Sitting)>, CliError> {

@@ -44,3 +44,17 @@ pub fn with_prompt(command: &Command, line: &str) -> String {
         None => format!("{}$ {}", command.node, line.replace('\n', "\n  > ")),
     }
 }
+
+/// Returns what stands in place of the commands that the reader is asked to write, in Markdown.
+pub fn your_turn(step: &Step) -> String {
+    let mut nodes: Vec<String> = Vec::new();
+    for command in &step.commands {
+        let node = format!("`{}`", command.node);
+        if !nodes.contains(&node) {
+            nodes.push(node);
+        }
+    }
+
+    let what = if step.commands.len() == 1 { "command" } else { "commands" };
+    format!("**Your turn:** type the {what} yourself, on {}.", nodes.join(", "))
+}

@@ -144,7 +144,8 @@ impl Executor<'_> {
     /// Runs a prerequisite step and waits for its checks to pass. The inner `Result` says whether the step failed, and
     /// why.
     fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
-        let brief = brief(step, MAX_STABLE_FOR);
+        // The grader's set-ups must stay as they were when the assignment was verified.
+        let brief = brief(step, if self.is_grading() { MAX_STABLE_FOR } else { Duration::ZERO });
 
         // The step's checks normally show that it has taken effect. If they aren't enough, run the step in full,
         // including the comparison with the output that the chapter shows.

@@ -50,5 +50,7 @@ fn step(chapter: &str, id: &str, quoted: &str, content: &Content) -> Result<Stri
 
     // The step's number would mean nothing outside its chapter.
     let label = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
-    Ok(render::section(&source.chapter, &lab, step, label))
+    // The reader may not have seen the command before.
+    let is_to_write = false;
+    Ok(render::section(&source.chapter, &lab, step, label, is_to_write))
 }

@@ -44,12 +44,18 @@ impl Preprocessor for Swarmlab {
         }
         let entries =
             labs.iter().flat_map(|(_, lab, all)| all.iter().map(move |sitting| sittings::Entry { lab, sitting }));
-        let course: Vec<_> = entries.collect();
+        let mut course: Vec<_> = entries.collect();
+        // A lab's sittings may belong to other chapters, as the milestones do.
+        course.sort_by_key(|entry| entry.sitting.rank());
 
         book.for_each_chapter_mut(|chapter| {
             if let Some((_, lab, _)) = labs.iter().find(|(path, ..)| *path == chapter.path) {
                 let text = lab::unix_text(&chapter.content);
-                let parts = [render::steps(&text, lab), sittings::replacements(&text, lab, &course)];
+                let parts = [
+                    render::steps(&text, lab),
+                    render::predictions(&text, lab),
+                    sittings::replacements(&text, lab, &course),
+                ];
                 chapter.content = quiz::render(&render::splice(&text, parts.concat()));
             }
 

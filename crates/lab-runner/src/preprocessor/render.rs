@@ -5,16 +5,32 @@
 
 use std::ops::Range;
 
-use lab::{Command, FileChange, Lab, Step, StepKind};
+use lab::{Command, FileChange, Lab, Prediction, Step, StepKind};
 use maud::{Markup, PreEscaped, html};
 use pulldown_cmark::{Event, Parser, Tag, TagEnd};
 
 use super::yaml;
-use crate::steps::{PREDICTION_TITLE, as_typed, position};
+use crate::steps::{PREDICTION_TITLE, as_typed, position, your_turn};
 
 /// Returns the HTML that replaces each step's block in the chapter `text`.
 pub(super) fn steps(text: &str, lab: &Lab) -> Vec<(Range<usize>, String)> {
-    lab.steps.iter().map(|step| (step.block.clone(), section(text, lab, step, &position(lab, step)))).collect()
+    let html = |step: &Step| section(text, lab, step, &position(lab, step), step.is_to_write(text));
+    lab.steps.iter().map(|step| (step.block.clone(), html(step))).collect()
+}
+
+/// Returns the field for the reader's answer that follows each question of a prediction.
+pub(super) fn predictions(text: &str, lab: &Lab) -> Vec<(Range<usize>, String)> {
+    let field = |prediction: Prediction| {
+        let waiting: Vec<&str> = prediction.steps.map(|number| lab.steps[number - 1].id.as_str()).collect();
+        let html = html! {
+            label.lab-guess data-steps=(waiting.join(" ")) {
+                span { "Your prediction" }
+                input type="text" required pattern=".*\\S.*" maxlength="200" autocomplete="off" placeholder="A few words are enough";
+            }
+        };
+        (prediction.end..prediction.end, format!("\n<div>{}</div>\n", hide_from_markdown(html)))
+    };
+    lab.predictions(text).into_iter().map(field).collect()
 }
 
 /// Returns `text` with each of these ranges replaced. They must not overlap.
@@ -36,20 +52,22 @@ pub(super) fn unquoted(quote: &str) -> String {
 }
 
 /// Renders one step of the chapter `text`, with `label` in front of its title.
-pub(super) fn section(text: &str, lab: &Lab, step: &Step, label: &str) -> String {
+pub(super) fn section(text: &str, lab: &Lab, step: &Step, label: &str, is_to_write: bool) -> String {
     let is_prediction = step.is_prediction(text);
     let head = head(lab, step, label, is_prediction);
     match step.kind {
-        StepKind::Demo => demo(lab, step, head, is_prediction),
+        StepKind::Demo => demo(lab, step, head, is_prediction, is_to_write),
         StepKind::Exercise => exercise(lab, step, head),
     }
 }
 
-fn demo(lab: &Lab, step: &Step, head: Markup, is_prediction: bool) -> String {
+fn demo(lab: &Lab, step: &Step, head: Markup, is_prediction: bool, is_to_write: bool) -> String {
     let section = html! {
-        section.lab-step.lab-predict[is_prediction] id={ "step-" (step.id) } data-chapter=(lab.id) {
+        section.lab-step.lab-predict[is_prediction].lab-write[is_to_write] id={ "step-" (step.id) } data-chapter=(lab.id) {
             (head)
+            @if is_to_write { p.lab-turn { (inline(&your_turn(step))) } }
             (terminal(&step.commands))
+            @if is_to_write { button.lab-reveal type="button" { "Show the command" } }
             @if is_prediction { button.lab-reveal type="button" { "Reveal the result" } }
             (checks(step))
         }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use lab::{Lab, Sitting, StepKind};
+use lab::{Lab, Sitting};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
@@ -25,11 +25,9 @@ impl Entry<'_> {
 
     fn to_json(&self) -> Value {
         let Sitting { number, core, minutes, question, .. } = self.sitting;
-        let exercises =
-            self.lab.steps.iter().filter(|step| step.kind == StepKind::Exercise && self.sitting.contains(step));
         json!({
             "chapter": self.lab.id, "anchor": self.anchor(), "number": number, "core": core, "minutes": minutes,
-            "question": question.replace('`', ""), "exercises": Vec::from_iter(exercises.map(|step| &step.id)),
+            "question": question.replace('`', ""),
         })
     }
 }
@@ -66,12 +64,12 @@ fn opener(entry: &Entry<'_>) -> Markup {
 /// Links to the next sitting and, if that leaves the core path, to where the path continues.
 fn stop(quote: &str, entry: &Entry<'_>, later: &[Entry<'_>]) -> Markup {
     let core = later.iter().find(|next| next.sitting.core);
-    let deeper = later.first().filter(|next| !next.sitting.core);
+    let following = later.first().filter(|next| next.lab.id == entry.lab.id && next.sitting.core == entry.sitting.core);
+    let deeper = later.iter().find(|next| !next.sitting.core).filter(|next| is_on_offer(entry, next));
     let link = |next: &Entry<'_>| html! { a href=(next.address()) { (next.sitting.number) " " (inline(&next.sitting.question)) } };
 
-    // The next opener is directly below, unless the chapter ends.
-    let just_continues =
-        later.first().is_some_and(|next| next.lab.id == entry.lab.id && next.sitting.core == entry.sitting.core);
+    // The next opener is directly below, unless the path leaves the page.
+    let just_continues = following.is_some();
     html! {
         div.lab-stop {
             p { (inline(&unquoted(quote))) }
@@ -85,4 +83,9 @@ fn stop(quote: &str, entry: &Entry<'_>, later: &[Entry<'_>]) -> Markup {
             }
         }
     }
+}
+
+/// Returns whether to offer a deeper sitting after `entry`. A reader on the core path is offered only their chapter's.
+fn is_on_offer(entry: &Entry<'_>, deeper: &Entry<'_>) -> bool {
+    !entry.sitting.core || entry.sitting.rank().first() == deeper.sitting.rank().first()
 }

@@ -1,8 +1,7 @@
 //! The state in which each step starts, derived from a recorded run.
 //!
 //! `swarmlab record` writes the facts that each step changes to `labs/ID/states.toml`. A step may start from the changes of
-//! all earlier steps, as for a reader, or from those of its prerequisites, as in a prepared lab. States only explain a failure
-//! and never decide a verdict.
+//! any [route](Lab::route) to it. States only explain a failure and never decide a verdict.
 
 mod fact;
 mod observe;
@@ -13,7 +12,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::io;
 
-use lab::{Lab, Step, StepKind};
+use lab::{Lab, Sitting, Step, StepKind};
 use serde::{Deserialize, Serialize};
 
 use crate::content::{Content, ContentError};
@@ -41,6 +40,9 @@ pub struct States {
     start: Facts,
     #[serde(rename = "step")]
     steps: Vec<Recorded>,
+    /// Where a reader may have begun.
+    #[serde(skip)]
+    sittings: Vec<Sitting>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +76,8 @@ impl States {
 
     /// Returns a lab's states, or none if they are missing, damaged or outdated. `verify` reports the last two.
     pub fn of(content: &Content, lab: &Lab) -> Self {
-        Self::read(content, &lab.id).ok().flatten().filter(|states| states.describe(lab)).unwrap_or_default()
+        let states = Self::read(content, &lab.id).ok().flatten().filter(|states| states.describe(lab));
+        states.map(|states| Self { sittings: crate::outline::sittings_of(content, lab), ..states }).unwrap_or_default()
     }
 
     /// Reads the states of the lab `id`. A handout has none, because its steps may differ from the book's.
@@ -161,22 +164,25 @@ impl States {
 
     fn differences(&self, seen: &Observation, lab: &Lab, step: &Step, stage: Stage) -> Vec<Difference> {
         let done = (stage == Stage::After).then_some(step);
-        let in_order = self.after(lab.steps[..step.number - 1].iter().chain(done));
-        let prepared = self.after(lab.prerequisites(&step.id).into_iter().chain(done));
+        let after_route = |from| self.after(lab.route(from, step).into_iter().chain(done));
+        let in_order = after_route(None);
+        let so_far = self.sittings.iter().rposition(|sitting| sitting.contains(step)).map_or(0, |own| own + 1);
+        let from_sittings: Vec<Facts> = self.sittings[..so_far].iter().map(Some).map(after_route).collect();
+        // Earlier releases prepared a lab with only a step's prerequisites, and such a lab can still be resumed.
+        let least = self.after(lab.prerequisites(&step.id).into_iter().chain(done));
+        let expected = || from_sittings.iter().chain([&in_order, &least]);
 
         let objects: BTreeSet<&str> = self.all_facts().map(|(key, _)| Key::of(key).object).collect();
         let is_comparable = |key: &&String| match Key::of(key) {
             Key { object, kind, property: None, .. } => kind == "faults" || objects.contains(object),
             // The settings of an object that is missing or unexpected would add nothing.
-            Key { object, .. } => {
-                [&in_order, &prepared, &seen.facts].iter().all(|facts| !value(facts, object).is_empty())
-            }
+            Key { object, .. } => expected().chain([&seen.facts]).all(|facts| !value(facts, object).is_empty()),
         };
 
         let mut differences = Vec::new();
         for key in BTreeSet::from_iter(in_order.keys().chain(seen.facts.keys()).filter(is_comparable)) {
             let found = value(&seen.facts, key);
-            let is_expected = [&in_order, &prepared].iter().any(|facts| [found, VARIES].contains(&value(facts, key)));
+            let is_expected = expected().any(|facts| [found, VARIES].contains(&value(facts, key)));
             if !is_expected && seen.covers(key) && self.matters(key, found, step, stage) {
                 let recorded = value(&in_order, key).to_owned();
                 differences.push(Difference { key: key.clone(), recorded, seen: found.to_owned() });

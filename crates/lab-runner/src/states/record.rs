@@ -115,6 +115,7 @@ impl States {
             ignore: self.ignore.clone(),
             start,
             steps,
+            sittings: Vec::new(),
         }
     }
 }
