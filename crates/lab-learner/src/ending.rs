@@ -43,7 +43,7 @@ impl Ending {
             summary.push(format!("Steps not done yet: {}.", format_ranges(&open)));
         }
 
-        let ids = content.ids().unwrap_or_default();
+        let ids = content.chapter_ids();
         if ids.last() == Some(&lab.id) {
             summary.push("This is the book's last chapter.".to_owned());
         }

@@ -17,6 +17,7 @@ pub mod lifecycle;
 pub mod optional;
 pub mod own_files;
 pub mod page_notes;
+pub mod picture;
 pub mod progress_file;
 pub mod rehearsal;
 pub mod solve;

@@ -46,6 +46,8 @@ pub enum ClientMessage {
         address: StepAddress,
         count: usize,
     },
+    /// Records that the learner has opened an exercise's solution.
+    Solution(StepAddress),
     /// Returns the lab to the start of an exercise.
     Reset(StepAddress),
     /// Puts the lab at a step.

@@ -135,18 +135,23 @@ fn publish(app: &AppState, lab: &Lab, event: WatchEvent) {
         WatchEvent::Progress(_) | WatchEvent::Done(_) => app.wake(),
         // A read-only demo's checks pass before it has run, which would say nothing.
         WatchEvent::Checks(index, reports, busy) if !is_unseen(&lab.steps[index], StepState::Open) => {
-            let checks: Vec<Value> = reports.iter().map(check_view).collect();
+            let checks = checks_view(&reports);
             app.show(&format!("checks:{}/{}", lab.id, lab.steps[index].id), json!({ "checks": checks, "busy": busy }));
         }
         _ => {}
     }
 }
 
-/// Returns what a page shows of a check's result.
-pub fn check_view(report: &CheckReport) -> Value {
-    // A hint starts with the check's own words, which the page already shows.
-    let details = report.hint.as_deref().and_then(|hint| hint.split_once("\n  "));
-    json!({ "status": report.status, "why": details.map(|(_, details)| details) })
+/// Returns what a page shows of a step's results. It explains one failure, because the others usually have the same cause.
+pub fn checks_view(reports: &[CheckReport]) -> Vec<Value> {
+    let leading = lab::leading_failure(reports);
+    let view = |(index, report): (usize, &CheckReport)| {
+        // A hint starts with the check's own words, which the page already shows.
+        let details =
+            report.hint.as_deref().filter(|_| Some(index) == leading).and_then(|hint| hint.split_once("\n  "));
+        json!({ "status": report.status, "why": details.map(|(_, details)| details) })
+    };
+    reports.iter().enumerate().map(view).collect()
 }
 
 /// Returns the active lab's step that is on screen, unless it's done. The page shows no results for such a step.

@@ -54,6 +54,11 @@ impl ActiveLab {
 
     /// Returns the steps that bring a new cluster to the start of `step`.
     pub fn set_up(&self, step: &Step) -> Vec<&Step> {
+        self.exercise().map_or_else(|| self.lab.set_up(self.sittings(), step), Exercise::before)
+    }
+
+    /// Returns those of the earlier steps without which `step` can't work.
+    pub(super) fn builds_on(&self, step: &Step) -> Vec<&Step> {
         self.exercise().map_or_else(|| self.lab.prerequisites(&step.id), Exercise::before)
     }
 

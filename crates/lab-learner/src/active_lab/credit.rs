@@ -52,6 +52,8 @@ impl ActiveLab {
         let is_open = self.is_pending(step);
         let missing = if is_open { self.unmet_precondition(cluster, step) } else { None };
         evidence.started = missing.is_none();
+        // A learner who is asked to write a command may get the same result with another.
+        evidence.claimed |= step.is_observable() && step.is_to_write(self.chapter());
 
         if step.kind == StepKind::Demo && !progress.credits(step, evidence) {
             evidence.typed = Histories::of(cluster).typed(&self.lab, &progress, step);

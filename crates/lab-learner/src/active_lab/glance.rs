@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lab::report::CheckReport;
-use lab::{Check, ProgressEvent, Round, Standing, Step, StepJudge};
+use lab::{ProgressEvent, Round, Standing, Step, StepJudge};
 
 use super::{ActiveLab, TOKEN};
 use crate::progress_file::ProgressFile;
@@ -12,11 +12,6 @@ use lab_cluster::host_http::with_local_ports;
 use lab_runner::error::CliError;
 use lab_runner::executor::Executor;
 use lab_runner::executor::convergence;
-
-/// Replaces each published port in a check's hint with the corresponding port on the learner's machine.
-pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckReport {
-    CheckReport { hint: check.hint.map(|hint| with_local_ports(cluster, &hint)), ..check }
-}
 
 impl ActiveLab {
     /// Reloads the progress file, which other processes may have changed.
@@ -39,15 +34,20 @@ impl ActiveLab {
         let round = Round { at, ..executor.round(judge, step) };
         let activity = round.activity.clone();
         let standing = judge.observe(round);
-        let checks = executor.reports(&step.checks, judge.results()).into_iter();
-        (standing, checks.map(|check| localized(cluster, check)).collect(), activity)
+        let mut checks = executor.reports(&step.checks, judge.results());
+        self.explain(cluster, step, &mut checks);
+        (standing, checks, activity)
     }
 
-    /// Evaluates a check once.
-    pub fn observe_once(&self, cluster: &dyn Cluster, check: &Check) -> CheckReport {
+    /// Evaluates a step's checks once, without judging the step.
+    pub fn observe_once(&self, cluster: &dyn Cluster, step: &Step) -> Vec<CheckReport> {
         let lacks = |feature: &str| self.lacks(feature);
         let executor = Executor::for_learner(cluster, &lacks);
-        localized(cluster, executor.reports(std::slice::from_ref(check), vec![executor.observe_once(check)]).remove(0))
+        let results = step.checks.iter().map(|check| executor.observe_once(check)).collect();
+
+        let mut checks = executor.reports(&step.checks, results);
+        self.explain(cluster, step, &mut checks);
+        checks
     }
 
     /// Describes the work in progress in the swarm that affects this step.

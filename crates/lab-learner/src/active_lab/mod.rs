@@ -3,6 +3,7 @@
 
 mod assigned;
 pub mod credit;
+mod diagnosis;
 mod glance;
 pub mod homework;
 pub mod mismatch;
@@ -16,7 +17,7 @@ pub mod user_objects;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
+use lab::{Check, Lab, Progress, ProgressEvent, Sitting, Step, StepKind, WaitPolicy};
 
 use crate::ending::Ending;
 use crate::optional::Notices;
@@ -25,7 +26,7 @@ use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
 use lab_runner::answer::doubt;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::executor::{Executor, Haste, Judged, Listener, convergence};
+use lab_runner::executor::{Event, Executor, Haste, Judged, Listener, convergence};
 use lab_runner::states::States;
 use lab_runner::steps::find_step;
 
@@ -51,6 +52,8 @@ pub struct ActiveLab {
     pub disks: String,
     homework: Option<Arc<homework::Homework>>,
     states: Arc<OnceLock<States>>,
+    sittings: Arc<OnceLock<Vec<Sitting>>>,
+    chapter: Arc<OnceLock<String>>,
 }
 
 /// Returns the playground that a command is meant for: the named one, or else the only running one if no lab is open.
@@ -95,6 +98,8 @@ impl ActiveLab {
             engine,
             homework: None,
             states: Arc::default(),
+            sittings: Arc::default(),
+            chapter: Arc::default(),
         }
     }
 
@@ -106,6 +111,18 @@ impl ActiveLab {
     /// Returns the recorded starting states of the lab's steps.
     pub fn states(&self) -> &States {
         self.states.get_or_init(|| States::of(&self.content, &self.lab))
+    }
+
+    /// Returns the chapter's sittings. An assignment has none.
+    pub fn sittings(&self) -> &[Sitting] {
+        // Building the book reports a malformed sitting.
+        self.sittings.get_or_init(|| self.lab.sittings("", self.chapter()).unwrap_or_default())
+    }
+
+    /// Returns the text that the lab's steps are in. That of an assignment is empty.
+    fn chapter(&self) -> &str {
+        let read = || self.content.text(&self.content.chapter_file(&self.lab.id)).unwrap_or_default();
+        self.chapter.get_or_init(|| if self.homework.is_some() { String::new() } else { read() })
     }
 
     /// Loads the open lab from the `labs` directory, or else from the directory that the lab was started from. If no
@@ -305,19 +322,19 @@ impl ActiveLab {
         engine::by_name(&self.engine).ok().and_then(|e| e.lacks(feature))
     }
 
-    /// Evaluates a step's checks. Ports in the hints are rewritten to the ports that they are mapped to on this
-    /// machine.
+    /// Evaluates a step's checks. The hints name the cause of a failure, if it can be found.
     pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
         // The results of homework are compared with the grader's, check by check.
         let haste = if self.homework().is_some() { Haste::AllResults } else { Haste::Verdict };
 
-        let judged = Executor::for_learner(cluster, &lacks).judge_with(step, policy, haste, &mut |event| match event {
-            lab_runner::executor::Event::CheckDone(check) => {
-                listen(lab_runner::executor::Event::CheckDone(&glance::localized(cluster, check.clone())));
+        let mut judged = Executor::for_learner(cluster, &lacks).judge_with(step, policy, haste, &mut |event| {
+            if !matches!(event, Event::CheckDone(_)) {
+                listen(event);
             }
-            other => listen(other),
         });
+        self.explain(cluster, step, &mut judged.checks);
+        judged.checks.iter().for_each(|check| listen(Event::CheckDone(check)));
 
         // A passing verdict is recorded when it's credited.
         if judged.status() == lab::Status::Fail && judged.in_progress.is_none() {
@@ -356,7 +373,7 @@ impl ActiveLab {
     /// because outages are then expected.
     pub fn unexpected_down_nodes(&self, cluster: &dyn Cluster, step: &Step) -> Vec<DownNode> {
         let injects_faults = |step: &Step| step.faults().next().is_some();
-        if injects_faults(step) || self.set_up(step).into_iter().any(injects_faults) {
+        if injects_faults(step) || self.builds_on(step).into_iter().any(injects_faults) {
             return Vec::new();
         }
         cluster.broken().unwrap_or_default().nodes
@@ -379,8 +396,11 @@ impl ActiveLab {
     fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let inits_swarm =
             |s: &&Step| s.commands_to_run().iter().any(|command| command.line.contains("docker swarm init"));
-        let initialized =
-            self.set_up(step).into_iter().filter(inits_swarm).any(|s| self.homework.is_some() || self.is_completed(s));
+        let initialized = self
+            .builds_on(step)
+            .into_iter()
+            .filter(inits_swarm)
+            .any(|s| self.homework.is_some() || self.is_completed(s));
         (self.lab.cluster.swarm || initialized) && convergence::managers_have_left(cluster)
     }
 

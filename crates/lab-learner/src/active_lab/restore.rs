@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use lab::{Check, Command, Lab, ProgressEvent, Step, StepKind, StepState};
+use lab::{Check, Command, ProgressEvent, Step, StepKind};
 
 use super::homework::{Recorder, record_or_warn, recording_copies};
 pub use super::rebuild::resume;
@@ -54,16 +54,10 @@ pub(crate) fn put_at(
     at: Option<&Step>,
     conflict: Conflict,
 ) -> Result<(), CliError> {
-    let is_completed = |step: &Step| !active.is_pending(step) && active.state(&step.id) != StepState::PassedBy;
-    let steps = match at {
-        Some(step) if begins_sitting(active, step) => {
-            let needs_image = |step: &Step| step.requires.iter().any(|feature| lab::required_image(feature).is_some());
-            let needed = active.set_up(step);
-            let earlier = active.lab.steps[..step.number - 1].iter();
-            earlier.filter(|step| !needs_image(step) || needed.iter().any(|other| other.id == step.id)).collect()
-        }
-        Some(step) => active.set_up(step),
-        None => steps_to_replay(&active.lab, &is_completed),
+    let lab = &active.lab;
+    let steps = match (at.or(active.progress().upcoming(lab)), lab.steps.last()) {
+        (Some(step), _) => active.set_up(step),
+        (None, last) => last.into_iter().flat_map(|last| active.set_up(last).into_iter().chain([last])).collect(),
     };
     let steps: Vec<Step> = steps.into_iter().cloned().collect();
 
@@ -77,24 +71,6 @@ pub(crate) fn put_at(
 
     active.report(ProgressEvent::Prepared(at))?;
     at.map_or(Ok(()), |step| active.accept_differences(&*cluster, step, Stage::Before))
-}
-
-/// Returns whether a sitting opens with this step. Its text describes the cluster as the chapter has left it, and its later
-/// steps need more than the first one does, so all earlier steps have to run.
-fn begins_sitting(active: &ActiveLab, step: &Step) -> bool {
-    let source = active.content.source(&active.lab.id).ok().filter(|_| active.homework().is_none());
-    let sittings = source.and_then(|source| lab_runner::outline::sittings(&source, &active.lab).ok());
-    sittings.unwrap_or_default().iter().any(|sitting| sitting.steps[0] == step.id)
-}
-
-/// Returns the steps to run on a fresh cluster to get back to where the learner left off: the completed steps and their
-/// prerequisites.
-fn steps_to_replay<'l>(lab: &'l Lab, is_completed: &dyn Fn(&Step) -> bool) -> Vec<&'l Step> {
-    let mut step_ids: Vec<&str> = Vec::new();
-    for step in lab.steps.iter().filter(|step| is_completed(step)) {
-        step_ids.extend(lab.prerequisites(&step.id).into_iter().chain([step]).map(|step| step.id.as_str()));
-    }
-    lab.steps.iter().filter(|step| step_ids.contains(&step.id.as_str())).collect()
 }
 
 impl ActiveLab {
@@ -185,23 +161,4 @@ fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
         std::thread::sleep(POLL_INTERVAL);
     }
     true
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    const CHAPTER: &str = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
-    const LAB: &str = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
-
-    #[test]
-    fn prerequisites_are_replayed_with_a_step() {
-        let chained = LAB.replace("needs = []\n", "");
-        for (text, step_ids) in [(LAB, vec!["scale"]), (&chained, vec!["look", "refused", "scale"])] {
-            let lab = lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", text).unwrap();
-            let steps = steps_to_replay(&lab, &|step| step.id == "scale");
-            assert_eq!(steps.iter().map(|step| step.id.as_str()).collect::<Vec<_>>(), step_ids);
-        }
-    }
 }

@@ -43,6 +43,20 @@ impl Rehearsal {
         Self { active, tally: Tally::default(), seen: None }
     }
 
+    /// Puts the lab at a step, and returns whether that worked.
+    pub fn begin_at(&mut self, step: &Step) -> bool {
+        self.seen = None;
+        let result = restore::go_to(&mut self.active, step, Consent::GIVEN);
+        result.inspect_err(|error| self.tally.problems.push(format!("{}: {error}", step.id))).is_ok()
+    }
+
+    /// Gives the swarm the time that a person needs to read an exercise.
+    pub fn await_start(&self, step: &Step) -> Result<(), CliError> {
+        let lacks = |feature: &str| self.active.lacks(feature);
+        Executor::new(&*self.active.cluster()?, &lacks).await_given(step, LEARNER_WAIT);
+        Ok(())
+    }
+
     /// Does a step that has to go exactly as in the book.
     pub fn do_as_in_book(&mut self, step: &Step) -> Result<(), CliError> {
         match self.attempt(step, Standard::Book)? {

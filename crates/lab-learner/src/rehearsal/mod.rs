@@ -1,4 +1,4 @@
-//! Goes through a chapter as a person does, for `swarmlab verify`: with pauses, with restarts, or out of order.
+//! Goes through a chapter as a person does, for `swarmlab verify`: with pauses, with restarts, out of order, or from each sitting.
 //!
 //! It uses a real learner's lab and the front ends' own operations, so the process needs a state directory of its own.
 
@@ -31,6 +31,8 @@ pub enum Mode {
     Resume,
     /// The learner repeats, skips, goes back, removes objects, edits files and freezes the lab, as this seed decides.
     Walk(u64),
+    /// The learner begins at each sitting in turn, and reads on to the end of the next. Every step must pass, with the book's output.
+    Sittings,
 }
 
 /// Starts a chapter's lab over, goes through it, and deletes it.
@@ -83,7 +85,33 @@ fn go_through(
             rehearsal.do_or_repair(step, "after resuming")
         }),
         Mode::Walk(seed) => walk::walk(rehearsal, &steps, seed),
+        Mode::Sittings => begin_at_each_sitting(rehearsal, &steps),
     }
+}
+
+fn begin_at_each_sitting(rehearsal: &mut Rehearsal, steps: &[&Step]) -> Result<(), CliError> {
+    let sittings = rehearsal.active.sittings().to_vec();
+
+    // `swarmlab run` begins at the first one.
+    for (index, sitting) in sittings.iter().enumerate().skip(1) {
+        let read = &sittings[index..sittings.len().min(index + 2)];
+        let steps: Vec<&Step> =
+            steps.iter().copied().filter(|step| read.iter().any(|one| one.contains(step))).collect();
+        let Some(first) = steps.first() else { continue };
+        let earlier_problems = rehearsal.tally.problems.len();
+
+        if rehearsal.begin_at(first) {
+            for step in steps {
+                rehearsal.await_start(step)?;
+                expect_no_difference(rehearsal, step)?;
+                rehearsal.do_as_in_book(step)?;
+            }
+        }
+        for problem in &mut rehearsal.tally.problems[earlier_problems..] {
+            *problem = format!("from sitting {}, {problem}; add what is missing to a step's `needs`", sitting.number);
+        }
+    }
+    Ok(())
 }
 
 /// A learner who follows the book must never be told that their lab is in the wrong state.

@@ -40,7 +40,7 @@ export function pageTarget() {
   }
 
   const { course } = state.board;
-  return { chapter: CHAPTER ?? course?.resume?.chapter ?? Object.keys(course?.chapters ?? {})[0] ?? "chapter-1" };
+  return { chapter: CHAPTER ?? course?.resume?.next?.chapter ?? Object.keys(course?.chapters ?? {})[0] ?? "chapter-1" };
 }
 
 /** @returns {boolean} Whether a lab is ready for commands. */

@@ -9,17 +9,25 @@
  * @typedef {Partial<Target> & { state: "on" | "off" | "preparing", title?: string, nodes?: string[] }} Lab
  * @typedef {"open" | "done" | "skipped" | "passed by"} StepState
  * @typedef {{ explanation: string[], images: string[] }} Unavailable Why this machine can't run a step.
- * @typedef {{ finished: number, required: number, total: number, solved?: string[], earned: number, points: number }} Score
+ * @typedef {object} Score What the learner did in a chapter.
+ * @property {"sitting" | "step"} unit
+ * @property {number} finished
+ * @property {number} required
+ * @property {Record<string, "open" | "helped" | "done">} sittings By number.
+ * @property {number} earned
+ * @property {number} points
  *
  * @typedef {Score & {
- *   chapter: string, steps: Record<string, StepState>, undone: string[], hints: Record<string, number>, last: string | null,
+ *   chapter: string, steps: Record<string, StepState>, hints: Record<string, number>, last: string | null,
+ *   undone: string[], replayed: string[], helped: string[],
  *   upcoming: string | null, optional: Record<string, Unavailable>, headline: string, canPull: boolean,
  *   ending: { summary: string[], next: { id: string, title: string } | null } | null,
  * }} Progress One chapter (course.rs).
  *
  * @typedef {object} Course The whole book (course.rs).
  * @property {Record<string, Score | null>} chapters Null for a chapter that hasn't been started.
- * @property {{ chapter: string, title: string, step: string, number: number } | null} resume
+ * @property {{ after: string | null, next: { chapter: string, title: string, step: string, number: number } | null } | null} resume
+ *   The sitting that the learner has just left, and the next step in the book's order.
  *
  * @typedef {object} Run A command that was run from the text (steps.rs).
  * @property {boolean} runs

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use lab::Lab;
 
-use super::job::block_on;
-use super::model::Picture;
-use super::observe::{self, Observation, Socket};
-use super::spec::{self, Layer, Spec};
-use super::{draw, plot, svg};
+use super::{plot, svg};
 use lab_cluster::engine::Cluster;
+use lab_learner::picture::look;
+use lab_learner::picture::model::Picture;
+use lab_learner::picture::observe::Observation;
+use lab_learner::picture::spec::{self, Spec};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 
@@ -78,17 +78,4 @@ fn is_changing(picture: &Picture) -> bool {
     is_updating
         || tasks
             .any(|task| !matches!(&*task.state, "running" | "pending" | "complete" | "exited" | "failed" | "rejected"))
-}
-
-fn look(seen: &mut Observation, cluster: &dyn Cluster, layers: &[Layer]) -> Picture {
-    seen.broken = cluster.broken().unwrap_or_default();
-    let running = seen.nodes.iter().filter(|name| !seen.is_off(name));
-    let sockets: Vec<Socket> = running.filter_map(|name| Some((name.clone(), cluster.socket(name).ok()?))).collect();
-
-    let local = |(name, socket): &Socket| Some((name.clone(), block_on(observe::local(socket, layers))?.ok()?));
-    seen.local = sockets.iter().filter_map(local).collect();
-    if let Some(answer) = block_on(observe::swarm(&sockets, None, layers)) {
-        seen.set_swarm(answer);
-    }
-    draw::draw(seen, layers)
 }

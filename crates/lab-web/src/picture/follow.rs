@@ -10,19 +10,19 @@ use futures_util::future::join_all;
 use lab::{Lab, Progress};
 use serde_json::Value;
 
-use super::draw::draw;
-use super::job::{Job, block_on};
-use super::model::{Picture, to_json};
-use super::observe::{self, Observation, Refusals, Socket, Swarm};
 use super::plot::{self, Chart};
-use super::riddle;
 use super::schedule::{IDLE_FACTOR, Schedule};
-use super::spec::{self, Layer, Spec};
 use super::trace::{Outcome, Trace};
 use crate::picture_request::PictureRequest;
 use crate::state::AppState;
 use lab_cluster::engine::Cluster;
 use lab_cluster::engine::events::Events;
+use lab_learner::picture::draw::draw;
+use lab_learner::picture::job::{Job, block_on};
+use lab_learner::picture::model::{Picture, to_json};
+use lab_learner::picture::observe::{self, Observation, Refusals, Socket, Swarm};
+use lab_learner::picture::riddle;
+use lab_learner::picture::spec::{self, Layer, Spec};
 use lab_learner::progress_file::ProgressFile;
 
 /// The picture's entries on the board.

@@ -7,11 +7,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use lab::Reply;
 use serde::{Deserialize, Serialize};
 
-use super::docker::truncated;
-use super::job::block_on;
-use super::spec::Plot;
 use lab_cluster::engine::{Cluster, Forward, Protocol};
 use lab_cluster::probe;
+use lab_learner::picture::docker::truncated;
+use lab_learner::picture::job::block_on;
+use lab_learner::picture::spec::Plot;
 
 /// The time between two points, and between updates.
 pub const STEP: Duration = Duration::from_secs(5);

@@ -4,9 +4,9 @@
 use maud::{Markup, html};
 use serde::Serialize;
 
-use super::model::{Kind, Node, NodeState, Picture, Role, Service, Store, StoreKind, Task, to_json};
 use super::plot::Chart;
-use super::spec::Layer;
+use lab_learner::picture::model::{Kind, Node, NodeState, Picture, Role, Service, Store, StoreKind, Task, to_json};
+use lab_learner::picture::spec::Layer;
 
 /// The least width of a figure, and of a node's column.
 const MIN_WIDTH: usize = 420;

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use lab::Reply;
 use serde::Serialize;
 
-use super::docker::{Container, short_id, truncated};
-use super::observe::Observation;
 use crate::picture_request::Route;
 use lab_cluster::engine::{Cluster, EngineError};
 use lab_cluster::probe::{self, Answer};
+use lab_learner::picture::docker::{Container, short_id, truncated};
+use lab_learner::picture::observe::Observation;
 
 /// The board's `picture:request` entry: the latest request.
 #[derive(Serialize)]

@@ -13,7 +13,7 @@ use crate::message::CommandAddress;
 use crate::prompt::suits_shell;
 use crate::run_command::{self, Output};
 use crate::state::{AppState, lock};
-use crate::watchers::check_view;
+use crate::watchers::checks_view;
 use lab_cluster::engine::EngineError;
 use lab_cluster::host_command;
 use lab_learner::active_lab::ActiveLab;
@@ -177,7 +177,7 @@ fn evaluate(app: &AppState, mut active: ActiveLab, step: &Step, address: &Comman
         // While nothing is different, the swarm may just need longer, and the watcher follows a pending step.
         latest.is_too_early = mismatch.is_empty() && active.is_pending(step);
         latest.mismatch = Some(mismatch.explain_failed_demo());
-        latest.checks = judged.checks.iter().map(check_view).collect();
+        latest.checks = checks_view(&judged.checks);
     } else if !step.is_observable() && !looks_as_in_book(app, step, address) {
         // Such a command often succeeds without what it should show.
         latest.mismatch = active.missing(&*cluster, step).explain();

@@ -11,8 +11,7 @@ use super::labs;
 use crate::latest::Latest;
 use crate::message::StepAddress;
 use crate::state::AppState;
-use crate::watchers::check_view;
-use lab_cluster::host_http::with_local_ports;
+use crate::watchers::checks_view;
 use lab_learner::active_lab::outcome::Outcome;
 use lab_learner::progress_file::ProgressFile;
 use lab_runner::steps::find_step;
@@ -50,29 +49,29 @@ pub fn check(app: &Arc<AppState>, address: &StepAddress) -> Result<Verdict> {
     let mut judged = active.judge(&*cluster, &step, active.wait_policy(&step), &mut |_| {});
     let outcome = active.conclude(&*cluster, &step, &judged)?;
     Latest { mismatch: outcome.mismatch(), ..Latest::default() }.publish(app, &active.lab.id, &step.id);
-    let (standing, mut text) = describe(outcome);
+    let (standing, mut text) = describe(outcome, lab::diagnosis(&judged.checks));
     app.record_action();
 
     if standing != Standing::Solved && judged.failure().is_some() {
         for down in active.unexpected_down_nodes(&*cluster, &step) {
-            text += &format!(" {} is down, and Reset switches it on.", down.name);
+            text += &format!(" {} is down, and Start here switches it on.", down.name);
         }
     } else {
         judged.checks.clear();
     }
-    for check in &mut judged.checks {
-        check.hint = check.hint.as_ref().map(|hint| with_local_ports(&*cluster, hint));
-    }
-    Ok(Verdict { is: standing, text, checks: judged.checks.iter().map(check_view).collect() })
+    Ok(Verdict { is: standing, text, checks: checks_view(&judged.checks) })
 }
 
-fn describe(outcome: Outcome) -> (Standing, String) {
+fn describe(outcome: Outcome, cause: Option<&str>) -> (Standing, String) {
     match outcome {
         Outcome::Solved => (Standing::Solved, "Solved. All these checks pass.".into()),
         Outcome::NotRun => (Standing::Unsolved, "The checks pass, but you haven't run this step's commands.".into()),
-        Outcome::Failed(_) => (Standing::Unsolved, "Not yet. The list below shows what's missing.".into()),
+        Outcome::Failed(_) => {
+            (Standing::Unsolved, format!("Not yet. {}", cause.unwrap_or("The list below shows what's missing.")))
+        }
         Outcome::Converging(activity) => {
-            (Standing::Unsolved, format!("Not yet, but the swarm is still converging: {activity}."))
+            let cause = cause.map(|cause| format!(" {cause}")).unwrap_or_default();
+            (Standing::Unsolved, format!("Not yet, but the swarm is still converging: {activity}.{cause}"))
         }
         Outcome::CannotRun => (Standing::Unsolved, "The checks can't run right now.".into()),
         Outcome::WrongState(_) | Outcome::PassesWithoutSetUp(_) => (Standing::NeedsSetUp, String::new()),
@@ -95,6 +94,16 @@ pub fn hint(app: &AppState, address: &StepAddress, count: usize) -> Result {
             progress_file.apply(&lab, ProgressEvent::HintRequested { step, costs: false });
         }
     })?;
+
+    app.wake();
+    Ok(())
+}
+
+/// Records that the learner has opened an exercise's solution.
+pub fn open_solution(app: &AppState, address: &StepAddress) -> Result {
+    let lab = labs::definition(app, &address.target)?;
+    let step = find_step(&lab, &address.step)?;
+    ProgressFile::edit(|progress_file| progress_file.apply(&lab, ProgressEvent::SolutionOpened(step)))?;
 
     app.wake();
     Ok(())

@@ -70,6 +70,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::Run(address) => commands::run(app, &address)?,
         ClientMessage::Halt(address) => commands::halt(app, &address),
         ClientMessage::Hint { address, count } => exercises::hint(app, &address, count)?,
+        ClientMessage::Solution(address) => exercises::open_solution(app, &address)?,
         ClientMessage::Reset(address) => labs::reset(app, &address)?,
         ClientMessage::Prepare(address) => labs::prepare(app, &address)?,
         ClientMessage::LoadLabs { base64 } => work::load_labs(app, &base64)?,

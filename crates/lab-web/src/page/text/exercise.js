@@ -28,7 +28,7 @@ export function checkButton(address) {
  */
 export function resetButton(address) {
   const busy = state.board.lab?.state === "preparing";
-  return button("Reset", () => confirmReset(address), { busy, title: "Return the lab to the start of this exercise" });
+  return button("Start here", () => confirmReset(address), { busy, title: "Return the lab to the start of this exercise" });
 }
 
 /**
@@ -54,12 +54,11 @@ export function checkResult(address, index, isFinished) {
   const live = isOpen(address) && !isFinished ? state.board[`checks:${keyOf(address)}`]?.checks : undefined;
   const mark = markOf(live?.[index] ?? asked, Boolean(asked), isFinished);
 
-  // Later checks usually fail for the same reason.
   const results = judged.length ? (live ?? judged) : [];
-  const why = mark === "fails" && results.findIndex((check) => check.why) === index && results[index].why;
+  const why = mark === "fails" && results[index]?.why;
   const spoken = { solved: "Passed.", holds: "True now.", fails: "Fails.", skipped: "", open: "" }[mark];
   const view = html`<span class="wb-spoken">${spoken}</span>
-    ${mark === "skipped" ? "(skipped on this machine)" : nothing} ${why ? whyView(why) : nothing}`;
+    ${mark === "skipped" ? "(skipped on this machine)" : nothing} ${why ? whyView(why, typeof verdict === "object" ? verdict.text : "") : nothing}`;
   return { mark, view };
 }
 
@@ -93,11 +92,15 @@ export async function runInTerminal(command, address) {
 
 /**
  * @param {string} why Lines that start with a label, as `lab::state_hint` writes them.
+ * @param {string} said The verdict above, which the rows needn't repeat.
  * @returns {View}
  */
-function whyView(why) {
+function whyView(why, said) {
   const rows = why.split(/\n {2}(?=now |why |look at)/).map((row) => {
     const [, label, text] = /^(\w*)(?: at it yourself:)? *(.*)/s.exec(row) ?? [];
+    if (label === "why" && said.includes(text)) {
+      return nothing;
+    }
     return html`<b>${label}</b><span>${label === "look" ? html`<code>${text}</code>` : message(text)}</span>`;
   });
   return html`<p class="wb-why">${rows}</p>`;
@@ -175,7 +178,8 @@ async function check(address) {
 
 /** @param {StepAddress} address */
 async function confirmReset(address) {
-  if (await ask("This undoes your work on the exercise, and returns the lab to its starting state. Your files are kept.", "Reset the exercise")) {
+  const warning = "This undoes your work on the exercise and takes back its points, so that you can solve it again. If that needs a new cluster, you keep your other points and your files in /root.";
+  if (await ask(warning, "Undo the exercise")) {
     reset(address);
   }
 }

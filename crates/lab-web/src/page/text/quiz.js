@@ -1,4 +1,4 @@
-// Scores a chapter's quiz. The first choice that the reader opens is their answer.
+// Scores a chapter's quizzes. The first choice that the reader opens is their answer.
 
 import { html, nothing, render } from "lit-html";
 import { CHAPTER } from "../lab.js";
@@ -26,12 +26,28 @@ export function mountQuiz() {
   // Printing and searching also open choices, so only a click counts. The keyboard clicks too.
   choices.forEach((choice) => choice.querySelector("summary")?.addEventListener("click", () => answer(choice)));
 
-  const scoreSlot = slot(choices.at(-1), "afterend");
+  // Each sitting has a quiz of its own.
+  const quizzes = [...new Set(choices.map(headingOf))].map((heading) => {
+    const own = choices.filter((choice) => headingOf(choice) === heading);
+    return { own, scoreSlot: slot(own.at(-1), "afterend") };
+  });
   onUpdate(() => {
     const given = answers();
     choices.forEach((choice) => choice.classList.toggle("wb-chosen", given.includes(choice)));
-    render(scoreView(resultOf(given)), scoreSlot);
+    quizzes.forEach(({ own, scoreSlot }) => render(scoreView(own, given), scoreSlot));
   });
+}
+
+/**
+ * @param {Element} choice
+ * @returns {Element | null}
+ */
+function headingOf(choice) {
+  let block = choice.previousElementSibling;
+  while (block && !block.matches("h2, h3")) {
+    block = block.previousElementSibling;
+  }
+  return block;
 }
 
 /**
@@ -53,18 +69,29 @@ function nameOf(choice) {
 /** @returns {HTMLDetailsElement[]} */
 function answers() {
   const chosen = state.quizzes[CHAPTER ?? ""]?.chosen;
-  return Array.isArray(chosen) ? choices.filter((choice) => chosen.includes(nameOf(choice))) : [];
+  return Array.isArray(chosen) ? chosen.flatMap((name) => choiceCalled(String(name)) ?? []) : [];
+}
+
+/**
+ * @param {string} name
+ * @returns {HTMLDetailsElement | undefined} The choice, also if its question has moved since the reader answered it.
+ */
+function choiceCalled(name) {
+  const textOf = (/** @type {string} */ full) => full.slice(full.indexOf(" "));
+  const alike = choices.filter((choice) => textOf(nameOf(choice)) === textOf(name));
+  return alike.find((choice) => nameOf(choice) === name) ?? alike[0];
 }
 
 /**
  * @param {HTMLDetailsElement[]} given
+ * @param {HTMLDetailsElement[]} all
  * @returns {Result}
  */
-function resultOf(given) {
+function resultOf(given, all = choices) {
   return {
     chosen: given.map(nameOf),
     right: given.filter((choice) => choice.matches(".lab-right")).length,
-    questions: new Set(choices.map(questionOf)).size,
+    questions: new Set(all.map(questionOf)).size,
   };
 }
 
@@ -75,10 +102,12 @@ function answer(choice) {
   }
 }
 
-function startOver() {
-  store(undefined);
-  choices.forEach((choice) => (choice.open = false));
-  choices[0].querySelector("summary")?.focus();
+/** @param {HTMLDetailsElement[]} own The choices of one quiz. */
+function startOver(own) {
+  const others = answers().filter((choice) => !own.includes(choice));
+  store(others.length ? resultOf(others) : undefined);
+  own.forEach((choice) => (choice.open = false));
+  own[0].querySelector("summary")?.focus();
 }
 
 /** @param {Result | undefined} result */
@@ -89,14 +118,16 @@ function store(result) {
 }
 
 /**
- * @param {Result} result
+ * @param {HTMLDetailsElement[]} own The choices of one quiz.
+ * @param {HTMLDetailsElement[]} given
  * @returns {import("../widgets.js").View}
  */
-function scoreView({ chosen, right, questions }) {
+function scoreView(own, given) {
+  const { chosen, right, questions } = resultOf(given.filter((choice) => own.includes(choice)), own);
   const left = questions - chosen.length;
   const score = `${right} of ${chosen.length} right${left ? `, and ${left} to go` : ""}.`;
   return html`<div class="wb-quiz-score">
     <span role="status">${chosen.length ? score : "Your first choice for each question counts."}</span>
-    ${chosen.length ? button("Take the quiz again", startOver) : nothing}
+    ${chosen.length ? button("Take the quiz again", () => startOver(own)) : nothing}
   </div>`;
 }

@@ -36,10 +36,21 @@ export function repairView(address) {
  * @returns {View}
  */
 export function startHereButton(address) {
-  const warning = "This puts a new cluster at the start of this step. You keep your points and your files in /root.";
-  const start = async () => (await ask(warning, "Prepare the lab")) && prepare(address);
   const busy = state.board.lab?.state === "preparing";
-  return html`<span class="wb-aside wb-start-here">${button("Start here", start, { busy, title: "Put the lab at this step" })}</span>`;
+  const start = button("Start here", () => confirmStart(address, "step"), { busy, title: "Put a new cluster at the start of this step" });
+  return html`<span class="wb-aside wb-start-here">${start}</span>`;
+}
+
+/**
+ * Says what putting the lab at a step will change, and does it if the reader agrees.
+ * @param {StepAddress} address
+ * @param {"step" | "sitting"} place
+ */
+export async function confirmStart(address, place) {
+  const warning = `This replaces the cluster with one at the start of this ${place}, as the book builds it. Its services, containers and volumes go. You keep your points and your files in /root.`;
+  if (await ask(warning, "Replace the cluster")) {
+    await prepare(address);
+  }
 }
 
 /**
@@ -52,8 +63,8 @@ function offerView(address, { mismatch: { headline, differences }, isTooEarly })
     <p><b>${isTooEarly ? "The swarm may need a moment to get there." : headline}</b></p>
     ${differences.length ? html`<ul>${differences.map((line) => html`<li>${message(line)}</li>`)}</ul>` : nothing}
     <p>
-      ${button("Prepare the lab", () => prepare(address), { primary: !isTooEarly, busy: !isReady() })}
-      <span>Puts it at the start of this step. You keep your points and files.</span>
+      ${button("Start here", () => prepare(address), { primary: !isTooEarly, busy: !isReady() })}
+      <span>Replaces the cluster with one at the start of this step. You keep your points and files.</span>
     </p>
   </div>`;
 }

@@ -29,23 +29,45 @@ export function mountSidebar() {
   });
 }
 
-/** @param {HTMLElement} link A sitting, which is done when its exercises are solved. */
+/**
+ * @param {HTMLElement} link A sitting.
+ * @returns {"open" | "helped" | "done"}
+ */
+function completionOf({ dataset: { chapter = "", number = "" } }) {
+  return state.board.course?.chapters[chapter]?.sittings[number] ?? "open";
+}
+
+/** @param {HTMLElement} link */
 function markSitting(link) {
-  const { chapter = "", exercises = "" } = link.dataset;
-  const solved = state.board.course?.chapters[chapter]?.solved ?? [];
-  link.classList.toggle("wb-done", exercises.split(" ").every((id) => solved.includes(id)));
+  link.classList.toggle("wb-done", completionOf(link) !== "open");
+  link.classList.toggle("wb-helped", completionOf(link) === "helped");
+}
+
+/** @returns {HTMLElement[]} The links to the sittings of the core path, in its order. */
+function corePath() {
+  return findAll(".lab-sittings a.lab-core").sort((a, b) => Number(a.dataset.position) - Number(b.dataset.position));
+}
+
+/** @returns {{ finished: number, required: number, label: string }} The core path's sittings, or the chapters of a book without one. */
+function courseScore() {
+  const core = corePath();
+  if (core.length) {
+    return { finished: core.filter((link) => completionOf(link) !== "open").length, required: core.length, label: "core sittings" };
+  }
+
+  const scores = Object.values(state.board.course?.chapters ?? {});
+  return { finished: scores.filter((score) => score && score.finished >= score.required).length, required: scores.length, label: "chapters" };
 }
 
 /** @returns {View} */
 function courseView() {
   const { course, class: joined } = state.board;
-  const scores = Object.values(course?.chapters ?? {});
-  const shares = scores.map((score) => (score ? score.finished / Math.max(1, score.required) : 0));
-  const earned = scores.reduce((sum, score) => sum + (score?.earned ?? 0), 0);
+  const { finished, required, label } = courseScore();
+  const earned = Object.values(course?.chapters ?? {}).reduce((sum, score) => sum + (score?.earned ?? 0), 0);
 
   return html`<div class="wb-course">
-    <p ?hidden=${!scores.length}>${shares.filter((share) => share >= 1).length} of ${scores.length} chapters, ${earned} ${earned === 1 ? "point" : "points"}</p>
-    <progress aria-label="Course" max=${scores.length || 1} value=${shares.reduce((sum, share) => sum + share, 0)}></progress>
+    <p ?hidden=${!course}>${finished} of ${required} ${label}, ${earned} ${earned === 1 ? "point" : "points"}</p>
+    <progress aria-label="Course" max=${required || 1} value=${finished}></progress>
     ${course?.resume ? resumeView(course.resume) : nothing}
     <div class="wb-actions">
       <a class="wb-button" href=${new URL("?homework", ROOT)}>Homework</a>
@@ -59,10 +81,18 @@ function courseView() {
  * @param {NonNullable<import("../protocol.js").Course["resume"]>} place
  * @returns {View}
  */
-function resumeView({ chapter, title, step, number }) {
-  return html`<a class="wb-resume" href=${new URL(`${chapter}.html#step-${step}`, ROOT)}>
-    <strong>Continue where you left off</strong> ${title}, step ${number}
-  </a>`;
+function resumeView({ after, next }) {
+  const link = (/** @type {URL | string} */ address, /** @type {string | null} */ place) =>
+    html`<a class="wb-resume" href=${address}><strong>Continue where you left off</strong> ${place}</a>`;
+
+  // The core path leaves out the deeper sittings, and goes back and forth between the chapters and the milestones.
+  const core = corePath();
+  const left = core.findIndex(({ dataset }) => dataset.number === after);
+  const following = left < 0 ? undefined : core[left + 1];
+  if (following instanceof HTMLAnchorElement) {
+    return link(following.href, following.textContent);
+  }
+  return next ? link(new URL(`${next.chapter}.html#step-${next.step}`, ROOT), `${next.title}, step ${next.number}`) : nothing;
 }
 
 /**
@@ -75,9 +105,9 @@ function chapterView(id) {
   const isDone = score && score.finished >= score.required;
 
   const parts = [
-    score && (isDone ? "✓ done" : `${score.finished}/${score.total ?? score.required}`),
+    score && (isDone ? "✓ done" : `${score.finished}/${score.required}`),
     quiz && `quiz ${quiz.right}/${quiz.questions}`,
   ].filter(Boolean);
-  const title = score && `${score.finished} of ${score.total ?? score.required} steps, ${score.earned} of ${score.points} points`;
+  const title = score && `${score.finished} of ${score.required} ${score.unit}s, ${score.earned} of ${score.points} points`;
   return parts.length ? html`<span class="wb-chapter-score" title=${title ?? nothing}>${parts.join(" · ")}</span>` : nothing;
 }

@@ -2,9 +2,9 @@
 
 import { html, render } from "lit-html";
 import { CHAPTER, isOpen, isReady, startLab } from "../lab.js";
-import { ask, onUpdate, state, update } from "../state.js";
+import { onUpdate, state, update } from "../state.js";
 import { button, findAll, slot } from "../widgets.js";
-import { prepare } from "./repair.js";
+import { confirmStart, prepare } from "./repair.js";
 
 export function mountSittings() {
   const chapter = CHAPTER;
@@ -30,16 +30,14 @@ function beginView(address) {
   const isPrepared = isNext && isOpen(address) && isReady();
   const action = () => (isNext && !isPrepared ? startLab({ chapter: address.chapter }) : begin(address));
   return html`<div class="wb-begin">
-    ${button("Begin here", action, { primary: !isPrepared, busy: state.board.lab?.state === "preparing" })}
-    <span role="status">${isPrepared ? "The lab is ready for this sitting." : "Sets up the lab for this sitting."}</span>
+    ${button("Start here", action, { primary: !isPrepared, busy: state.board.lab?.state === "preparing" })}
+    <span role="status">${isPrepared ? "The lab is ready for this sitting." : isNext && !isNew ? "Continues with your cluster." : "Builds a new cluster for this sitting."}</span>
   </div>`;
 }
 
 /** @param {import("./repair.js").StepAddress} address */
 async function begin(address) {
-  const warning = "This puts a new cluster at the start of this sitting. You keep your points and your files in /root.";
-  if (!state.board.course?.chapters[address.chapter] || (await ask(warning, "Prepare the lab"))) {
-    await prepare(address);
-    update({ notice: null });
-  }
+  // Before the chapter's first step, there is nothing to lose.
+  await (state.board.course?.chapters[address.chapter] ? confirmStart(address, "sitting") : prepare(address));
+  update({ notice: null });
 }

@@ -13,7 +13,10 @@ import { repairView, startHereButton } from "./repair.js";
 /** @import { View } from "../widgets.js" */
 /** @typedef {ReturnType<typeof mountStep>} Step */
 
-const BADGES = { done: "✓ done", earlier: "done earlier", skipped: "solved for you", optional: "optional", open: "", "passed by": "" };
+const BADGES = {
+  done: "✓ done", helped: "✓ solved with help", earlier: "done earlier", skipped: "solved for you", replayed: "set up for you",
+  optional: "optional", open: "", "passed by": "",
+};
 
 export function mountSteps() {
   const chapter = CHAPTER;
@@ -56,6 +59,8 @@ function mountStep(section, chapter) {
   const commands = isExercise ? [] : findAll(".lab-cmd", section);
   const instructions = section.querySelector(".lab-try");
   instructions?.classList.add("wb-replaced");
+  // Printing and searching also open it, so only a click counts. The keyboard clicks too.
+  section.querySelector(".lab-solution > summary")?.addEventListener("click", () => send({ do: "solution", ...address }));
 
   return {
     section,
@@ -90,7 +95,7 @@ function renderStep(step) {
   if (recorded === "done" || step.commands.slice(-1).every((command) => runOf(command)?.runs === false)) {
     section.classList.toggle("lab-revealed", true);
   }
-  render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>${isOptional ? nothing : startHereButton(address)}`, step.badgeSlot);
+  render(html`<span class="wb-badge" role="status">${badgeOf(standing, address.step)}</span>${isOptional || step.actionsSlot ? nothing : startHereButton(address)}`, step.badgeSlot);
   render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], progress.canPull) : nothing, step.noticeSlot);
   render(html`${step.actionsSlot ? nothing : repairView(address)}${endingView(address.step)}`, step.endingSlot);
 
@@ -106,6 +111,18 @@ function renderStep(step) {
     step.hints.forEach((hint, index) => hint.classList.toggle("wb-replaced", index >= hintsTaken(step)));
     render(actionsView(step, isFinished), step.actionsSlot);
   }
+}
+
+/**
+ * @param {keyof typeof BADGES} standing
+ * @param {string} id
+ * @returns {string}
+ */
+function badgeOf(standing, id) {
+  if (standing === "done" && state.progress?.helped.includes(id)) {
+    return BADGES.helped;
+  }
+  return standing === "skipped" && state.progress?.replayed.includes(id) ? BADGES.replayed : BADGES[standing];
 }
 
 /**
@@ -147,7 +164,7 @@ async function takeHint(step) {
 
 /** @param {Step} step */
 async function solve({ address }) {
-  if (await ask("swarmlab will run the solution while you watch. You earn no points, unless you reset the exercise and solve it yourself.", "Run the solution")) {
+  if (await ask("swarmlab will run the solution while you watch. You earn no points, unless you start the exercise again and solve it yourself.", "Run the solution")) {
     runInTerminal("solve", address);
   }
 }

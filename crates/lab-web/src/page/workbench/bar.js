@@ -28,12 +28,12 @@ export function labStatus() {
 export function barView() {
   const { kind, text } = labStatus();
   const runsOtherLab = kind === "on" && Boolean(CHAPTER || openHandout()) && !isOpen(pageTarget());
-  const canStartOver = CHAPTER && !runsOtherLab && (kind === "on" || state.progress?.finished);
+  const canStartOver = CHAPTER && !runsOtherLab && (kind === "on" || state.progress?.last);
 
   return html`<div class="wb-bar">
     <span class="wb-status" data-kind=${kind} role="status">${text}</span>
     ${runsOtherLab ? button("Switch to this page's lab", () => startLab(pageTarget()), { primary: true }) : scoreView()}
-    ${handButton()} ${canStartOver ? button("Start over", startOver, { busy: kind === "preparing" }) : nothing}
+    ${handButton()} ${canStartOver ? button("Start over", startOver, { busy: kind === "preparing", title: "Discard your progress in this chapter, and everything on its nodes" }) : nothing}
     ${IS_ONLINE ? workButton() : nothing} ${powerButton(kind)} ${iconButton("hide", "Hide the workbench", hide)}
   </div>`;
 }
@@ -55,9 +55,9 @@ function scoreView() {
     return nothing;
   }
 
-  const { finished, required, total, earned, points } = state.progress;
-  return html`<progress aria-label="Steps finished" max=${required} value=${finished}></progress>
-    <span class="wb-score">${finished} of ${total} steps${required < total ? ` (${total - required} optional)` : ""}, ${earned} of ${points} points</span>`;
+  const { unit, finished, required, earned, points } = state.progress;
+  return html`<progress aria-label="Progress in this chapter" max=${required} value=${finished}></progress>
+    <span class="wb-score">${finished} of ${required} ${unit}${required === 1 ? "" : "s"}, ${earned} of ${points} points</span>`;
 }
 
 async function hide() {
