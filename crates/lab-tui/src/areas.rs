@@ -12,6 +12,10 @@ pub const MIN_STEP_ROWS: u16 = 2;
 const MIN_SIDE_BY_SIDE_WIDTH: u16 = 126;
 /// The minimum height for showing the text above the shell.
 const MIN_STACKED_HEIGHT: u16 = 30;
+/// The picture's height. It's fixed, so that the shell isn't resized whenever a service is created.
+const PICTURE_ROWS: u16 = 8;
+/// The fewest rows that the picture may leave to the shell and its tabs.
+const MIN_ROWS_BELOW_PICTURE: u16 = 15;
 
 /// The regions of the window. An empty region is hidden.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -22,6 +26,8 @@ pub struct Areas {
     pub text: Rect,
     /// The step with its checks.
     pub step: Rect,
+    /// The picture of the cluster.
+    pub picture: Rect,
     /// The tab bar.
     pub tabs: Rect,
     /// The active shell.
@@ -44,14 +50,14 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
         let between = Rect { x: left.right(), width: 1, ..body };
         // One column is for the divider and one for padding.
         let right = Rect { x: left.right() + 2, width: body.width - left.width - 2, ..body };
-        let (tabs, shell) = split_rows(right, 1);
-        return Areas { tabs, shell, between, footer, ..book_pane(left, step) };
+        let (picture, tabs, shell) = lab_pane(right, model);
+        return Areas { picture, tabs, shell, between, footer, ..book_pane(left, step) };
     }
 
     if !model.zoomed && window.height >= MIN_STACKED_HEIGHT {
         let (upper, lower) = split_rows(body, body.height / 2);
-        let (tabs, shell) = split_rows(lower, 1);
-        return Areas { tabs, shell, footer, ..book_pane(upper, step) };
+        let (picture, tabs, shell) = lab_pane(lower, model);
+        return Areas { picture, tabs, shell, footer, ..book_pane(upper, step) };
     }
 
     // Only the focused pane is shown.
@@ -63,6 +69,14 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     let (summary, lower) = split_rows(body, step.clamp(MIN_STEP_ROWS, body.height / 2));
     let (tabs, shell) = split_rows(lower, 1);
     Areas { step: summary, tabs, shell, footer, ..Areas::default() }
+}
+
+/// Stacks the picture, if there is one and it fits, the tabs and the shell.
+fn lab_pane(pane: Rect, model: &Model) -> (Rect, Rect, Rect) {
+    let has_picture = model.picture.is_some() && pane.height >= PICTURE_ROWS + MIN_ROWS_BELOW_PICTURE;
+    let (picture, rest) = split_rows(pane, if has_picture { PICTURE_ROWS } else { 0 });
+    let (tabs, shell) = split_rows(rest, 1);
+    (picture, tabs, shell)
 }
 
 /// Stacks the title, the text and the step's panel, which gets at most half of the rows below the title.

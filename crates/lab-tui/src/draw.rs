@@ -54,6 +54,7 @@ pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) 
         }
     }
 
+    cluster(model, areas.picture, symbols, buffer);
     tabs(model, areas.tabs, view, buffer);
     let cursor = view.shell.filter(|_| !areas.shell.is_empty()).and_then(|shell| shell.draw(areas.shell, buffer));
 
@@ -67,6 +68,21 @@ pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) 
     }
 
     if model.focus == Focus::Shell && !covered { cursor } else { None }
+}
+
+/// Draws the picture. If it's too long, the last row says how to see the rest.
+fn cluster(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
+    let Some(picture) = model.picture.as_ref().filter(|_| !area.is_empty()) else { return };
+    let mut lines = crate::picture::lines(picture, area.width.into(), symbols);
+
+    let room = usize::from(area.height);
+    if lines.len() > room {
+        let more = lines.split_off(room - 1).len();
+        lines.push(format!("Ctrl-G c shows {more} more rows."));
+    }
+    for (index, (line, row)) in lines.iter().zip(area.rows()).enumerate() {
+        buffer.set_string(row.x, row.y, line, if index == 0 { theme::STRONG } else { theme::PLAIN });
+    }
 }
 
 fn too_small(window: Rect, buffer: &mut Buffer) {
@@ -268,7 +284,7 @@ fn key_hints<'a>(model: &Model, enter: Option<&'a str>) -> Vec<(&'a str, &'a str
         (Focus::Shell, None) => {
             let mut hints = vec![("Ctrl-G", "then")];
             hints.extend(enter);
-            hints.extend([("n", "next"), ("?", "keys"), ("h", "hint")]);
+            hints.extend([("n", "next"), ("?", "keys"), ("h", "hint"), ("c", "picture")]);
             hints
         }
         (Focus::Book, _) => {

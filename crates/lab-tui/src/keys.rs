@@ -34,8 +34,10 @@ pub enum Action {
     Zoom,
     /// Shows or hides the answers of the quiz.
     Answers,
-    /// Shows the result of a step that asks for a prediction.
+    /// Shows the result of a step that asks for a prediction, or the command of one that asks the learner to write it.
     Reveal,
+    /// Shows the whole picture of the cluster.
+    Picture,
     /// Solves the step for the learner.
     Solve,
     /// Undoes the step.
@@ -64,12 +66,12 @@ pub const HELP: [(&str, &[HelpEntry]); 3] = [
             ("n  p", "next step, previous step"),
             ("o", "choose from a list of all steps"),
             ("h", "show a hint; press again for another"),
-            ("m", "show the whole step and its messages"),
+            ("m  c", "show the whole step, show the picture"),
             ("S", "solve the step (counts as skipped)"),
             ("R  L", "reset the step, put the lab at it"),
             ("P", "pull the image for an optional step"),
             ("Up Down PgUp PgDn", "scroll"),
-            ("a  v", "toggle quiz answers, reveal a result"),
+            ("a  v", "toggle quiz answers, reveal the step"),
         ],
     ),
     (
@@ -128,6 +130,7 @@ pub fn action(key: &KeyEvent) -> Option<Action> {
         KeyCode::Char('b') => Action::Scrollback,
         KeyCode::Char('z') => Action::Zoom,
         KeyCode::Char('a') => Action::Answers,
+        KeyCode::Char('c') => Action::Picture,
         KeyCode::Char('v') => Action::Reveal,
         KeyCode::Char('S') => Action::Solve,
         KeyCode::Char('R') => Action::Reset,

@@ -25,6 +25,7 @@ mod model;
 mod overlay;
 mod page;
 mod panel;
+mod picture;
 pub mod plain;
 mod prose;
 mod shell;

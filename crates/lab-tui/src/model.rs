@@ -14,12 +14,16 @@ use lab_learner::active_lab::homework::UNRECORDED;
 use lab_learner::active_lab::mismatch::Explanation;
 use lab_learner::ending::Ending;
 use lab_learner::optional::{Notice, Notices};
+use lab_learner::picture::model::Picture;
 use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
 use lab_learner::watcher::event::{WatchEvent, is_satisfied};
 
 /// The lines by which a page key scrolls the details. The smallest window shows more than this.
 const DETAILS_PAGE: i32 = 10;
+
+/// The longest prediction, in characters.
+const MAX_GUESS: usize = 200;
 
 const HAND_IN: &str = "This is the last exercise. Quit with Ctrl-G q, and run `swarmlab submit`.";
 
@@ -56,6 +60,10 @@ pub enum Dialog {
     Details(usize),
     /// A confirmation prompt for solving or resetting the step.
     Ask(Work),
+    /// A field for the learner's prediction, and the action that waits for it.
+    Predict(Action),
+    /// The whole picture of the cluster.
+    Picture,
 }
 
 /// A side effect that the event loop performs for the model.
@@ -156,6 +164,12 @@ pub struct Model {
     pub answers: bool,
     /// The steps whose result is still to be predicted.
     pub hidden: Hidden,
+    /// The prediction that the learner is typing.
+    pub guess: String,
+    /// The latest picture of the cluster.
+    pub picture: Option<Picture>,
+    /// Whether the learner has finished the current step since it was shown.
+    has_just_finished: bool,
     /// The chapter's sittings.
     pub sittings: Vec<lab::Sitting>,
     /// Whether the reader has scrolled since the current step was shown.
@@ -196,6 +210,9 @@ impl Model {
             zoomed: false,
             answers: false,
             hidden: Hidden::default(),
+            guess: String::new(),
+            picture: None,
+            has_just_finished: false,
             sittings: Vec::new(),
             has_scrolled: false,
             top: 0,
@@ -311,13 +328,30 @@ impl Model {
         // Any key closes the dialog, unless it is reopened below.
         self.dialog = None;
         match (dialog, key.code) {
-            (Dialog::Help, _) => {}
+            (Dialog::Help | Dialog::Picture, _) => {}
+            (Dialog::Predict(action), code) => return self.key_in_prediction(action, code),
             (Dialog::Details(top), _) => return self.key_in_details(top, key),
             (Dialog::Ask(work), KeyCode::Char('y' | 'Y')) => return self.run_in_tab(Kind::Work(work, self.at)),
             (Dialog::Ask(_), _) => {}
             (Dialog::Steps(at), KeyCode::Enter) => return self.go_to(at),
             (Dialog::Steps(at), code) => self.dialog = self.moved_selection(at, code).map(Dialog::Steps),
         }
+        Vec::new()
+    }
+
+    /// Edits the prediction. Enter records it, and carries out the `action` that waited for it.
+    fn key_in_prediction(&mut self, action: Action, code: KeyCode) -> Vec<Effect> {
+        match code {
+            KeyCode::Esc => return Vec::new(),
+            KeyCode::Enter if !self.guess.trim().is_empty() => {
+                self.hidden.answer(&self.lab.steps[self.at], std::mem::take(&mut self.guess).trim());
+                return self.act(action);
+            }
+            KeyCode::Backspace => drop(self.guess.pop()),
+            KeyCode::Char(c) if !c.is_control() && self.guess.chars().count() < MAX_GUESS => self.guess.push(c),
+            _ => {}
+        }
+        self.dialog = Some(Dialog::Predict(action));
         Vec::new()
     }
 
@@ -361,6 +395,16 @@ impl Model {
                 return self.act(Action::Details);
             }
 
+            Action::Type | Action::Reveal | Action::Hint if self.hidden.open_question(self.step()).is_some() => {
+                self.dialog = Some(Dialog::Predict(act));
+            }
+            Action::Type if self.is_finished_here() => return self.act(Action::Next),
+            Action::Type if self.hidden.is_to_write(self.step()) => {
+                self.note = Some(("Type the command yourself. Ctrl-G v shows the book's.".to_owned(), Tone::Plain));
+                return self.go_to_tab(self.tab_of_step());
+            }
+
+            Action::Picture => self.dialog = Some(Dialog::Picture),
             Action::Details => self.dialog = Some(Dialog::Details(0)),
             Action::Pull => return self.pull(),
             Action::Type => return self.type_command(),
@@ -452,6 +496,8 @@ impl Model {
         self.hint = None;
         self.command = 0;
         self.typed = None;
+        self.has_just_finished = false;
+        self.guess.clear();
 
         self.show_step();
         vec![self.watch_effect()]
@@ -486,11 +532,19 @@ impl Model {
         tab.unwrap_or(self.tab)
     }
 
+    /// Returns whether the learner has done the current step without inserting its commands, so that Enter can move on.
+    fn is_finished_here(&self) -> bool {
+        let is_done = self.progress.get(self.at).is_some_and(|progress| !progress.is_pending());
+        is_done && self.command == 0 && (self.has_just_finished || self.step().kind == StepKind::Exercise)
+    }
+
     /// Returns the footer text that says what pressing Enter does next: type a command, run it, or move to the next
-    /// step. Returns `None` for an exercise.
+    /// step. Returns `None` for an unsolved exercise.
     pub fn next_command(&self) -> Option<String> {
         match self.step().commands.len() {
-            _ if self.notice().is_some() => Some("continue".to_owned()),
+            _ if self.notice().is_some() || self.is_finished_here() => Some("continue".to_owned()),
+            _ if self.hidden.open_question(self.step()).is_some() => Some("predict".to_owned()),
+            _ if self.hidden.is_to_write(self.step()) => Some("go to its shell".to_owned()),
             _ if self.typed.is_some() => Some("run the command".to_owned()),
             0 => None,
             total if self.command >= total => Some("continue".to_owned()),
@@ -623,6 +677,7 @@ impl Model {
                 self.busy = busy.map(|what| format!("in progress: {what}"));
             }
             WatchEvent::Done(step) if step == self.at => {
+                self.has_just_finished = true;
                 self.note = Some((self.done_message(), Tone::Good));
                 self.mismatch = None;
                 self.hint = None;

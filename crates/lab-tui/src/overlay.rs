@@ -8,7 +8,7 @@ use ratatui::text::{Line, Span};
 use crate::model::{Dialog, Model};
 use crate::theme::{self, Symbols};
 use crate::wrap::{columns, cut, wrap};
-use crate::{details, keys, panel};
+use crate::{details, keys, panel, picture, prose};
 use lab_learner::progress_file::StepState;
 use lab_learner::terminal::tab::Work;
 
@@ -26,9 +26,30 @@ pub fn draw(model: &Model, symbols: &Symbols, buffer: &mut Buffer) -> bool {
         Some(Dialog::Help) => ("Keys", help()),
         Some(Dialog::Steps(at)) => ("Steps: Enter to select", steps(model, at, width, room, symbols)),
         Some(Dialog::Ask(work)) => ("Are you sure?", ask(model, work, width)),
+        Some(Dialog::Predict(_)) => ("Your prediction", prediction(model, width, room, symbols)),
+        Some(Dialog::Picture) => ("The cluster", cluster(model, window.width.saturating_sub(4).into(), room, symbols)),
     };
     frame(title, &lines, symbols, buffer);
     true
+}
+
+fn prediction(model: &Model, width: usize, room: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let question = model.hidden.open_question(model.step()).map_or("", |prediction| &prediction.paragraph);
+    let mut lines = prose::piece(question, width, symbols);
+    lines.push(Line::default());
+    lines.extend(wrap(&[(format!("> {}_", model.guess), theme::TYPED_TEXT)], width, &Vec::new(), &Vec::new()));
+    lines.push(Line::styled("A few words are enough. Enter goes on, Esc goes back.", theme::FAINT));
+
+    // In a small window, the field matters more than the start of the question.
+    lines.split_off(lines.len().saturating_sub(room))
+}
+
+fn cluster(model: &Model, width: usize, room: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let Some(picture) = &model.picture else { return vec![Line::raw("The lab hasn't answered yet.")] };
+    let mut lines: Vec<_> = picture::lines(picture, width, symbols).into_iter().map(Line::raw).collect();
+    lines.truncate(room.saturating_sub(1));
+    lines.push(Line::styled(format!("{} running, {}", symbols.task, picture::LEGEND), theme::FAINT));
+    lines
 }
 
 fn draw_details(model: &Model, top: usize, symbols: &Symbols, buffer: &mut Buffer) {

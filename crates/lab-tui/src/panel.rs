@@ -68,6 +68,8 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
         return lines;
     }
 
+    lines.extend(model.hidden.recall(step).iter().flat_map(|answer| paragraph(answer, theme::STRONG, width)));
+
     // These checks may describe the result that the next step asks about.
     let precedes_prediction = model.lab.steps.get(step.number).is_some_and(|next| model.hidden.contains(next));
     if step.kind == StepKind::Exercise || !precedes_prediction || model.hint.is_some() {
@@ -144,14 +146,14 @@ fn paragraph(text: &str, style: Style, width: usize) -> Vec<Line<'static>> {
     wrap(&[(text.to_owned(), style)], width, &Vec::new(), &Vec::new())
 }
 
-/// Returns the hint lines: the details of the first failing check, then the author's hints that were requested.
+/// Returns the hint lines: the details of the most telling failure, then the author's hints that were requested.
 fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let Some(hint) = &model.hint else { return Vec::new() };
     let step = model.step();
     let mut lines = vec![Line::default()];
 
     // The first line of a check's hint repeats the check's words, so it is skipped.
-    let failure_hint = model.checks.iter().find(|check| !is_satisfied(check)).and_then(|check| check.hint.as_ref());
+    let failure_hint = lab::leading_failure(&model.checks).and_then(|index| model.checks[index].hint.as_ref());
     for line in failure_hint.iter().flat_map(|text| text.lines().skip(1)) {
         let hanging_indent = vec![(" ".repeat(8), theme::PLAIN)];
         lines.extend(wrap(&[(line.trim().to_owned(), theme::PLAIN)], width, &Vec::new(), &hanging_indent));

@@ -10,12 +10,14 @@ use lab::{Status, Step, StepKind};
 
 use crate::hidden::Hidden;
 use crate::page::{self, Block, Item};
+use crate::picture;
 use crate::prose::{self, LayoutOptions};
 use crate::theme::ASCII;
 use lab_learner::active_lab::homework::UNRECORDED;
 use lab_learner::active_lab::{ActiveLab, heading};
 use lab_learner::ending::Ending;
 use lab_learner::optional::HEADLINE;
+use lab_learner::picture::Camera;
 use lab_learner::progress_file::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
@@ -23,13 +25,13 @@ use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{WatchEvent, is_satisfied};
 use lab_runner::error::CliError;
 use lab_runner::samples::Samples;
-use lab_runner::steps::find_step;
+use lab_runner::steps::{find_step, with_prompt, your_turn};
 
 /// The text width, in columns.
 const WIDTH: usize = 80;
-const COMMANDS: &str =
-    "next, back, step NUMBER, check, hint, solve, reset, goto, pull, shell NODE, reveal, answers, quit";
+const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, goto, pull, shell NODE, picture, predict ANSWER, reveal, answers, quit";
 const PREDICT: &str = "Run the step to find out, or type `reveal` to see the result.";
+const ASK: &str = "First say what you expect: type `predict` and a few words.";
 
 enum Event {
     Watch(WatchEvent),
@@ -152,6 +154,17 @@ impl Reader {
                 self.active.cluster()?.shell(node)?;
                 print_line("Back in the workbook. The shell has exited.");
             }
+            "picture" => {
+                let picture = Camera::new(self.active.clone()).take()?;
+                picture::lines(&picture, WIDTH, &ASCII).iter().for_each(|line| print_line(line));
+                print_line(&format!("{} running, {}", ASCII.task, picture::LEGEND));
+            }
+            "predict" if rest.trim().is_empty() => print_line(ASK),
+            "predict" => {
+                self.hidden.answer(&self.active.lab.steps[self.at], rest.trim());
+                print_line("Now run the step, or type `reveal`.");
+            }
+            "reveal" if self.hidden.open_question(self.step()).is_some() => print_line(ASK),
             "reveal" => self.reveal()?,
             "answers" => self.answers(),
             "quit" | "q" | "exit" => return Ok(ControlFlow::Break(())),
@@ -179,16 +192,19 @@ impl Reader {
         Ok(())
     }
 
-    /// Prints the current step's title, its output in the book, and what is checked.
+    /// Prints the current step's title, its commands and output in the book, and what is checked.
     fn reveal(&mut self) -> Result<(), CliError> {
         self.hidden.reveal(self.at);
         let shown = Samples::read(&self.active.content, &self.active.lab.id)?.shown(&self.active.lab);
         let step = &shown.steps[self.at];
 
         print_line(&heading(step));
-        for recording in step.commands.iter().filter_map(|command| command.recording.as_ref()) {
-            recording.text.lines().for_each(|line| print_line(&format!("  {line}")));
+        for command in &step.commands {
+            print_line(&format!("  {}", with_prompt(command, &command.line)));
+            let output = command.recording.iter().flat_map(|recording| recording.text.lines());
+            output.for_each(|line| print_line(&format!("  {line}")));
         }
+        self.hidden.recall(step).iter().for_each(|answer| print_line(answer));
         step.checks.iter().for_each(|check| print_line(&format!("checked: {}", check.words)));
         Ok(())
     }
@@ -269,12 +285,18 @@ impl Reader {
         }
 
         match step.kind {
+            StepKind::Demo if self.hidden.is_to_write(step) => {
+                print_line(&format!("{} Type `reveal` to see the book's.", your_turn(step).replace("**", "")));
+            }
             StepKind::Demo => {
                 for command in &step.commands {
-                    print_line(&format!("  {}", lab_runner::steps::with_prompt(command, &command.line)));
+                    print_line(&format!("  {}", with_prompt(command, &command.line)));
                 }
             }
             StepKind::Exercise => print_line(&step.task),
+        }
+        if self.hidden.open_question(step).is_some() {
+            print_line(ASK);
         }
         self.print_notice();
     }
@@ -310,6 +332,7 @@ impl Reader {
             };
             print_line(&format!("{result}: {}", check.words));
         }
+        lab::diagnosis(&self.checks).into_iter().for_each(print_line);
         if let Some(busy) = &self.busy {
             print_line(&format!("in progress: {busy}"));
         }
@@ -355,6 +378,7 @@ impl Reader {
             }
             WatchEvent::Done(at) if at == self.at => {
                 self.print_unrecorded();
+                self.hidden.recall(self.step()).iter().for_each(|answer| print_line(answer));
                 print_line(&format!("Done: {}. Type `next` to continue.", self.step().title))
             }
 

@@ -11,7 +11,7 @@ use crate::wrap::{Pieces, columns, cut, wrap, wrap_verbatim};
 use lab_learner::optional::Notices;
 use lab_learner::progress_file::StepState;
 use lab_runner::report::count;
-use lab_runner::steps::{as_typed, position};
+use lab_runner::steps::{as_typed, position, your_turn};
 
 /// The maximum text width, because longer lines are hard to read.
 pub const MAX_WIDTH: usize = 92;
@@ -224,6 +224,9 @@ fn step(lab: &Lab, step: &Step, at: usize, width: usize, options: &LayoutOptions
     let width = width.saturating_sub(2);
     let mut lines = wrap(&head(lab, step, options), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
     match step.kind {
+        StepKind::Demo if options.hidden.is_to_write(step) => {
+            lines.extend(piece(&your_turn(step), width, options.symbols))
+        }
         StepKind::Demo => {
             for command in &step.commands {
                 lines.extend(self::command(command, width));

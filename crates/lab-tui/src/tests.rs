@@ -222,6 +222,44 @@ fn a_prediction_is_hidden_until_it_is_run_or_revealed() {
 }
 
 #[test]
+fn a_prediction_takes_an_answer_before_it_is_revealed() {
+    let marked = CHAPTER.replace("```console {step=look}", "How many nodes?\n\n```console {step=look predict}");
+    let lab = lab::parse("c.md", &marked, "labs/shop/lab.toml", LAB).unwrap();
+    let mut model = model();
+    model.hidden = Hidden::new(&marked, &lab, &model.progress);
+
+    assert_eq!(press(&mut model, "^G Enter Enter Esc v Enter"), [], "an empty answer isn't one");
+    assert!(render(&mut model, (80, 24), &UNICODE).contains("How many nodes?") && model.hidden.contains(model.step()));
+
+    press(&mut model, "t w o Enter");
+    assert!(
+        render(&mut model, (200, 60), &UNICODE).contains("You predicted: two") && !model.hidden.contains(model.step())
+    );
+}
+
+#[test]
+fn a_command_to_write_is_inserted_only_after_it_was_revealed() {
+    let marked = CHAPTER.replace("{step=look}", "{step=look write}");
+    let lab = lab::parse("c.md", &marked, "labs/shop/lab.toml", LAB).unwrap();
+    let mut model = model();
+    model.hidden = Hidden::new(&marked, &lab, &model.progress);
+
+    assert!(!press(&mut model, "^G Enter").contains(&Effect::Type(0, 0)));
+    assert!(render(&mut model, (200, 60), &UNICODE).contains("Your turn"));
+    assert!(press(&mut model, "^G v Enter").contains(&Effect::Type(0, 0)));
+}
+
+#[test]
+fn enter_continues_after_a_solved_exercise() {
+    let mut model = model();
+    model.at = model.lab.steps.iter().position(|step| step.kind == lab::StepKind::Exercise).unwrap();
+    assert_eq!(model.next_command(), None);
+
+    model.progress[model.at].state = StepState::Done;
+    assert_eq!(model.next_command().as_deref(), Some("continue"));
+}
+
+#[test]
 fn a_small_window_shows_one_side_at_a_time() {
     let mut model = model();
     let shown = render(&mut model, (80, 24), &UNICODE);
@@ -233,9 +271,10 @@ fn a_small_window_shows_one_side_at_a_time() {
 
 #[test]
 fn every_dialog_renders_at_every_size() {
-    for dialog in
-        [None, Some(Dialog::Help), Some(Dialog::Details(9)), Some(Dialog::Steps(2)), Some(Dialog::Ask(Work::Solve))]
-    {
+    let predict = Dialog::Predict(crate::keys::Action::Reveal);
+    let dialogs =
+        [Dialog::Help, Dialog::Details(9), Dialog::Steps(2), Dialog::Ask(Work::Solve), Dialog::Picture, predict];
+    for dialog in dialogs.map(Some).into_iter().chain([None]) {
         for focus in [Focus::Shell, Focus::Book, Focus::Scrollback] {
             for size in [(1, 1), (20, 5), (56, 14), (57, 40), (80, 24), (126, 14), (200, 60)] {
                 let mut model = model();

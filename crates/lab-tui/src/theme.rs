@@ -30,10 +30,13 @@ pub struct Symbols {
     pub above: &'static str,
     /// Indicates more text below.
     pub below: &'static str,
+    /// A running task in the picture.
+    pub task: &'static str,
 }
 
 /// The symbols for terminals that support Unicode.
 pub const UNICODE: Symbols = Symbols {
+    task: "●",
     done: "✓",
     open: "○",
     skipped: "–",
@@ -49,6 +52,7 @@ pub const UNICODE: Symbols = Symbols {
 
 /// The ASCII fallback symbols.
 pub const ASCII: Symbols = Symbols {
+    task: "*",
     done: "+",
     open: "o",
     skipped: "-",

@@ -22,6 +22,8 @@ use crate::theme::Symbols;
 use crate::window::{self, Signals, Window};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::optional::Notices;
+use lab_learner::picture::Camera;
+use lab_learner::picture::model::Picture;
 use lab_learner::progress_file::{ProgressFile, StepProgress};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::{Ended, Kind};
@@ -37,6 +39,8 @@ use typing::PendingCommand;
 
 /// The minimum interval between frames. Output that arrives in between is drawn together.
 const FRAME_INTERVAL: Duration = Duration::from_millis(15);
+/// The pause between two pictures of the cluster.
+const PICTURE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An input to the event loop.
 enum Event {
@@ -48,6 +52,8 @@ enum Event {
     Hint(usize, usize),
     /// The text of the command that is about to be typed, with this cluster's join tokens filled in.
     Command(String),
+    /// The cluster looks different, or can't be seen.
+    Picture(Option<Box<Picture>>),
     /// A shell printed something.
     Printed,
     /// The shell of this tab has exited.
@@ -102,6 +108,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<Option<usize>,
     let shown = Samples::read(&active.content, &active.lab.id)?.shown(&active.lab);
     let mut model = Model::new(Arc::new(shown), progress, at);
     model.hidden = Hidden::new(chapter, &model.lab, &model.progress);
+    // An empty picture holds the place, so that the first one doesn't resize the shell.
+    model.picture = Some(Picture::default());
     // Building the book reports a malformed sitting.
     model.sittings = model.lab.sittings("", chapter).unwrap_or_default();
     if let Some(homework) = active.homework() {
@@ -139,6 +147,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<Option<usize>,
     }
 
     workbook.listen(signals);
+    workbook.follow_cluster();
     workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
     let result = workbook.event_loop(&mut window, &receiver);
     drop(window);
@@ -167,6 +176,22 @@ impl Workbook {
             std::thread::sleep(Duration::from_secs(1));
             window::restore();
             std::process::exit(0);
+        });
+    }
+
+    /// Spawns the thread that sends pictures of the cluster.
+    fn follow_cluster(&self) {
+        let mut camera = Camera::new(self.active.clone());
+        let events = self.events.clone();
+        std::thread::spawn(move || {
+            loop {
+                let began = Instant::now();
+                if events.send(Event::Picture(camera.take().ok().map(Box::new))).is_err() {
+                    return;
+                }
+                // A slow machine gets fewer pictures.
+                std::thread::sleep(PICTURE_INTERVAL.max(began.elapsed() * 2));
+            }
         });
     }
 
@@ -224,6 +249,10 @@ impl Workbook {
                 Vec::new()
             }
 
+            Event::Picture(picture) => {
+                self.model.picture = Some(picture.map(|picture| *picture).unwrap_or_default());
+                Vec::new()
+            }
             Event::Printed => Vec::new(),
             Event::Ended(tab, code) => {
                 if let Some(shell) = self.shells.get(tab).and_then(Option::as_ref) {
