@@ -41,7 +41,7 @@ declare_jobs() {
 
   # These mostly wait.
   job 40 26 after=release labs_at_a_persons_pace:wait
-  job 65 17 'after=release lock=repairs' labs_at_a_persons_pace:{walk,resume}
+  job 65 17 'after=release lock=repairs' labs_at_a_persons_pace:{walk,resume,sittings}
   job 30 15 after=release real_software_runs
   job 50 6 'after=release lock=e2e lock=dockerd' labs_in_containers
   job 10 7 after=release "${all_chapters[@]/#/checks_fail_then_pass:}"
@@ -109,7 +109,7 @@ has_passed() {
 # Prints what a job's result depends on. Fails if that is unknown, as with uncommitted changes.
 job_inputs() {
   if has_trait "$1" chapter; then
-    release_commit >/dev/null && chapter_inputs "chapter-${1##*chapter-}"
+    release_commit >/dev/null && chapter_inputs "$(sed 's/^[^:]*:\(emulated-\)\?//' <<<"$1")"
   elif [[ -z ${inputs:-} || -n ${SWARMLAB_CHAPTERS:-}${SWARMLAB_SEEDS:-} ]]; then
     return 1
   elif [ "$1" = release ]; then

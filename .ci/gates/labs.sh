@@ -23,7 +23,8 @@ labs_without_fib_and_numgen() { SWARMLAB_NFT_WITHOUT=fib,numgen "$release" run -
 # Every check fails before its step and passes after it.
 checks_fail_then_pass() { "$release" verify --checks "$1"; }
 
-# Every step works after a pause, after a restart and out of order, if necessary with the repair that the lab offers.
+# Every step works after a pause, after a restart and out of order, if necessary with the repair that the lab offers, and from its
+# sitting's starting state.
 labs_at_a_persons_pace() { "$release" verify all "--$1"; }
 
 # Every exercise's wrong answers and alternatives.

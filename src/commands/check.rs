@@ -84,6 +84,12 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     if step.checks.is_empty() && !matches!(outcome, Outcome::WrongState(_)) {
         say!("    This step is only a demonstration, so there is nothing to check.");
     }
+    // The cause of a single failure is directly above.
+    let failures = judged.checks.iter().filter(|check| check.status == Status::Fail).count();
+    let cause = lab::diagnosis(&judged.checks).filter(|_| failures > 1);
+    if let (Outcome::Failed(_) | Outcome::Converging(_), Some(cause)) = (&outcome, cause) {
+        say!("\n{}", wrap_to_terminal(cause));
+    }
     print_outcome(&active, &step, &outcome, &down_nodes);
 
     print_unrecorded(&active);

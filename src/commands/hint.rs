@@ -39,8 +39,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
         }
     }
 
-    let failure = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);
-    match failure {
+    let checks = active.observe_once(&*cluster, &step);
+    match lab::leading_failure(&checks).and_then(|index| checks[index].hint.as_ref()) {
         Some(failure) => say!("\n{failure}"),
         None if step.kind == StepKind::Exercise && step.checks.is_empty() => {}
         None => {

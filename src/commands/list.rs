@@ -117,7 +117,10 @@ fn print_table(rows: &[Row<'_>]) {
 }
 
 fn on_path<'a>(rows: &[Row<'a>], core: bool) -> Vec<(&'a Sitting, bool)> {
-    rows.iter().flat_map(|row| &row.sittings).filter(|(sitting, _)| sitting.core == core).copied().collect()
+    let all = rows.iter().flat_map(|row| &row.sittings);
+    let mut sittings: Vec<_> = all.filter(|(sitting, _)| sitting.core == core).copied().collect();
+    sittings.sort_by_key(|(sitting, _)| sitting.rank());
+    sittings
 }
 
 /// Returns a path's name and length, unless it's empty.

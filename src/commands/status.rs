@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use lab::{Step, StepKind};
+use lab::{Completion, Step, StepKind};
 use serde_json::{Value, json};
 
 use crate::commands::args::LabsDir;
@@ -84,12 +84,18 @@ fn print_score(active: &ActiveLab) {
     let lab = &active.lab;
     let optional = active.optional();
     let required: Vec<&Step> = lab.steps.iter().filter(|step| optional.get(step).is_none()).collect();
-    let finished = required.iter().filter(|step| !mark(active, step).is_empty()).count();
+    let finished = required.iter().filter(|step| active.state(&step.id) == StepState::Done).count();
     let noun = if required.len() < lab.steps.len() { "required step" } else { "step" };
     let (earned, possible) = active.points();
     let points = if possible > 0 { format!(", {earned} of {possible} points") } else { String::new() };
 
     say!("{}: {}", lab.id, Paint::stdout().bold(&lab.title));
+    let progress = active.progress();
+    let sittings = active.sittings();
+    let done = sittings.iter().filter(|sitting| progress.completion_of(lab, sitting) != Completion::Open).count();
+    if !sittings.is_empty() {
+        say!("  {done} of {} done", count(sittings.len(), "sitting"));
+    }
     say!("  {finished} of {} finished{points}", count(required.len(), noun));
 }
 
@@ -157,6 +163,7 @@ fn print_steps(active: &ActiveLab) {
 fn mark(active: &ActiveLab, step: &Step) -> &'static str {
     match active.state(&step.id) {
         StepState::Open | StepState::PassedBy => "",
+        StepState::Done if active.progress_file.step(&active.lab.id, &step.id).helped => "done with help",
         state => state.name(),
     }
 }
@@ -176,7 +183,7 @@ fn document(active: &ActiveLab, state: Option<&ClusterState>) -> Value {
         steps.push(json!({
             "id": step.id, "number": step.number, "title": step.title, "section": step.section,
             "kind": step.kind.name(), "points": step.points, "state": active.state(&step.id).name(),
-            "optional": optional.get(step),
+            "optional": optional.get(step), "helped": active.progress_file.step(&active.lab.id, &step.id).helped,
         }));
     }
 

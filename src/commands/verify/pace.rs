@@ -32,11 +32,15 @@ pub struct PaceArgs {
     /// Instead, repeat and skip steps, go back, remove objects, edit files and freeze the lab [default: 1]
     #[arg(long, value_name = "SEED", num_args = 0..=1, default_missing_value = "1")]
     walk: Option<u64>,
+    /// Instead, begin at each sitting and read on through the next, which must both go as in the book
+    #[arg(long)]
+    sittings: bool,
 }
 
 impl PaceArgs {
     pub fn mode(&self) -> Option<Mode> {
-        self.wait.map(Mode::Wait).or(self.resume.then_some(Mode::Resume)).or(self.walk.map(Mode::Walk))
+        let flagged = self.resume.then_some(Mode::Resume).or(self.sittings.then_some(Mode::Sittings));
+        self.wait.map(Mode::Wait).or(flagged).or(self.walk.map(Mode::Walk))
     }
 }
 
