@@ -1,4 +1,4 @@
-// Reading aids that need no lab: revealing a step, listing the sittings, highlighting YAML, scrolling by keyboard, printing,
+// Reading aids that need no lab: predicting and revealing a step, listing the sittings, highlighting YAML, scrolling by keyboard, printing,
 // and searching in any alphabet. This isn't a module, because a page that is opened from a file can't load one.
 (function () {
   "use strict";
@@ -14,6 +14,21 @@
    * @property {{ Index: { prototype: SearchIndex } }} [elasticlunr]
    */
   const { hljs, elasticlunr } = /** @type {Libraries} */ (window);
+
+  /**
+   * Holds back a click that would run or reveal a step, until the reader has written their prediction.
+   * @param {MouseEvent} event
+   */
+  function awaitPrediction(event) {
+    const step = event.target instanceof Element && event.target.closest(".lab-reveal, .wb-run")?.closest("section");
+    const guess = step ? document.querySelector(`.lab-guess[data-steps~="${step.id.slice("step-".length)}"]`) : null;
+    const field = guess?.querySelector("input");
+    const result = document.getElementById(`step-${guess?.getAttribute("data-steps")?.split(" ").at(-1)}`);
+    if (!field || result?.matches(".lab-revealed")) return;
+
+    if (field.reportValidity()) field.readOnly = true;
+    else event.stopPropagation();
+  }
 
   /** @param {MouseEvent} event */
   function reveal(event) {
@@ -64,7 +79,7 @@
 
   /**
    * Lists each chapter's sittings in the sidebar.
-   * @param {{ chapter: string, anchor: string, number: string, core: boolean, minutes: number, question: string, exercises: string[] }[]} all
+   * @param {{ chapter: string, anchor: string, number: string, core: boolean, minutes: number, question: string }[]} all
    */
   function listSittings(all) {
     const pathOf = (/** @type {boolean} */ core) => ({ className: core ? "lab-core" : "", title: core ? "core path" : "going deeper" });
@@ -75,7 +90,7 @@
       const items = all.filter(({ chapter }) => `/${page}`.endsWith(`/${chapter}.html`)).map((sitting) => {
         const item = element("a", { ...pathOf(sitting.core), href: `${page}#${sitting.anchor}` }, badge(sitting.number), " ", sitting.question);
         item.title += `, ${sitting.minutes} minutes`;
-        Object.assign(item.dataset, { chapter: sitting.chapter, exercises: sitting.exercises.join(" ") });
+        Object.assign(item.dataset, { chapter: sitting.chapter, number: sitting.number, position: all.indexOf(sitting) });
         return item;
       });
       if (items.length) link.closest("li")?.append(element("div", { className: "lab-sittings" }, ...items));
@@ -134,10 +149,28 @@
     };
   }
 
+  /** mdBook's menu bar is no landmark, and its sidebar toggle is a label, which can't say whether the sidebar is open. */
+  function repairMenuBar() {
+    document.getElementById("mdbook-menu-bar")?.setAttribute("role", "banner");
+    const label = document.getElementById("mdbook-sidebar-toggle");
+    if (!label) return;
+
+    const toggle = element("button", { type: "button", className: `${label.className} lab-toggle`, title: label.title }, ...label.childNodes);
+    const mirror = () => ["aria-label", "aria-controls", "aria-expanded"].forEach((name) => toggle.setAttribute(name, label.getAttribute(name) ?? "false"));
+    new MutationObserver(mirror).observe(label, { attributeFilter: ["aria-expanded"] });
+    mirror();
+
+    toggle.addEventListener("click", () => label.click());
+    label.before(toggle);
+    label.style.display = "none";
+  }
+
+  repairMenuBar();
   const sittings = document.querySelector(".lab-course")?.getAttribute("data-sittings");
   if (sittings) listSittings(JSON.parse(sittings));
   document.querySelectorAll("main .lab-step").forEach((step, index, all) => step.matches(".lab-predict") && veil(step, all[index - 1]));
 
+  document.addEventListener("click", awaitPrediction, { capture: true });
   document.addEventListener("click", reveal);
   document.body.addEventListener("keydown", keepArrowKeys);
   if (!CSS.supports("selector(::details-content)")) window.addEventListener("beforeprint", printCollapsedText);
@@ -156,6 +189,12 @@
     yaml.classList.add("language-yaml");
     hljs?.highlightBlock(yaml);
     yaml.classList.remove("hljs");
+  }
+
+  // A reader has to see a whole command to type it. Text in columns still scrolls.
+  for (const block of document.querySelectorAll("main pre > code")) {
+    const text = block.textContent ?? "";
+    block.classList.toggle("lab-commands", /^(\w*\$|docker|swarmlab) /m.test(text) && !/\S {3}/.test(text));
   }
 
   // mdBook gives the boxes of a checklist no label.
