@@ -11,6 +11,8 @@ use lab_runner::samples::Samples;
 
 const CHAPTER: &str = include_str!("../crates/lab/tests/fixtures/sample/chapter.md");
 const LAB: &str = include_str!("../crates/lab/tests/fixtures/sample/lab.toml");
+/// The lab whose sittings end the other chapters.
+const MILESTONES: &str = "milestones";
 
 fn parse(chapter: &str) -> Lab {
     lab::parse("c.md", chapter, "labs/shop/lab.toml", LAB).unwrap()
@@ -209,6 +211,7 @@ fn every_chapter_is_divided_into_sittings_that_the_timetable_lists() {
     let timetable = include_str!("../book/src/timetable.md");
     let mut core_minutes = 0;
     for (source, lab) in Content::Folder(env!("CARGO_MANIFEST_DIR").into()).all().unwrap() {
+        let is_chapter = lab.id != MILESTONES;
         let sittings = lab.sittings(&source.chapter_path, &source.chapter).unwrap();
         assert!(sittings[0].contains(&lab.steps[0]), "{}", lab.id);
         let minutes: u32 = sittings.iter().map(|sitting| sitting.minutes).sum();
@@ -216,8 +219,8 @@ fn every_chapter_is_divided_into_sittings_that_the_timetable_lists() {
 
         for (position, sitting) in (1..).zip(&sittings) {
             let lab::Sitting { number, minutes, question, .. } = sitting;
-            assert_eq!(format!("chapter-{number}"), format!("{}.{position}", lab.id));
-            assert!((20..=30).contains(minutes) && question.ends_with('?'), "{number}");
+            assert!(!is_chapter || format!("chapter-{number}") == format!("{}.{position}", lab.id), "{number}");
+            assert!((if is_chapter { 15 } else { 5 }..=30).contains(minutes) && question.ends_with('?'), "{number}");
             assert!(
                 lab.steps.iter().any(|step| step.kind == lab::StepKind::Exercise && sitting.contains(step)),
                 "{number}"
@@ -234,7 +237,77 @@ fn every_chapter_is_divided_into_sittings_that_the_timetable_lists() {
             core_minutes += if sitting.core { *minutes } else { 0 };
         }
     }
-    assert!((330..=390).contains(&core_minutes), "the core path should take about six hours");
+    assert!((450..=480).contains(&core_minutes), "the core path should take at most eight hours");
+}
+
+/// Returns each sitting of the core path, with its lab and its chapter's text.
+fn core_path() -> Vec<(lab::Sitting, Lab, String)> {
+    let mut path = Vec::new();
+    for (source, lab) in Content::Folder(env!("CARGO_MANIFEST_DIR").into()).all().unwrap() {
+        let core = lab.sittings("", &source.chapter).unwrap().into_iter().filter(|sitting| sitting.core);
+        path.extend(core.map(|sitting| (sitting, lab.clone(), source.chapter.clone())));
+    }
+    path.sort_by_key(|(sitting, ..)| sitting.rank());
+    path
+}
+
+#[test]
+fn every_core_sitting_ends_with_questions_and_every_core_chapter_with_a_milestone() {
+    let path = core_path();
+    for (index, (sitting, lab, text)) in path.iter().enumerate().filter(|(_, (_, lab, _))| lab.id != MILESTONES) {
+        let last = lab.step(sitting.steps.last().unwrap()).unwrap();
+        let ending = &text[last.block.end..sitting.stop.as_ref().unwrap().start];
+        let questions = ending.matches("<summary>Answer</summary>").count();
+        assert!(questions >= 2 && ending.contains("### Summary"), "{}", sitting.number);
+
+        assert_eq!(path[index + 1].0.rank()[0], sitting.rank()[0], "{} ends its chapter", sitting.number);
+    }
+}
+
+#[test]
+fn one_core_step_in_three_asks_for_a_decision_or_a_command() {
+    let mut steps = 0;
+    let mut asking = 0;
+    for (sitting, lab, text) in core_path() {
+        let predictions = lab.predictions(&text);
+        for step in lab.steps.iter().filter(|step| sitting.contains(step)) {
+            let is_predicted = predictions.iter().any(|prediction| *prediction.steps.end() == step.number);
+            steps += 1;
+            asking += usize::from(step.kind == lab::StepKind::Exercise || step.is_to_write(&text) || is_predicted);
+        }
+    }
+    assert!(asking * 3 >= steps, "{asking} of {steps}");
+}
+
+#[test]
+fn a_prediction_is_asked_before_the_step_that_gives_it_away() {
+    let (source, lab) = Content::Folder(env!("CARGO_MANIFEST_DIR").into()).lab("chapter-3").unwrap();
+    let waiting: Vec<String> = (lab.predictions(&source.chapter).into_iter())
+        .map(|prediction| Vec::from_iter(prediction.steps.map(|number| lab.steps[number - 1].id.as_str())).join(" "))
+        .collect();
+
+    // `pending` shows the same result as `impossible`, and has no question of its own.
+    let expected = [
+        "short-lived comes-and-goes",
+        "task-table",
+        "kill-node node-down moved",
+        "node-back node-ready not-back",
+        "impossible",
+    ];
+    assert_eq!(waiting, expected);
+}
+
+#[test]
+fn a_sitting_starts_with_what_it_and_the_later_ones_need() {
+    let (source, lab) = Content::Folder(env!("CARGO_MANIFEST_DIR").into()).lab("chapter-3").unwrap();
+    let sittings = lab.sittings("", &source.chapter).unwrap();
+    let set_up = |sittings: &[lab::Sitting], id: &str| {
+        Vec::from_iter(lab.set_up(sittings, lab.step(id).unwrap()).into_iter().map(|step| step.id.as_str())).join(" ")
+    };
+
+    assert_eq!(set_up(&sittings, "scale"), "create short-lived give-work");
+    assert_eq!(set_up(&sittings, "pending"), "create short-lived give-work global managers-only impossible");
+    assert_eq!(set_up(&[], "ls"), "ready create", "a lab without sittings counts as one");
 }
 
 #[test]
@@ -268,7 +341,9 @@ fn chapters_read_on_a_git_host_and_show_their_figures() {
         let picture = content.picture(&lab.id).unwrap().unwrap();
         let steps: Vec<&str> =
             picture.lines().filter_map(|line| line.strip_prefix("step = \"")?.strip_suffix('"')).collect();
-        assert!(!steps.is_empty() && steps.len() == source.chapter.matches("](figures/").count(), "{}", lab.id);
+        // A figure would give a milestone away.
+        assert_eq!(steps.is_empty(), lab.id == MILESTONES, "{}", lab.id);
+        assert_eq!(steps.len(), source.chapter.matches("](figures/").count(), "{}", lab.id);
 
         for step in steps {
             let path = format!("figures/{}/{step}.svg", lab.id);

@@ -88,8 +88,8 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
     browser.go(next.as_str().unwrap());
     browser.until_text("main h1", "Why orchestration");
     browser.sees("before: 0");
-    browser.click_text("#sitting-1-1 button", quoted("Begin here"));
-    browser.agree("Prepare the lab");
+    browser.click_text("#sitting-1-1 button", quoted("Start here"));
+    browser.agree("Replace the cluster");
     browser.until_text("#step-scale-web .wb-badge", "done earlier");
     account.expect("status", 0, &["1 of 4 points"]);
     browser.work_through(5);

@@ -329,9 +329,9 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         contains(&learner.says("hint", 0), &["Exercise 5: Nothing is left (tidy)"]);
         assert_eq!(learner.state("look"), "open", "naming a step doesn't mark earlier ones as done");
 
-        // `solve` first replays the steps that the exercise needs.
+        // `solve` first replays the earlier steps.
         let printed = learner.says("solve 5", 0);
-        contains(&printed, &["isn't set up. It needs this starting state:", "Replaying earlier work: 2 steps."]);
+        contains(&printed, &["isn't set up. It needs this starting state:", "Replaying earlier work: 4 steps."]);
         assert_eq!((learner.state("scale"), learner.state("tidy")), ("skipped".to_owned(), "skipped".to_owned()));
 
         // After a reset, `web` exists, so removing it counts as the learner's work.

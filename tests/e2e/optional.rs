@@ -108,7 +108,7 @@ fn commands_neither_demand_nor_tick_a_step_until_it_can_run() {
     account.expect("check", 0, &ENDING);
     account.expect("check", 2, &ENDING);
     account.expect("start", 0, &ENDING);
-    account.expect("status", 0, &["2 of 2 required steps finished", SCORE, NEXT_CHAPTER]);
+    account.expect("status", 0, &["1 of 2 required steps finished", SCORE, NEXT_CHAPTER]);
     for step in &status(&account)["steps"].as_array().unwrap()[1..3] {
         assert_eq!(step["state"], "open");
         assert_eq!(step["optional"]["images"][0], "tea:1");
@@ -191,7 +191,7 @@ fn the_page_ends_a_chapter_without_its_optional_steps_and_pulls_their_image() {
     for part in ENDING {
         browser.until_text(".wb-ending", part);
     }
-    browser.until_text(".wb-score", "2 of 5 steps (3 optional)");
+    browser.until_text(".wb-score", "2 of 2 steps");
     assert_eq!(status(&account)["steps"][1]["state"], "open");
 
     browser.click("#step-real .wb-optional button");

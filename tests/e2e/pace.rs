@@ -266,3 +266,36 @@ fn a_walk_takes_the_offered_repairs_and_loses_no_edit() {
     account.expect("record tea", 0, &[]);
     account.expect("verify tea --walk", 0, &["  repaired  ", "2 file edits; 0 problems"]);
 }
+
+/// The tea chapter in two sittings, of which the second begins at `count`.
+fn in_sittings() -> String {
+    let opener = |number: u8| format!("> **Sitting 1.{number}** · core path · 20 minutes\n>\n> Why?\n\n");
+    CHAPTER
+        .replace("# Tea\n\n", &format!("# Tea\n\n{}", opener(1)))
+        .replace("```exercise", &format!("{}```exercise", opener(2)))
+}
+
+#[test]
+fn a_sitting_starts_with_what_it_needs_and_that_is_not_progress() {
+    needs!(Namespaces);
+    let account = one_author(&in_sittings(), &LAB.replace("id = \"count\"", "id = \"count\"\nneeds = [\"open\"]"));
+    account.expect("start 1.2", 0, &["Replaying earlier work: 1 step."]);
+    account.expect("status", 0, &["0 of 2 sittings done", "0 of 4 steps finished"]);
+
+    account.expect("solve count", 0, &[]);
+    account.expect("reset count", 0, &[]);
+    sh(&account, "manager1", "echo 2 > answer");
+    account.expect("check count", 0, &[]);
+    account.expect("status", 0, &["1 of 2 sittings done", "done with help"]);
+
+    account.expect("goto close --yes", 0, &["Replaying earlier work: 2 steps."]);
+    account.expect("stop --discard", 0, &[]);
+    account.expect("verify tea --sittings", 0, &["2 passed at once", "0 problems"]);
+}
+
+#[test]
+fn verify_finds_a_sitting_that_lacks_what_it_needs() {
+    needs!(Namespaces);
+    let account = one_author(&in_sittings(), &LAB.replace("id = \"count\"", "id = \"count\"\nneeds = []"));
+    account.expect("verify tea --sittings", 1, &["from sitting 1.2, count:", "`needs`"]);
+}

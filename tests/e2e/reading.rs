@@ -21,6 +21,16 @@ fn the_keyboard_reveals_a_prediction_and_stays_in_the_chapter() {
 
     browser.value("document.querySelector('#step-untouched .lab-reveal').focus()");
     browser.types("\n");
+    browser.until("document.activeElement.matches('.lab-guess[data-steps=untouched] input')");
+    assert_eq!(
+        browser.value(&format!("[...{parts}].some((part) => part.checkVisibility())")),
+        false,
+        "no prediction yet"
+    );
+
+    browser.types("yes");
+    browser.value("document.querySelector('#step-untouched .lab-reveal').focus()");
+    browser.types("\n");
     browser.until(&format!("[...{parts}].every((part) => part.checkVisibility())"));
     browser.until("document.activeElement.matches('.lab-out')");
 
@@ -54,7 +64,35 @@ fn nothing_around_a_prediction_gives_it_away() {
         .map((part) => part.offsetHeight > 0 && getComputedStyle(part).filter === 'none').join()";
 
     browser.until(&format!("{is_readable} === 'false,false'"));
+    browser.unlock("step-moved");
     browser.click("#step-moved .lab-reveal");
     browser.until(&format!("{is_readable} === 'true,true'"));
     browser.until_text("[data-step=moved] svg", "powered off");
+}
+
+#[test]
+fn a_command_to_write_is_shown_only_on_request_and_only_in_its_chapter() {
+    needs!(Program("chromium"));
+    let is_shown = "document.querySelector('#step-service .lab-line').checkVisibility()";
+    let (_account, mut browser) = open("chapter-1.html");
+    assert_eq!(browser.value(is_shown), false);
+
+    browser.click("#step-service .lab-reveal");
+    browser.until(is_shown);
+
+    browser.value("location = 'first-lab.html'");
+    browser.until(&format!(
+        "location.pathname.endsWith('first-lab.html') && document.querySelector('#step-service') && {is_shown}"
+    ));
+}
+
+#[test]
+fn no_command_is_cut_off_in_a_narrow_column() {
+    needs!(Program("chromium"));
+    let (_account, mut browser) = open("first-lab.html");
+    browser.resize(480, 768);
+    let blocks = "[...document.querySelectorAll('main :is(pre > code, .lab-line)')]";
+    browser.until(&format!(
+        "{blocks}.length > 5 && {blocks}.every((block) => block.scrollWidth <= block.clientWidth + 1)"
+    ));
 }

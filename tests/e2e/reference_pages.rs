@@ -81,7 +81,8 @@ fn keep_only_exercise(reader: &Reader, assignment: &str, id: &str) {
 fn every_reference_page_is_covered() {
     let summary = include_str!("../../book/src/SUMMARY.md");
     let linked = summary.lines().filter_map(|line| line.split_once("](")?.1.strip_suffix(".md)"));
-    let reference: Vec<&str> = linked.filter(|name| !name.starts_with("chapter-") && *name != "first-lab").collect();
+    let reference: Vec<&str> =
+        linked.filter(|name| !name.starts_with("chapter-") && !["first-lab", "milestones"].contains(name)).collect();
     assert_eq!(reference, PAGES.iter().map(|(name, _)| *name).collect::<Vec<_>>());
 }
 

@@ -434,7 +434,7 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     command.current_dir(&home).env("HOME", &home);
     let book = Book::of(command);
     let mut browser = Browser::open(&format!("{}chapter-2.html", book.address));
-    browser.until_text(".wb-score", "0 of 35 steps");
+    browser.until_text(".wb-score", "0 of 2 sittings");
 
     // After `swarm init`, the workers have yet to join.
     browser.work_through(1);
@@ -442,7 +442,7 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     browser.until_text(".pic-node.pic-role-outside", "not joined");
 
     browser.work_through(usize::MAX);
-    browser.until_text(".wb-score", "35 of 35 steps");
+    browser.until_finished(35);
     browser.write_file_in_editor();
     book.close();
     let done = learner.command(&["stop", "--discard"]).env("HOME", &home).status().unwrap();
@@ -513,7 +513,7 @@ fn the_book_works_behind_an_https_proxy_and_stays_connected_while_the_learner_re
     let address =
         book.address.replace(&format!("http://{}", book.host()), &format!("https://lab.localhost:{}", proxy.port));
     let mut browser = Browser::open(&format!("{address}chapter-2.html"));
-    browser.until_text(".wb-score", "0 of 35 steps");
+    browser.until_text(".wb-score", "0 of 2 sittings");
 
     // Record any new WebSocket, and stay idle for longer than the proxy allows.
     browser.value(

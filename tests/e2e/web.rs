@@ -155,7 +155,7 @@ fn only_a_new_chapter_boots_in_advance_and_only_while_no_lab_is_open() {
     browser.work_through(1);
 
     browser.go(&publisher.url("introduction.html"));
-    browser.until_text(".wb-chapter-score", "1/");
+    browser.until_text(".wb-chapter-score", "0/2");
     assert_eq!(allows_standby(&mut browser, "chapter-1"), false, "another lab is open");
 
     browser.go(&publisher.url("chapter-2.html"));
@@ -169,7 +169,7 @@ fn only_a_new_chapter_boots_in_advance_and_only_while_no_lab_is_open() {
     forbid_loading(&mut browser);
     browser.work_through(1);
     browser.reload();
-    browser.until_text(".wb-score", "1 of ");
+    browser.until_finished(1);
     assert_eq!(browser.value("document.querySelectorAll('.wb-chapter-score').length"), 2);
 }
 
@@ -183,20 +183,22 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     assert!(first_chapter_bytes <= 20_000_000, "{first_chapter_bytes} bytes");
 
     processes_survive_reloading_and_leaving_the_page(&mut browser, &publisher);
-    browser.until_text(".wb-score", "12 of ");
+    browser.until_finished(12);
     browser.work_through(20);
 
     // After a crash, the progress and a volume's data are still there, even without the server.
     std::thread::sleep(CRASH_WINDOW);
     publisher.site.is_offline.store(true, SeqCst);
     let mut browser = browser.crash_and_reopen();
-    browser.until_text(".wb-score", "20 of ");
+    browser.until_finished(20);
     browser.choose_shell("worker1");
     browser.enter_line("docker run --rm -v order-book:/data swarmlab/tools:1.0 cat /data/book");
     browser.until_printed("Assam, 250 g");
     browser.write_file_in_editor();
     browser.work_through(usize::MAX);
-    browser.until_text(".wb-chapter-score", "done");
+    // swarmlab solved the exercises, so no sitting counts.
+    browser.until("document.querySelector('.wb-ending')");
+    browser.until_text(".wb-chapter-score", "0/4");
     browser.until_text("#step-redis-start .wb-optional", "a browser can't download");
 
     // Back online, another chapter needs only a small download.
@@ -226,7 +228,7 @@ fn processes_survive_reloading_and_leaving_the_page(browser: &mut Browser, publi
     shell(browser, "echo first:$tea; tea=sencha", "first:oolong");
 
     browser.go(&publisher.url("glossary.html"));
-    browser.until_text(".wb-chapter-score", "12/");
+    browser.until_text(".wb-chapter-score", "0/4");
     browser.go(&publisher.url("chapter-7.html"));
     shell(browser, "echo second:$tea", "second:sencha");
 }
@@ -243,7 +245,7 @@ fn a_nodes_disk_and_log_outlast_a_stop_and_a_reload() {
     browser.click_text(".wb-bar button", "Stop lab");
     browser.until_text(".wb-status", "No lab is running");
     browser.reload();
-    browser.until_text(".wb-score", "1 of ");
+    browser.until_finished(1);
     browser.click_text(".wb-bar button", "Start lab");
 
     shell(&mut browser, "echo $(cat /srv/orders):$(docker info -f '{{.Labels}}')", "tea:[cup=big]");
@@ -267,7 +269,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     publisher.publish("course", "release");
     browser.reload();
     browser.until_text("main", "opened once more");
-    browser.until_text(".wb-score", "2 of ");
+    browser.until_finished(2);
     browser.click_text(".wb-bar button", "Start lab");
     shell(&mut browser, "echo $(cat /lab/new.txt):$(docker volume ls -qf name=mine)", "fresh:mine");
 
@@ -275,7 +277,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     publisher.publish_new_machine();
     browser.reload();
     browser.expect_error("Your progress and files are back");
-    browser.until_text(".wb-score", "2 of ");
+    browser.until_finished(2);
     browser.work_through(3);
     shell(&mut browser, "cat tea.yml", "price: 4");
 
@@ -310,7 +312,7 @@ fn work_moves_to_an_installation_and_back(browser: &mut Browser, publisher: &Pub
     browser.until("window.isAlive && !document.querySelector('.wb-chapter-score')");
     browser.give_file("work.json", &exported);
     browser.until_text(".wb-chapter-score", "quiz 1/");
-    browser.until_text(".wb-score", "3 of ");
+    browser.until_finished(3);
 }
 
 #[test]
@@ -360,6 +362,7 @@ fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
 
 /// Starts the lab without WebAssembly, and then with a download that breaks off.
 fn fail_to_start_twice(browser: &mut Browser, site: &Site) {
+    browser.unlock("step-init");
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
     browser.click("#step-init .wb-run");
     browser.expect_error("doesn't support WebAssembly");
@@ -467,12 +470,12 @@ fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
     browser.expect_error("has been imported");
     browser.click_text(".wb-bar button", "Start lab");
     shell(&mut browser, "head -c 8000000 /dev/urandom >/tmp/noise; echo wrote:$?", "wrote:0");
-    browser.until_text(".wb-score", "1 of ");
+    browser.until_finished(1);
     browser.work_through(2);
     browser.until_text(".wb-unsaved", "Your progress and files are saved, but your cluster isn't");
 
     std::thread::sleep(CRASH_WINDOW);
-    browser.crash_and_reopen().until_text(".wb-score", "2 of ");
+    browser.crash_and_reopen().until_finished(2);
 }
 
 #[test]

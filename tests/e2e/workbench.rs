@@ -25,13 +25,13 @@ impl Reader {
     fn of(account: Account, page: &str) -> Self {
         let book = Book::of(account.command(&["serve", "--port", "0"]));
         let mut browser = Browser::open(&format!("{}{page}", book.address));
-        browser.until_text(".wb-course", " of 16 chapters");
+        browser.until_text(".wb-course", " core sittings");
         Self { browser, book, account }
     }
 
     fn go(&mut self, page: &str) {
         self.browser.go(&format!("{}{page}", self.book.address));
-        self.browser.until_text(".wb-course", " of 16 chapters");
+        self.browser.until_text(".wb-course", " core sittings");
     }
 }
 
@@ -107,12 +107,12 @@ fn deploying_solves_the_exercise(browser: &mut Browser) {
         "[...document.querySelectorAll('.xterm-rows > div')].some((row) => /^ID .* PORTS/.test(row.textContent))",
     );
     browser.until_text("#step-write .wb-badge", "done");
-    browser.until_text(".wb-resume", "Stacks, step 10");
+    browser.until_text(".wb-resume", "10.7 Milestone");
 }
 
 fn reset_reopens_the_exercise(reader: &mut Reader) {
-    reader.browser.click_text("#step-write button", "Reset");
-    reader.browser.agree("Reset the exercise");
+    reader.browser.click_text("#step-write button", "Start here");
+    reader.browser.agree("Undo the exercise");
     reader.browser.until_text("#step-write .wb-verdict", "at the start");
     reader.browser.until("document.querySelector('#step-write').dataset.state === 'open'");
     reader.account.expect_on_manager("docker stack ls --format {{.Name}}", "shop");
@@ -144,7 +144,7 @@ fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
 
     browser.run("step-ports", 0);
     browser.until_text("#step-ports .wb-repair", "It builds on step 1");
-    browser.click_text("#step-ports button", "Prepare the lab");
+    browser.click_text("#step-ports .wb-repair button", "Start here");
     browser.until_text("#step-ports .wb-result pre", "web 3/3");
     browser.until_text("#step-ports .wb-badge", "✓ done");
 
@@ -187,7 +187,7 @@ fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
 
 fn join_as_ada(browser: &mut Browser, class: &Class) {
     // The dialog refuses an incomplete address until the rest is typed, and accepts a name that looks like an option.
-    browser.click("#mdbook-sidebar-toggle");
+    browser.click(".lab-toggle");
     browser.click_text(".wb-course button", "Join a class");
     let (incomplete_address, missing_end) = class.join.split_at(class.join.len() - 4);
     browser.enter_line(incomplete_address);
@@ -201,7 +201,7 @@ fn join_as_ada(browser: &mut Browser, class: &Class) {
 fn teacher_sees_her_hand_and_then_her_solution(browser: &mut Browser, class: &Class) {
     browser.run("step-init", 0);
     browser.click_text("#step-scale-web button", "Check");
-    browser.click_text("#step-scale-web button", "Prepare the lab");
+    browser.click_text("#step-scale-web .wb-repair button", "Start here");
     browser.until_text(".wb-notice", "at the start");
     browser.click_text(".wb-switcher button", "Terminal");
     browser.click_text(".wb-bar button", "Raise hand");
@@ -239,7 +239,8 @@ fn finish_chapters(keyboard_only: bool) {
             .browser
             .until(r"document.querySelector('.wb-bar progress').position === 1 && / (\d+) of \1 points/.test(document.querySelector('.wb-score').textContent)");
         reader.browser.until_text(".wb-ending", "The next chapter is");
-        reader.browser.until_text(".wb-course", "1 of 16 chapters");
+        reader.browser.until_text(".wb-course", "1 of 28 core sittings");
+        reader.browser.until("document.querySelector('.lab-sittings .wb-helped')");
     }
 }
 
@@ -280,7 +281,7 @@ fn every_view_is_accessible() {
     browser.until("document.activeElement.matches('.wb-head button')");
     browser.assert_accessible();
 
-    browser.click_text(".lab-exercise button", "Reset");
+    browser.click_text(".lab-exercise button", "Start here");
     browser.assert_accessible();
 
     reader.go("chapter-5.html");

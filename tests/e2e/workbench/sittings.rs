@@ -54,7 +54,7 @@ fn the_picture_replaces_a_figure(browser: &mut Browser) {
 }
 
 fn the_sidebar_leaves_the_text_visible(browser: &mut Browser) {
-    browser.click("#mdbook-sidebar-toggle");
+    browser.click(".lab-toggle");
     browser.until(
         "(({ left, right }) => left > 200 && document.elementFromPoint(right - 5, 400).closest('main'))
             (document.querySelector('main').getBoundingClientRect())",

@@ -6,15 +6,29 @@ use super::Browser;
 
 /// The rows of the first terminal.
 const ROWS: &str = ".wb-terminal .xterm-rows";
-/// mdBook's own markup.
-const NOT_OURS: &str = "['#mdbook-menu-bar', '#mdbook-help-container', '.nav-wrapper', '.nav-wide-wrapper', '.on-this-page', '.chapter a']";
 
 impl Browser {
     /// Clicks the button that runs a step's command, and waits for the command to finish.
     pub fn run(&mut self, step: &str, command: u64) {
+        self.unlock(step);
         let button = format!("document.querySelectorAll('#{step} .wb-run')[{command}]");
         self.click_found(&button);
         self.until(&format!("{button}.matches('[data-ended]')"));
+    }
+
+    /// Does what a step asks for before it can be run: makes a prediction, or asks for the book's command.
+    pub fn unlock(&mut self, step: &str) {
+        let id = step.trim_start_matches("step-");
+        let field = format!(".lab-guess[data-steps~={id}] input");
+        if self.value(&format!("document.querySelector('{field}')?.value === ''")) == true {
+            self.click(&field);
+            self.inserts("no idea");
+        }
+
+        let show = format!("#{step}.lab-write:not(.lab-revealed) .lab-reveal");
+        if self.value(&format!("document.querySelector('{show}') !== null")) == true {
+            self.click(&show);
+        }
     }
 
     /// Runs the open steps among the first `most` of a chapter by clicking their buttons. swarmlab solves the exercises.
@@ -65,6 +79,12 @@ impl Browser {
                 return /done|skipped/.test(step.dataset.state);
             }})(document.getElementById('{step}'))"
         ));
+    }
+
+    /// Waits until the page shows this many steps as finished.
+    pub fn until_finished(&mut self, steps: usize) {
+        let finished = ".lab-step[data-state]:not([data-state=open], [data-state=optional])";
+        self.until(&format!("document.querySelectorAll('{finished}').length === {steps}"));
     }
 
     /// Answers the page's question with this button.
@@ -136,7 +156,7 @@ impl Browser {
         self.value(&format!("{{ const dataTransfer = new DataTransfer(); dataTransfer.items.add({file}); {event}; }}"));
     }
 
-    /// Fails if axe-core finds anything in our own markup, in the light or the dark theme.
+    /// Fails if axe-core finds anything, in the light or the dark theme.
     #[track_caller]
     pub fn assert_accessible(&mut self) {
         let axe = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/node_modules/axe-core/axe.min.js");
@@ -146,7 +166,7 @@ impl Browser {
             self.value(&format!("document.querySelector('#mdbook-theme-{theme}').click()"));
             self.until("document.getAnimations().every((animation) => animation.playState !== 'running')");
             let found = self.value(&format!(
-                "axe.run({{ exclude: {NOT_OURS} }}, {{ resultTypes: ['violations'] }}).then(({{ violations }}) =>
+                "axe.run({{ resultTypes: ['violations'] }}).then(({{ violations }}) =>
                     violations.flatMap(({{ id, nodes }}) => nodes.slice(0, 3).map((node) => [id, node.html, node.failureSummary])))"
             ));
             assert!(found.as_array().unwrap().is_empty(), "{theme}: {found:#}");
