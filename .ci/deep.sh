@@ -109,7 +109,8 @@ has_passed() {
 # Prints what a job's result depends on. Fails if that is unknown, as with uncommitted changes.
 job_inputs() {
   if has_trait "$1" chapter; then
-    release_commit >/dev/null && chapter_inputs "$(sed 's/^[^:]*:\(emulated-\)\?//' <<<"$1")"
+    local lab=${1#*:}
+    release_commit >/dev/null && chapter_inputs "${lab#emulated-}"
   elif [[ -z ${inputs:-} || -n ${SWARMLAB_CHAPTERS:-}${SWARMLAB_SEEDS:-} ]]; then
     return 1
   elif [ "$1" = release ]; then
