@@ -165,13 +165,16 @@ impl Summary {
             summary.add_node(node, is_on(name) && !is_outside_swarm(cluster, name));
         }
 
-        // Leave out tasks in a crash loop, because they will have exited before a restored cluster is compared with the
-        // summary.
-        let crash_looping = list(&view.tasks).filter(|task| view.is_crash_looping(task));
-        let short_lived: Vec<&str> = crash_looping.filter_map(|task| task["ID"].as_str()).collect();
+        // Leave out tasks that are in a crash loop or being removed, because they will have exited before a restored
+        // cluster is compared with the summary.
+        let has_managers = list(&view.nodes).next().is_some();
+        let short_lived = |id: &str| match list(&view.tasks).find(|task| task["ID"] == id) {
+            Some(task) => view.is_crash_looping(task) || task["DesiredState"] == "remove",
+            None => has_managers,
+        };
         for task in list(&view.tasks) {
             let id = text(task, "/ID");
-            if text(task, "/Status/State") == "running" && !short_lived.contains(&id) {
+            if text(task, "/Status/State") == "running" && !short_lived(id) {
                 summary.0.insert(format!("task {id} runs"));
             }
         }
@@ -233,13 +236,13 @@ impl Summary {
     }
 
     /// Adds a node's containers, except those of the `short_lived` tasks, and returns their names.
-    fn add_containers(&mut self, cluster: &dyn Cluster, node: &str, short_lived: &[&str]) -> Vec<String> {
+    fn add_containers(&mut self, cluster: &dyn Cluster, node: &str, short_lived: &dyn Fn(&str) -> bool) -> Vec<String> {
         let mut names = Vec::new();
         let Ok(socket) = cluster.socket(node) else { return names };
         let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
 
         for container in list(&containers) {
-            if short_lived.contains(&text(container, "/Labels/com.docker.swarm.task.id")) {
+            if container["Labels"]["com.docker.swarm.task.id"].as_str().is_some_and(short_lived) {
                 continue;
             }
 
