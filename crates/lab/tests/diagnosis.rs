@@ -92,3 +92,16 @@ fn the_fault_that_an_exercise_begins_with_is_not_given_away() {
     let status = json!({ "State": "rejected", "Err": "No such image: tools:1" });
     assert_eq!(diagnose(&LAB.replace("[[step.wrong]]", given), &[], status), "The author's guess.");
 }
+
+#[test]
+fn a_service_that_the_learner_created_is_no_riddle() {
+    let given = r#"[[step.given]]
+kind = "api"
+path = "/services"
+select = "/*/Spec/Name"
+expect = { lacks = "mailer" }
+words = "There is no `mailer` yet."
+[[step.wrong]]"#;
+    let status = json!({ "State": "rejected", "Err": "No such image: tools:1" });
+    assert!(diagnose(&LAB.replace("[[step.wrong]]", given), &[], status).contains("no image `tools:1`"));
+}

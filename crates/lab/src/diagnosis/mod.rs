@@ -132,5 +132,8 @@ fn is_specific(check: &Check, report: &CheckReport) -> bool {
 /// Returns whether the exercise began with this service, and the learner hasn't changed it. Its fault is theirs to find.
 fn is_riddle(step: &Step, name: &str, service: &Value) -> bool {
     let quoted = format!("`{name}`");
-    !service["PreviousSpec"].is_object() && step.given.iter().any(|given| given.words.contains(&quoted))
+    // A condition that an empty list meets says what isn't there yet.
+    let is_absence = |given: &Check| given.expect.iter().any(|wanted| wanted.test(Some(&Value::Array(Vec::new()))));
+    let was_there = step.given.iter().any(|given| given.words.contains(&quoted) && !is_absence(given));
+    was_there && !service["PreviousSpec"].is_object()
 }
