@@ -2,6 +2,9 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2046 # Each ID becomes an argument.
 
+# Going back to 1.0 isn't the release.
+docker service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' storefront 2>/dev/null | grep -q ':2\.0' || { echo 'no change'; exit; }
+
 began=$(docker inspect --format '{{json .CreatedAt}}' $(docker service ps -q -f desired-state=running storefront 2>/dev/null) 2>/dev/null |
   LC_ALL=C sort | head -n 1 | cut -c 2-20 | tr T ' ')
 [ -n "$began" ] || { echo 'no change'; exit; }
