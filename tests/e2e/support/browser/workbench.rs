@@ -165,10 +165,10 @@ impl Browser {
         for theme in ["navy", "light"] {
             self.value(&format!("document.querySelector('#mdbook-theme-{theme}').click()"));
             self.until("document.getAnimations().every((animation) => animation.playState !== 'running')");
-            let found = self.value(&format!(
-                "axe.run({{ resultTypes: ['violations'] }}).then(({{ violations }}) =>
-                    violations.flatMap(({{ id, nodes }}) => nodes.slice(0, 3).map((node) => [id, node.html, node.failureSummary])))"
-            ));
+            let found = self.value(
+                "axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
+                    violations.flatMap(({ id, nodes }) => nodes.slice(0, 3).map((node) => [id, node.html, node.failureSummary])))",
+            );
             assert!(found.as_array().unwrap().is_empty(), "{theme}: {found:#}");
         }
     }
