@@ -85,9 +85,14 @@
     const pathOf = (/** @type {boolean} */ core) => ({ className: core ? "lab-core" : "", title: core ? "core path" : "going deeper" });
     const badge = (/** @type {string} */ text) => element("span", { className: "lab-number" }, text);
 
-    for (const link of document.querySelectorAll(".sidebar .chapter a")) {
-      const page = link.getAttribute("href") ?? "";
-      const items = all.filter(({ chapter }) => `/${page}`.endsWith(`/${chapter}.html`)).map((sitting) => {
+    const links = [...document.querySelectorAll(".sidebar .chapter a")];
+    const linkTo = (/** @type {string} */ chapter) => links.find((link) => `/${link.getAttribute("href")}`.endsWith(`/${chapter}.html`));
+
+    for (const link of links) {
+      // A milestone is on another page than the chapter that it ends.
+      const own = all.filter(({ chapter, number }) => link === (linkTo(`chapter-${parseInt(number, 10)}`) ?? linkTo(chapter)));
+      const items = own.map((sitting) => {
+        const page = linkTo(sitting.chapter)?.getAttribute("href") ?? "";
         const item = element("a", { ...pathOf(sitting.core), href: `${page}#${sitting.anchor}` }, badge(sitting.number), " ", sitting.question);
         item.title += `, ${sitting.minutes} minutes`;
         Object.assign(item.dataset, { chapter: sitting.chapter, number: sitting.number, position: all.indexOf(sitting) });
@@ -194,7 +199,7 @@
   // A reader has to see a whole command to type it. Text in columns still scrolls.
   for (const block of document.querySelectorAll("main pre > code")) {
     const text = block.textContent ?? "";
-    block.classList.toggle("lab-commands", /^(\w*\$|docker|swarmlab) /m.test(text) && !/\S {3}/.test(text));
+    block.classList.toggle("lab-commands", /^(\w*\$|docker|swarmlab) /m.test(text) && !/\S {3,}[^ #]/.test(text));
   }
 
   // mdBook gives the boxes of a checklist no label.

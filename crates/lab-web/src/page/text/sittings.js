@@ -31,7 +31,7 @@ function beginView(address) {
   const action = () => (isNext && !isPrepared ? startLab({ chapter: address.chapter }) : begin(address));
   return html`<div class="wb-begin">
     ${button("Start here", action, { primary: !isPrepared, busy: state.board.lab?.state === "preparing" })}
-    <span role="status">${isPrepared ? "The lab is ready for this sitting." : isNext && !isNew ? "Continues with your cluster." : "Builds a new cluster for this sitting."}</span>
+    <span role="status">${isPrepared ? "The lab is ready for this sitting." : isNext && !isNew ? "Keeps your work." : "Builds a new cluster for this sitting."}</span>
   </div>`;
 }
 
