@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lab::report::CheckReport;
-use lab::{Observation, Probe, Scene};
+use lab::{Machines, Observation, Probe, Reply, Scene};
 use serde_json::{Value, json};
 
 const LAB: &str = r#"
@@ -34,22 +34,53 @@ fails = 1
 say = "The author's guess."
 "#;
 
+struct TwoSwarms;
+
+impl Machines for TwoSwarms {
+    fn find_container(&self, _: &str) -> Option<String> {
+        None
+    }
+
+    fn last_log_line(&self, task: &str) -> Option<String> {
+        (task == "t").then(|| "there is no key".to_owned())
+    }
+
+    fn node_ids(&self) -> Vec<(String, String)> {
+        vec![("manager1".into(), "n".into()), ("worker1".into(), "other".into())]
+    }
+}
+
+fn expecting(properties: &str) -> String {
+    LAB.replace(r#"running = 1, command = "sleep infinity", ports = ["9000:80"]"#, properties)
+}
+
 /// Returns the diagnosis for a service that is right except for `changes`, and whose only task has this status.
 fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
     let mut service = json!({ "ID": "s", "Spec": {
         "Name": "mailer",
         "EndpointSpec": { "Ports": [{ "PublishedPort": 9000, "TargetPort": 80, "PublishMode": "ingress" }] },
-        "TaskTemplate": { "ContainerSpec": { "Image": "tools:1", "Args": ["sleep", "infinity"] }, "Placement": {} },
+        "TaskTemplate": { "ContainerSpec": { "Image": "tools:1", "Args": ["sleep", "infinity"] }, "Placement": {}, "Networks": [] },
+        "Labels": {},
     }});
     changes.iter().for_each(|(pointer, value)| *service["Spec"].pointer_mut(pointer).unwrap() = value.clone());
-    let task = json!({ "ServiceID": "s", "NodeID": "n", "Spec": service["Spec"]["TaskTemplate"], "Status": status });
-    let node = json!({ "ID": "n", "Spec": { "Labels": { "disk": "ssd" } } });
-    let responses = [json!([service]), json!([node]), json!([task]), json!([]), json!([]), json!([])];
+    let task = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "Spec": service["Spec"]["TaskTemplate"], "Status": status });
+    let node = json!({
+        "ID": "n",
+        "Spec": { "Role": "manager", "Labels": { "disk": "ssd" } },
+        "Description": { "Hostname": "manager1" },
+        "ManagerStatus": { "Reachability": "reachable" },
+    });
+    let network = json!({ "Id": "b", "Name": "back" });
+    let responses = [json!([service]), json!([node]), json!([task]), json!([network]), json!([]), json!([])];
 
     let lab = lab::parse("c.md", "```exercise {step=a}\nDo it.\n```\n", "labs/t/lab.toml", lab).unwrap();
     let report = |check: &lab::Check| {
         let seen = if let Probe::Object(object) = check.probe() {
-            object.observe(&responses)
+            let response = |path| Scene::SOURCES.iter().position(|source| source == path).map(|at| &responses[at]);
+            let own: Vec<Value> = object.sources().iter().map(|path| response(path).cloned().into()).collect();
+            object.observe(&own)
+        } else if let Probe::Http { .. } = check.probe() {
+            Observation::Replies(vec![Reply::Err("connection refused".into())])
         } else {
             Observation::File(None)
         };
@@ -58,7 +89,7 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
     let mut reports: Vec<CheckReport> = lab.steps[0].checks.iter().map(report).collect();
 
     let known_names = BTreeSet::from(["mailer-canary"]);
-    let scene = Scene { responses: &responses.map(Arc::new), known_names: &known_names, find_container: &|_| None };
+    let scene = Scene { responses: &responses.map(Arc::new), known_names: &known_names, machines: &TwoSwarms };
     scene.diagnose(&lab.steps[0], &mut reports);
     assert!(reports.iter().all(|report| report.status == lab::Status::Fail));
     lab::diagnosis(&reports).unwrap().to_owned()
@@ -72,10 +103,16 @@ fn the_most_specific_cause_leads() {
         ("/Name", json!("mailler"), "", "There is a service called `mailler`"),
         ("/Name", json!("quirky_hopper"), "", "Without `--name`"),
         ("/Name", json!("mailer-canary"), "", "The author's guess."),
+        ("/Name", json!("mailer"), "task: non-zero exit (1)", "The last line of the latest one was: there is no key"),
         (arguments, json!(["sleep infinity"]), "executable file not found in $PATH", "the quotes made that one word"),
         (arguments, json!(["slep", "infinity"]), "executable file not found in $PATH", "no program called `slep`"),
         (arguments, json!(["sleep", "infinity", "--replicas", "2"]), "", "`--replicas` comes after the image"),
-        (arguments, json!(["sleep", "infinty"]), "task: non-zero exit (1)", "(command: sleep infinty)"),
+        (
+            arguments,
+            json!(["sleep", "infinty"]),
+            "task: non-zero exit (1)",
+            "(command: now sleep infinty; wanted sleep infinity)",
+        ),
         ("/TaskTemplate/ContainerSpec/Image", json!("tools:2"), "No such image: tools:2", "no image `tools:2`"),
         ("/TaskTemplate/Placement", json!({ "Constraints": ["node.labels.disk == fast"] }), "", "`disk=ssd`"),
         (port, json!({ "PublishedPort": 80, "TargetPort": 9000 }), "", "The published port comes first"),
@@ -104,4 +141,56 @@ words = "There is no `mailer` yet."
 [[step.wrong]]"#;
     let status = json!({ "State": "rejected", "Err": "No such image: tools:1" });
     assert!(diagnose(&LAB.replace("[[step.wrong]]", given), &[], status).contains("no image `tools:1`"));
+}
+
+#[test]
+fn the_log_of_a_service_that_the_exercise_began_with_is_not_quoted() {
+    let given = "[[step.given]]\nkind = \"service\"\nname = \"mailer\"\nwords = \"`mailer` exists.\"\n[[step.wrong]]";
+    let status = json!({ "State": "failed", "Err": "task: non-zero exit (1)" });
+    assert_eq!(diagnose(&LAB.replace("[[step.wrong]]", given), &[], status), "The author's guess.");
+}
+
+#[test]
+fn a_wrong_placement_is_traced_to_the_constraints() {
+    let placement = "/TaskTemplate/Placement";
+    for (pointer, value, expected) in [
+        (placement, json!({}), "`mailer` has no constraint"),
+        ("/Labels", json!({ "node.role": "worker" }), "Its label `node.role=worker` has no effect"),
+        (placement, json!({ "Preferences": [{}] }), "A placement preference only spreads"),
+        (
+            placement,
+            json!({ "Constraints": ["node.role != manager1"] }),
+            "`node.role!=manager1` of `mailer` rules out no",
+        ),
+    ] {
+        let found = diagnose(&expecting(r#"allowed_nodes = ["worker1"]"#), &[(pointer, value)], json!({}));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn a_route_to_the_outside_is_blamed_on_the_network() {
+    let changes = [("/TaskTemplate/Networks", json!([{ "Target": "b" }]))];
+    let found = diagnose(&expecting("open_networks = []"), &changes, json!({}));
+    assert!(found.contains("through `back`. Only a network that was created with `--internal`"), "{found}");
+}
+
+#[test]
+fn swapped_ports_are_found_from_the_address_that_does_not_answer() {
+    let lab = expecting("running = 1")
+        .replace("\"file\"\npath = \"/answer\"", "\"http\"\nurl = \"http://worker1:9000/\"\nexpect = \"tea\"");
+    let changes = [("/EndpointSpec/Ports/0", json!({ "PublishedPort": 80, "TargetPort": 9000 }))];
+    assert!(diagnose(&lab, &changes, json!({})).contains("`mailer` publishes `80:9000`"));
+}
+
+#[test]
+fn missing_members_are_explained() {
+    for (properties, expected) in [
+        ("nodes = { count = 2 }", "in another swarm, or were removed from this one: `worker1`."),
+        ("fault_tolerance = 1", "The swarm has 1 manager (`manager1`)."),
+    ] {
+        let lab = expecting(properties).replace("\"service\"\nname = \"mailer\"", "\"swarm\"");
+        let found = diagnose(&lab, &[], json!({}));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
 }

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use docker_api::frame;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use serde_json::Value;
@@ -39,6 +40,20 @@ pub fn call(
 ) -> Result<Value, ApiError> {
     let bytes = body.map(Value::to_string).unwrap_or_default();
     send(socket, method, path, "application/json", Bytes::from(bytes), timeout)
+}
+
+/// Returns the last line that a task without a terminal has printed, or nothing if its log is empty. Ask a manager.
+pub fn last_log_line(socket: &Path, task: &str, timeout: Duration) -> Result<String, ApiError> {
+    let frames = block_on(get_bytes(socket, &format!("/tasks/{task}/logs?stdout=1&stderr=1&tail=1"), timeout))?;
+
+    let mut line = Vec::new();
+    let decoded = frame::Decoder::new().decode(&frames, |piece| {
+        if piece.stream != frame::Stream::SystemError {
+            line.extend_from_slice(piece.data);
+        }
+    });
+    decoded.map_err(|error| ApiError::Transport(error.to_string()))?;
+    Ok(String::from_utf8_lossy(&line).trim().to_owned())
 }
 
 /// Posts a tar archive.

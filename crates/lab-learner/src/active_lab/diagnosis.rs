@@ -1,15 +1,16 @@
 //! Adds the cause of a failure to a step's results. Every front end gets its results through here, so they all say the same.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lab::report::CheckReport;
-use lab::{HintParts, LAB_NODE, Scene, Status, Step, StepKind};
+use lab::{HintParts, LAB_NODE, Machines, Scene, Status, Step, StepKind};
 use serde_json::Value;
 
 use super::{ActiveLab, user_objects};
-use lab_cluster::engine::{Cluster, view};
+use lab_cluster::engine::{Cluster, api, view};
 use lab_cluster::host_http::with_local_ports;
 
 /// A diagnosis isn't worth waiting for a node that hangs.
@@ -21,15 +22,13 @@ impl ActiveLab {
         reports.iter_mut().for_each(|report| use_local_ports(cluster, report));
 
         let has_failed = step.kind == StepKind::Exercise && reports.iter().any(|report| report.status == Status::Fail);
-        let Some(responses) = has_failed.then(|| ask_a_manager(cluster)).flatten() else { return };
+        let Some((manager, responses)) = has_failed.then(|| ask_a_manager(cluster)).flatten() else { return };
 
         let earlier = self.source().steps.iter().filter(|other| other.kind == StepKind::Demo);
         let words: Vec<String> = earlier.flat_map(user_objects::names_in).collect();
         let known_names: BTreeSet<&str> = words.iter().map(String::as_str).chain(self.states().names()).collect();
-        let find_container =
-            |name: &str| node_with_container(cluster, name).filter(|_| !words.iter().any(|word| word == name));
-        Scene { responses: &responses, known_names: &known_names, find_container: &find_container }
-            .diagnose(step, reports);
+        let machines = LabMachines { cluster, manager, demos_names: &words };
+        Scene { responses: &responses, known_names: &known_names, machines: &machines }.diagnose(step, reports);
     }
 }
 
@@ -41,20 +40,49 @@ fn use_local_ports(cluster: &dyn Cluster, report: &mut CheckReport) {
     }
 }
 
-fn ask_a_manager(cluster: &dyn Cluster) -> Option<Vec<Arc<Value>>> {
+/// Returns the socket of the first manager that answers, and its responses.
+fn ask_a_manager(cluster: &dyn Cluster) -> Option<(PathBuf, Vec<Arc<Value>>)> {
     cluster.nodes().iter().find_map(|node| {
         let socket = cluster.socket(&node.name).ok()?;
-        Scene::SOURCES.iter().map(|path| view::read(&socket, path, TIMEOUT).ok()).collect()
+        let responses = Scene::SOURCES.iter().map(|path| view::read(&socket, path, TIMEOUT).ok());
+        let responses = responses.collect::<Option<_>>()?;
+        Some((socket, responses))
     })
 }
 
-fn node_with_container(cluster: &dyn Cluster, name: &str) -> Option<String> {
-    let wanted = format!("/{name}");
-    let has_it = |node: &&str| {
-        let containers =
-            cluster.socket(node).ok().and_then(|socket| view::read(&socket, "/containers/json?all=1", TIMEOUT).ok());
-        containers
-            .is_some_and(|list| list.as_array().into_iter().flatten().any(|container| container["Names"][0] == wanted))
-    };
-    cluster.nodes().iter().map(|node| node.name.as_str()).find(has_it).map(str::to_owned)
+struct LabMachines<'a> {
+    cluster: &'a dyn Cluster,
+    manager: PathBuf,
+    /// A container with one of these names is the book's, and not the learner's mistake.
+    demos_names: &'a [String],
+}
+
+impl LabMachines<'_> {
+    fn ask_each(&self, path: &str) -> impl Iterator<Item = (String, Arc<Value>)> {
+        self.cluster.nodes().iter().filter_map(move |node| {
+            let socket = self.cluster.socket(&node.name).ok()?;
+            Some((node.name.clone(), view::read(&socket, path, TIMEOUT).ok()?))
+        })
+    }
+}
+
+impl Machines for LabMachines<'_> {
+    fn find_container(&self, name: &str) -> Option<String> {
+        if self.demos_names.iter().any(|known| known == name) {
+            return None;
+        }
+
+        let wanted = format!("/{name}");
+        let has_it = |list: &Value| list.as_array().into_iter().flatten().any(|found| found["Names"][0] == wanted);
+        self.ask_each("/containers/json?all=1").find(|(_, list)| has_it(list)).map(|(node, _)| node)
+    }
+
+    fn last_log_line(&self, task: &str) -> Option<String> {
+        api::last_log_line(&self.manager, task, TIMEOUT).ok().filter(|line| !line.is_empty())
+    }
+
+    fn node_ids(&self) -> Vec<(String, String)> {
+        let id_in = |info: &Value| info["Swarm"]["NodeID"].as_str().filter(|id| !id.is_empty()).map(str::to_owned);
+        self.ask_each("/info").filter_map(|(node, info)| Some((node, id_in(&info)?))).collect()
+    }
 }

@@ -4,9 +4,11 @@
 //! themselves, so they need no author, and they state only what was seen. They never change a verdict.
 
 mod advice;
+mod members;
 mod names;
 mod placement;
 mod ports;
+mod settings;
 mod tasks;
 
 use std::collections::BTreeSet;
@@ -15,11 +17,10 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::object::service::describe;
-use crate::object::snapshot::Snapshot;
-use crate::object_kind::ObjectKind;
-use crate::predicate::feedback::Feedback;
+use crate::object::snapshot::{Snapshot, distinct, name};
+use crate::object_kind::{ObjectKind, Property};
 use crate::report::CheckReport;
-use crate::{Check, Predicate, Probe, Status, Step};
+use crate::{Check, Location, Predicate, Probe, Status, Step};
 use advice::{advice_of, set_advice};
 pub use advice::{diagnosis, leading_failure};
 
@@ -29,16 +30,27 @@ pub struct Scene<'a> {
     pub responses: &'a [Arc<Value>],
     /// The names that the lab's other steps use. An object with such a name isn't a misspelling of the learner's.
     pub known_names: &'a BTreeSet<&'a str>,
-    /// Returns the node that has a standalone container with this name.
-    pub find_container: &'a dyn Fn(&str) -> Option<String>,
+    /// For what the managers' lists don't show.
+    pub machines: &'a dyn Machines,
+}
+
+/// Questions that take requests of their own, so a diagnosis asks them only if it has a reason. A machine that doesn't
+/// answer counts as having nothing to report.
+pub trait Machines {
+    /// Returns the machine that has a standalone container with this name.
+    fn find_container(&self, name: &str) -> Option<String>;
+    /// Returns the last line that the task with this ID has printed.
+    fn last_log_line(&self, task: &str) -> Option<String>;
+    /// Returns the name and the node ID of each machine that is in any swarm.
+    fn node_ids(&self) -> Vec<(String, String)>;
 }
 
 /// An explanation of a failure, in a sentence or two. The more specific kinds come first.
 enum Finding {
     /// The mistake itself. It replaces the author's advice.
     Cause(String),
-    /// A setting that differs from the exercise's. The author's advice on a setting is better.
-    Setting(String),
+    /// A fact that contradicts the exercise. The author's advice on a setting is better, but a guess from a symptom isn't.
+    Fact(String),
     /// An observation on the way to the mistake. Any advice of the author's is better.
     Clue(String),
 }
@@ -47,7 +59,7 @@ impl Finding {
     fn rank(&self) -> u8 {
         match self {
             Self::Cause(_) => 0,
-            Self::Setting(_) => 1,
+            Self::Fact(_) => 1,
             Self::Clue(_) => 2,
         }
     }
@@ -67,20 +79,23 @@ impl Scene<'_> {
 
         let snapshot = Snapshot::new(Self::SOURCES, self.responses);
         let mut findings = Vec::new();
-        for (index, check) in step.checks.iter().enumerate() {
-            // A service whose settings are as asked may still be why another check fails.
-            let shown_at = if failed.contains(&index) { index } else { first };
-            let found = self.examine(&snapshot, step, check, failed.contains(&index));
-            findings.extend(found.into_iter().map(|finding| (shown_at, finding)));
+        for &index in &failed {
+            let found = self.examine_check(&snapshot, step, &step.checks[index]);
+            findings.extend(found.into_iter().map(|finding| (index, finding)));
+        }
+
+        // A service whose settings are as asked may still be why a check fails.
+        for service in subjects(&snapshot, step) {
+            let about_it = failed.iter().find(|at| is_about(&step.checks[**at], service));
+            let found = self.examine_service(&snapshot, step, service);
+            findings.extend(found.into_iter().map(|finding| (*about_it.unwrap_or(&first), finding)));
         }
 
         let best = findings.iter().min_by_key(|(at, finding)| (finding.rank(), *at));
         let mut advised = step.checks.iter().zip(&*reports).filter(|(_, report)| advice_of(report).is_some());
         let (shown_at, text) = match best {
             Some((at, Finding::Cause(text))) => (*at, text),
-            Some((at, Finding::Setting(text))) if !advised.any(|(check, report)| is_specific(check, report)) => {
-                (*at, text)
-            }
+            Some((at, Finding::Fact(text))) if !advised.any(|(check, _)| check.reads_api()) => (*at, text),
             Some((at, Finding::Clue(text))) if advised.next().is_none() => (*at, text),
             _ => return,
         };
@@ -92,48 +107,83 @@ impl Scene<'_> {
         }
     }
 
-    fn examine(&self, snapshot: &Snapshot<'_>, step: &Step, check: &Check, has_failed: bool) -> Vec<Finding> {
-        let Probe::Object(object) = check.probe() else { return Vec::new() };
-        let service = snapshot.service(object.name).filter(|_| object.kind == ObjectKind::Service);
-        let Some(service) = service else {
-            return Vec::from_iter(has_failed.then(|| names::misnamed(self, snapshot, object)).flatten());
+    /// Compares what a failed check asks for with what is there.
+    fn examine_check(&self, snapshot: &Snapshot<'_>, step: &Step, check: &Check) -> Vec<Finding> {
+        let object = match check.probe() {
+            Probe::Object(object) => object,
+            Probe::Http { url, from: Location::Node, .. } => {
+                return subjects(snapshot, step).filter_map(|service| ports::reversed_for(service, url)).collect();
+            }
+            _ => return Vec::new(),
         };
-        if is_riddle(step, object.name, service) {
+        if object.kind == ObjectKind::Swarm {
+            return Vec::from_iter(members::explain(self.machines, snapshot, check));
+        }
+
+        let service = snapshot.service(object.name).filter(|_| object.kind == ObjectKind::Service);
+        let Some((service, properties)) = service.zip(describe(snapshot, object.name)) else {
+            return Vec::from_iter(names::misnamed(self, snapshot, object));
+        };
+        if is_riddle(step, service) {
             return Vec::new();
         }
 
-        let properties = describe(snapshot, object.name).filter(|_| has_failed);
+        let findings = [
+            ports::mixed_up(&properties, object.name, check),
+            placement::too_loose(snapshot, service, &properties, check),
+            settings::open_network(&properties, object.name, check),
+            settings::wrong(&properties, object.name, check),
+        ];
+        findings.into_iter().flatten().collect()
+    }
+
+    /// Looks for what keeps a service from working, whatever the exercise asks.
+    fn examine_service(&self, snapshot: &Snapshot<'_>, step: &Step, service: &Value) -> Vec<Finding> {
+        // Reading the log is the point of an exercise that begins with a service.
+        let read_log = |task: &str| (!began_with(step, service)).then(|| self.machines.last_log_line(task)).flatten();
         let findings = [
             tasks::misplaced_option(service),
             placement::impossible(snapshot, service),
-            properties.as_ref().and_then(|properties| ports::mixed_up(properties, object.name, check)),
-            properties.as_ref().and_then(|properties| wrong_setting(properties, object.name, check)),
-            tasks::failing(snapshot, service),
+            tasks::failing(snapshot, service, &read_log),
         ];
         findings.into_iter().flatten().collect()
     }
 }
 
-fn wrong_setting(service: &Value, name: &str, check: &Check) -> Option<Finding> {
-    let mut properties = check.expect.iter().flat_map(Predicate::properties);
-    let (wrong, _) =
-        properties.find(|(property, wanted)| property.is_declared && !wanted.test(service.get(property.key)))?;
-
-    let value = Feedback::default().value(service.get(wrong.key));
-    Some(Finding::Setting(format!("`{name}` isn't declared as the exercise asks ({}: {value}).", wrong.label)))
+/// Returns the services that the exercise's checks are about, and whose faults may be named.
+fn subjects<'r>(snapshot: &Snapshot<'r>, step: &Step) -> impl Iterator<Item = &'r Value> {
+    let is_subject = |service: &&Value| step.checks.iter().any(|check| is_about(check, service));
+    snapshot.all("/services").filter(is_subject).filter(|service| !is_riddle(step, service))
 }
 
-/// Returns whether the author's advice is about a setting, or about what the check saw. Other advice is a guess from a symptom.
-fn is_specific(check: &Check, report: &CheckReport) -> bool {
-    let mut advice = check.expect.iter().flat_map(|predicate| &predicate.feedback.advice);
-    check.reads_api() || advice.any(|advice| !advice.when.is_empty() && Some(&*advice.say) == advice_of(report))
+fn is_about(check: &Check, service: &Value) -> bool {
+    match check.probe() {
+        Probe::Object(object) => object.kind == ObjectKind::Service && object.name == name(service),
+        _ => check.words.contains(&format!("`{}`", name(service))),
+    }
+}
+
+/// Returns the properties that `check` tests, and that an object with these `properties` gets wrong.
+fn mismatches<'c>(check: &'c Check, properties: &'c Value) -> impl Iterator<Item = (&'static Property, &'c Predicate)> {
+    let tested = check.expect.iter().flat_map(Predicate::properties);
+    tested.filter(|(property, wanted)| !wanted.test(properties.get(property.key)))
 }
 
 /// Returns whether the exercise began with this service, and the learner hasn't changed it. Its fault is theirs to find.
-fn is_riddle(step: &Step, name: &str, service: &Value) -> bool {
-    let quoted = format!("`{name}`");
+fn is_riddle(step: &Step, service: &Value) -> bool {
+    began_with(step, service) && !service["PreviousSpec"].is_object()
+}
+
+fn began_with(step: &Step, service: &Value) -> bool {
+    let quoted = format!("`{}`", name(service));
     // A condition that an empty list meets says what isn't there yet.
     let is_absence = |given: &Check| given.expect.iter().any(|wanted| wanted.test(Some(&Value::Array(Vec::new()))));
-    let was_there = step.given.iter().any(|given| given.words.contains(&quoted) && !is_absence(given));
-    was_there && !service["PreviousSpec"].is_object()
+    step.given.iter().any(|given| given.words.contains(&quoted) && !is_absence(given))
+}
+
+/// Lists the first few distinct values.
+fn listed(values: impl Iterator<Item = String>) -> String {
+    const MAX_LISTED: usize = 8;
+    let quoted: Vec<String> = distinct(values).iter().take(MAX_LISTED).map(|value| format!("`{value}`")).collect();
+    if quoted.is_empty() { "none".to_owned() } else { quoted.join(", ") }
 }

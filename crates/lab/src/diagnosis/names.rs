@@ -41,7 +41,7 @@ fn names_of<'r>(snapshot: &Snapshot<'r>, kind: ObjectKind) -> Option<Vec<&'r str
 }
 
 fn unnamed_service<'r>(scene: &Scene<'_>, new: impl Iterator<Item = &'r Value>, wanted: &str) -> Option<Finding> {
-    if let Some(node) = (scene.find_container)(wanted) {
+    if let Some(node) = scene.machines.find_container(wanted) {
         return Some(Finding::Cause(format!(
             "`{wanted}` is a plain container on {node}. The swarm manages only services, which `docker service create` creates."
         )));

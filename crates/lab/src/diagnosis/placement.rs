@@ -1,18 +1,18 @@
-//! Explains why a service's constraints leave it no node.
+//! Explains why a service's constraints leave it no node, or the wrong ones.
 
 use serde_json::Value;
 
-use super::Finding;
+use super::{Finding, listed, mismatches};
+use crate::Check;
 use crate::object::placement::Constraint;
 use crate::object::service::texts;
-use crate::object::snapshot::{Snapshot, hostname, name, pairs, text};
+use crate::object::snapshot::{Snapshot, hostname, list, name, pairs, text};
 
 /// Names the constraints that no node meets, or the allowed nodes if none of them accepts tasks.
 pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Finding> {
     let name = name(service);
     let nodes: Vec<&Value> = snapshot.all("/nodes").collect();
-    let written = texts(service, "/Spec/TaskTemplate/Placement/Constraints");
-    let constraints: Vec<Constraint<'_>> = written.filter_map(Constraint::parse).collect();
+    let constraints = constraints_of(service);
     if nodes.is_empty() || constraints.is_empty() {
         return None;
     }
@@ -38,6 +38,59 @@ pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Fin
     Some(Finding::Clue(format!("The nodes that `{name}` may use accept no new tasks: {obstacles}.")))
 }
 
+/// Explains why a service may run on other nodes than `check` asks, if it may run anywhere at all.
+pub(super) fn too_loose(
+    snapshot: &Snapshot<'_>,
+    service: &Value,
+    properties: &Value,
+    check: &Check,
+) -> Option<Finding> {
+    let is_placement = |key: &str| matches!(key, "allowed_nodes" | "allows_new_worker" | "allows_new_manager");
+    mismatches(check, properties).find(|(property, _)| is_placement(property.key))?;
+    texts(properties, "/allowed_nodes").next()?;
+
+    let name = name(service);
+    let constraints = constraints_of(service);
+    if constraints.is_empty() {
+        return Some(unconstrained(service));
+    }
+
+    let nodes: Vec<&Value> = snapshot.all("/nodes").collect();
+    if let Some(idle) = constraints.iter().find(|constraint| nodes.iter().all(|node| constraint.allows(node))) {
+        let constraint = idle.normalized();
+        let facts = what_nodes_have(&nodes, idle.key);
+        return Some(Finding::Cause(format!("The constraint `{constraint}` of `{name}` rules out no node. {facts}")));
+    }
+
+    let written = listed(constraints.iter().map(Constraint::normalized));
+    let allowed = listed(texts(properties, "/allowed_nodes").map(str::to_owned));
+    let new_nodes = match (properties["allows_new_worker"] == true, properties["allows_new_manager"] == true) {
+        (true, true) => ", and any node that joins later",
+        (true, false) => ", and any worker that joins later",
+        (false, true) => ", and any manager that joins later",
+        (false, false) => "",
+    };
+    Some(Finding::Fact(format!("The constraints of `{name}` ({written}) allow {allowed}{new_nodes}.")))
+}
+
+fn unconstrained(service: &Value) -> Finding {
+    let name = name(service);
+    let fact = format!("`{name}` has no constraint, so it may run on every node.");
+    if list(service, "/Spec/TaskTemplate/Placement/Preferences").next().is_some() {
+        return Finding::Cause(format!("{fact} A placement preference only spreads its tasks."));
+    }
+
+    let labels = ["/Spec/Labels", "/Spec/TaskTemplate/ContainerSpec/Labels"].map(|pointer| pairs(service, pointer));
+    match labels.concat().iter().find(|label| !label.starts_with("com.docker.")) {
+        Some(label) => Finding::Cause(format!("{fact} Its label `{label}` has no effect on where it runs.")),
+        None => Finding::Fact(fact),
+    }
+}
+
+fn constraints_of(service: &Value) -> Vec<Constraint<'_>> {
+    texts(service, "/Spec/TaskTemplate/Placement/Constraints").filter_map(Constraint::parse).collect()
+}
+
 fn what_nodes_have(nodes: &[&Value], key: &str) -> String {
     let values_at = |pointer: &str| listed(nodes.iter().map(|node| text(node, pointer).to_owned()));
     let labels_at = |pointer: &str| listed(nodes.iter().flat_map(|node| pairs(node, pointer)));
@@ -56,14 +109,6 @@ fn what_nodes_have(nodes: &[&Value], key: &str) -> String {
             "Docker has no key `{key}`. The usual ones are `node.labels.NAME`, `node.role` and `node.hostname`."
         ),
     }
-}
-
-/// Lists the first few distinct values.
-fn listed(values: impl Iterator<Item = String>) -> String {
-    const MAX_LISTED: usize = 8;
-    let distinct = crate::object::snapshot::distinct(values);
-    let quoted: Vec<String> = distinct.iter().take(MAX_LISTED).map(|value| format!("`{value}`")).collect();
-    if quoted.is_empty() { "none".to_owned() } else { quoted.join(", ") }
 }
 
 fn obstacle(node: &Value) -> Option<String> {

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::Finding;
 use crate::object::service::texts;
+use crate::object::snapshot::{list, name};
 use crate::{Check, Predicate};
 
 pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Finding> {
@@ -20,9 +21,7 @@ pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Fin
 
         let swapped: Value = texts(mappings, "").filter_map(swap).collect();
         if let Some(mapping) = texts(mappings, "").next().filter(|_| wanted.test(Some(&swapped))) {
-            return Some(Finding::Cause(format!(
-                "`{name}` publishes `{mapping}`. The published port comes first, and the container's port second."
-            )));
+            return Some(reversed(name, mapping));
         }
         if let Some(mapping) = texts(&service[other_key], "").next().filter(|_| wanted.test(Some(&service[other_key])))
         {
@@ -30,6 +29,25 @@ pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Fin
         }
     }
     None
+}
+
+/// Finds the port of a `url` that doesn't answer on the container's side of a mapping.
+pub(super) fn reversed_for(service: &Value, url: &str) -> Option<Finding> {
+    let authority = url.split('/').nth(2)?;
+    let wanted: u64 = authority.rsplit_once(':')?.1.parse().ok()?;
+    let mut ports = list(service, "/Spec/EndpointSpec/Ports");
+    if ports.clone().any(|port| port["PublishedPort"] == wanted) {
+        return None;
+    }
+
+    let published = ports.find(|port| port["TargetPort"] == wanted)?["PublishedPort"].as_u64()?;
+    Some(reversed(name(service), &format!("{published}:{wanted}")))
+}
+
+fn reversed(name: &str, mapping: &str) -> Finding {
+    Finding::Cause(format!(
+        "`{name}` publishes `{mapping}`. The published port comes first, and the container's port second."
+    ))
 }
 
 fn swap(mapping: &str) -> Option<String> {

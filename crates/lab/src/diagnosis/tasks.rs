@@ -19,7 +19,7 @@ const SERVICE_OPTIONS: [&str; 10] = [
     "--update-",
     "--detach",
 ];
-/// How much of a task's error is quoted, in characters.
+/// How much of a task's error or log is quoted, in characters.
 const MAX_QUOTED: usize = 200;
 
 /// Finds an option of `docker service create` that was written after the image.
@@ -36,8 +36,11 @@ pub(super) fn misplaced_option(service: &Value) -> Option<Finding> {
     )))
 }
 
+/// Returns the last line that a task has printed, given its ID.
+type ReadLog<'a> = &'a dyn Fn(&str) -> Option<String>;
+
 /// Explains the newest task that has the service's current settings, and is stuck or has ended for good.
-pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value) -> Option<Finding> {
+pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value, read_log: ReadLog<'_>) -> Option<Finding> {
     let name = name(service);
     let tasks = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"] && is_current(task, service));
 
@@ -51,10 +54,10 @@ pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value) -> Option<Findin
         return None;
     }
     let ended = tasks.filter(|task| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete"));
-    ended_task(service, ended.max_by_key(|task| text(task, "/Status/Timestamp"))?)
+    ended_task(service, ended.max_by_key(|task| text(task, "/Status/Timestamp"))?, read_log)
 }
 
-fn ended_task(service: &Value, task: &Value) -> Option<Finding> {
+fn ended_task(service: &Value, task: &Value, read_log: ReadLog<'_>) -> Option<Finding> {
     let name = name(service);
     let error = text(task, "/Status/Err");
     let container = &task["Spec"]["ContainerSpec"];
@@ -75,12 +78,20 @@ fn ended_task(service: &Value, task: &Value) -> Option<Finding> {
         )));
     }
 
+    // The last line of a program that was stopped says nothing about why.
+    let has_given_up = text(task, "/Status/State") == "failed" && !error.contains("unhealthy");
+    if let Some(line) = has_given_up.then(|| read_log(text(task, "/ID"))).flatten() {
+        let line: String = line.chars().take(MAX_QUOTED).collect();
+        return Some(Finding::Fact(format!("The tasks of `{name}` fail. The last line of the latest one was: {line}")));
+    }
+
     let is_restarted = matches!(text(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "" | "any");
     let logs = format!("`docker service logs {name}`");
     Some(Finding::Clue(match text(task, "/Status/State") {
         "complete" if !is_restarted || mode(service).ends_with("job") => return None,
         "complete" => format!(
-            "The program of `{name}` exits, so the swarm keeps replacing its task. {logs} shows what it printed."
+            "The program of `{name}` exits, and its restart condition is `any`, so the swarm keeps replacing its task. {logs} \
+             shows what it printed."
         ),
         "rejected" => format!("The node rejects the tasks of `{name}`: {}.", error_of(task)),
         _ => format!("The tasks of `{name}` fail ({}). {logs} shows what the program printed.", error_of(task)),

@@ -25,7 +25,7 @@ pub(crate) fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
 }
 
 /// Iterates over the list at a JSON pointer.
-pub(super) fn list<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> + Clone + use<'v> {
+pub(crate) fn list<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> + Clone + use<'v> {
     at(value, pointer).and_then(Value::as_array).into_iter().flatten()
 }
 
@@ -105,7 +105,7 @@ impl<'r> Snapshot<'r> {
         self.all("/networks").filter(attached).filter(|network| network["Ingress"] != true).collect()
     }
 
-    pub(super) fn swarm(&self) -> Value {
+    pub(crate) fn swarm(&self) -> Value {
         let nodes_where = |pointer: &str, value: &str| {
             sorted(self.all("/nodes").filter(|node| text(node, pointer) == value).map(hostname))
         };
