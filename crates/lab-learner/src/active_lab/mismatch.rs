@@ -68,6 +68,8 @@ impl ActiveLab {
     /// Compares the lab with the start of a step that has failed.
     pub fn mismatch(&self, cluster: &dyn Cluster, step: &Step, stage: Stage) -> Mismatch {
         let mut mismatch = self.compare(cluster, step, stage);
+        // The exercise has begun, so the learner's own attempt may have broken its starting state.
+        mismatch.changed.extend(self.lost_start(cluster, step));
         mismatch.changed.extend(self.no_longer_true(cluster, step, &step.checks));
 
         // Steps also change what no fact describes, such as a program's data.
@@ -81,7 +83,9 @@ impl ActiveLab {
 
     /// Finds only what a step builds on and doesn't have. That is worth saying before the step has failed.
     pub fn missing(&self, cluster: &dyn Cluster, step: &Step) -> Mismatch {
-        Mismatch { changed: Vec::new(), ..self.compare(cluster, step, Stage::During) }
+        let mut missing = self.compare(cluster, step, Stage::During).missing;
+        missing.extend(self.lost_start(cluster, step));
+        Mismatch { missing, changed: Vec::new() }
     }
 
     /// Like [`Self::missing`], for the next step of a lab that has just booted.
@@ -132,11 +136,14 @@ impl ActiveLab {
             list.push(difference.to_string());
         }
 
-        match self.unmet_precondition(cluster, step) {
-            Some(check) => mismatch.missing.push(not_set_up(&check.words)),
-            None => mismatch.missing.extend(self.no_longer_true(cluster, step, &step.given)),
-        }
+        mismatch.missing.extend(self.unmet_precondition(cluster, step).map(|check| not_set_up(&check.words)));
         mismatch
+    }
+
+    /// Describes a part of the exercise's starting state that was there, and should have lasted.
+    fn lost_start(&self, cluster: &dyn Cluster, step: &Step) -> Option<String> {
+        let has_begun = !self.swarm_is_gone(cluster, step) && self.unmet_precondition(cluster, step).is_none();
+        has_begun.then(|| self.no_longer_true(cluster, step, &step.given)).flatten()
     }
 
     /// Describes the first of `checks` that fails, although it held all through the recorded step.

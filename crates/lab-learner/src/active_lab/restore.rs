@@ -70,7 +70,13 @@ pub(crate) fn put_at(
     built?;
 
     active.report(ProgressEvent::Prepared(at))?;
-    at.map_or(Ok(()), |step| active.accept_differences(&*cluster, step, Stage::Before))
+    let Some(step) = at else { return Ok(()) };
+
+    // The learner's first command may come before the watcher has seen the starting state.
+    if !step.given.is_empty() && active.failing_precondition(&*cluster, step).is_none() {
+        active.report(ProgressEvent::Started(step))?;
+    }
+    active.accept_differences(&*cluster, step, Stage::Before)
 }
 
 impl ActiveLab {

@@ -173,6 +173,8 @@ impl Rehearsal {
         }
 
         let reason = judged.failure().map_or_else(|| "it passes without its starting state".to_owned(), describe);
+        let activity = (outcome != Outcome::Solved).then(|| self.active.in_progress(&*cluster, step)).flatten();
+        let reason = activity.map_or(reason.clone(), |activity| format!("{reason}, while {activity}"));
         Ok((outcome != Outcome::Solved).then(|| Failure { reason, offer: outcome.mismatch() }))
     }
 }
