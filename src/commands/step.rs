@@ -70,6 +70,10 @@ pub fn print_next(active: &ActiveLab) {
 
     let from = progress.last_step(&active.lab).map_or(0, |step| step.number);
     let to = next.map_or(active.lab.steps.len(), |step| step.number);
+    if let Some(signpost) = progress.last_step(&active.lab).and_then(|last| active.signpost_after(last)) {
+        say!("");
+        print_sentences(&[signpost]);
+    }
     print_optional(active, active.lab.steps.get(from..to).unwrap_or_default());
 
     if let Some(step) = next {

@@ -69,7 +69,7 @@ fn score(lab: &Lab, progress: &Progress) -> Vec<String> {
     let total = count(done.len() + required.len(), noun);
     let help = if skipped > 0 { format!(", and swarmlab did {skipped} for you") } else { String::new() };
     let mut sentences = vec![
-        format!("That was the last {noun} of {}.", lab.id),
+        format!("That was the last {noun} of \"{}\".", lab.title),
         format!("You did {} of its {total}{help}.", done.len()),
         format!("You earned {} of {} points.", points(&done), lab.points()),
     ];

@@ -20,6 +20,7 @@ pub mod page_notes;
 pub mod picture;
 pub mod progress_file;
 pub mod rehearsal;
+pub mod signposts;
 pub mod solve;
 mod step_numbers;
 pub mod storage;

@@ -4,6 +4,7 @@
 //! quiz answers. Links keep only their text, because there is no browser to open them in.
 
 use lab::Lab;
+use lab_learner::signposts::Signpost;
 use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 
 /// A span of text with a single style.
@@ -69,6 +70,20 @@ pub enum Block {
 pub fn chapter(text: &str, lab: &Lab) -> Vec<Item> {
     let step_at = |start: usize| lab.steps.iter().position(|step| step.block.start == start);
     read(text, &step_at)
+}
+
+/// Adds each signpost below the place to stop that follows its step, or else below that step.
+pub fn add_signposts(items: &mut Vec<Item>, signposts: &[Signpost]) {
+    let is_stop = |item: &Item| match &item.block {
+        Block::Text(runs) => item.quoted && runs.first().is_some_and(|run| run.text == "A place to stop."),
+        _ => false,
+    };
+    for signpost in signposts {
+        let Some(step) = items.iter().position(|item| item.block == Block::Step(signpost.after)) else { continue };
+        let mut rest = items[step + 1..].iter().take_while(|item| !matches!(item.block, Block::Step(_)));
+        let at = step + 1 + rest.position(is_stop).map_or(0, |stop| stop + 1);
+        items.splice(at..at, piece(&signpost.text));
+    }
 }
 
 /// Parses a Markdown fragment that has no steps.

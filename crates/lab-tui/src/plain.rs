@@ -65,7 +65,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<Option<usize>,
     let progress: Vec<_> =
         active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
     let hidden = Hidden::new(chapter, &active.lab, &progress);
-    let chapter = page::chapter(chapter, &active.lab);
+    let mut chapter = page::chapter(chapter, &active.lab);
+    page::add_signposts(&mut chapter, &active.signposts());
     let mut reader = Reader {
         active,
         chapter,
@@ -316,6 +317,10 @@ impl Reader {
     fn print_ending(&self) {
         let Some(ending) = &self.ending else { return };
         ending.summary.iter().for_each(|sentence| print_line(sentence));
+
+        // Any other signpost is part of the next step's introduction.
+        let signpost = self.active.lab.steps.last().and_then(|last| self.active.signpost_after(last));
+        signpost.iter().for_each(|text| print_line(text));
 
         if let Some(next) = &ending.next {
             print_line(&format!("The next chapter is {}.", next.title));

@@ -118,6 +118,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<Option<usize>,
     }
 
     let mut chapter = page::chapter(chapter, &active.lab);
+    page::add_signposts(&mut chapter, &active.signposts());
     // The title bar already shows the chapter's title.
     chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));
 
