@@ -26,6 +26,7 @@
     const result = document.getElementById(`step-${guess?.getAttribute("data-steps")?.split(" ").at(-1)}`);
     if (!field || result?.matches(".lab-revealed")) return;
 
+    field.setCustomValidity(field.value.trim() ? "" : "First write what you expect. A guess is fine.");
     if (field.reportValidity()) field.readOnly = true;
     else event.stopPropagation();
   }

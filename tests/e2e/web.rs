@@ -155,7 +155,7 @@ fn only_a_new_chapter_boots_in_advance_and_only_while_no_lab_is_open() {
     browser.work_through(1);
 
     browser.go(&publisher.url("introduction.html"));
-    browser.until_text(".wb-chapter-score", "0/2");
+    browser.until_text(".wb-chapter-score", "0/3");
     assert_eq!(allows_standby(&mut browser, "chapter-1"), false, "another lab is open");
 
     browser.go(&publisher.url("chapter-2.html"));
@@ -198,7 +198,7 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     browser.work_through(usize::MAX);
     // swarmlab solved the exercises, so no sitting counts.
     browser.until("document.querySelector('.wb-ending')");
-    browser.until_text(".wb-chapter-score", "0/4");
+    browser.until_text(".wb-chapter-score", "0/5");
     browser.until_text("#step-redis-start .wb-optional", "a browser can't download");
 
     // Back online, another chapter needs only a small download.
@@ -228,7 +228,7 @@ fn processes_survive_reloading_and_leaving_the_page(browser: &mut Browser, publi
     shell(browser, "echo first:$tea; tea=sencha", "first:oolong");
 
     browser.go(&publisher.url("glossary.html"));
-    browser.until_text(".wb-chapter-score", "0/4");
+    browser.until_text(".wb-chapter-score", "0/5");
     browser.go(&publisher.url("chapter-7.html"));
     shell(browser, "echo second:$tea", "second:sencha");
 }

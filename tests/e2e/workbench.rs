@@ -145,6 +145,7 @@ fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
     browser.run("step-ports", 0);
     browser.until_text("#step-ports .wb-repair", "It builds on step 1");
     browser.click_text("#step-ports .wb-repair button", "Start here");
+    browser.agree("Replace the cluster");
     browser.until_text("#step-ports .wb-result pre", "web 3/3");
     browser.until_text("#step-ports .wb-badge", "✓ done");
 
@@ -202,6 +203,7 @@ fn teacher_sees_her_hand_and_then_her_solution(browser: &mut Browser, class: &Cl
     browser.run("step-init", 0);
     browser.click_text("#step-scale-web button", "Check");
     browser.click_text("#step-scale-web .wb-repair button", "Start here");
+    browser.agree("Replace the cluster");
     browser.until_text(".wb-notice", "at the start");
     browser.click_text(".wb-switcher button", "Terminal");
     browser.click_text(".wb-bar button", "Raise hand");

@@ -56,8 +56,6 @@ impl Watchers {
             Some(_) => (None, active.current().map(|step| step.number - 1).into_iter().collect()),
             None => self.steps_of_book(active, look),
         };
-        // An exercise has its own watcher.
-        let on_screen = on_screen.filter(|index| !exercises.contains(index));
         let (previous_on_screen, previous_actions) = self.requested;
         let has_new_action = actions != previous_actions;
 
@@ -75,7 +73,7 @@ impl Watchers {
         }
     }
 
-    /// Returns the step on screen, and the exercises that the learner may be working on.
+    /// Returns the demo that the reader is at, and the exercises that the learner may be working on.
     fn steps_of_book(&mut self, active: &ActiveLab, look: &Look) -> (Option<usize>, BTreeSet<usize>) {
         let lab = &active.lab;
         let finished = lab.steps.iter().filter(|step| !active.is_pending(step)).count();
@@ -97,10 +95,10 @@ impl Watchers {
         let mut exercises: BTreeSet<usize> = self.seen.iter().rev().take(MAX_SEEN).copied().collect();
         exercises.extend(next_exercise(active).map(index_of));
 
-        // The reader may be at the next exercise before a fault's effect shows.
-        let progress = active.progress();
-        let awaited = progress.upcoming(lab).filter(|step| progress.step(step).struck);
-        let on_screen = on_screen.filter(|step| !exercises.contains(&index_of(step))).or(awaited);
+        // An exercise counts as on screen as soon as it can be read, when the reader may still be at the demo before it.
+        let is_reading = look.chapter.as_ref() == Some(&lab.id);
+        let next_demo = active.progress().upcoming(lab).filter(|step| is_reading && step.kind == StepKind::Demo);
+        let on_screen = on_screen.filter(|step| step.kind == StepKind::Demo).or(next_demo);
         (on_screen.map(index_of), exercises)
     }
 }

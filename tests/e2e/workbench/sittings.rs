@@ -163,3 +163,47 @@ fn a_sitting_is_begun_once_and_its_exercise_is_readable_in_a_small_terminal() {
     terminal.until_shown("worker4");
     terminal.until_shown("Create a service called");
 }
+
+#[test]
+fn a_typed_demo_counts_while_the_exercise_below_it_is_on_screen() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_web_libraries() {
+        return;
+    }
+    let account = Account::new(users().pop().unwrap());
+    account.expect("start 3 --at managers-only-ps", 0, &[]);
+    let mut reader = Reader::of(account, "chapter-3.html");
+    let browser = &mut reader.browser;
+
+    browser.click("#step-workers-only .lab-id");
+    browser.choose_shell("manager1");
+    browser.enter_line("docker service ps backup");
+    browser.until_text("#step-managers-only-ps .wb-badge", "✓ done");
+
+    // A new cluster asks for the command again.
+    browser.until("document.querySelector('#step-managers-only-ps').matches('.lab-revealed')");
+    browser.click_text("#step-managers-only-ps button", "Start here");
+    browser.agree("Replace the cluster");
+    browser.until("!document.querySelector('#step-managers-only-ps').matches('.lab-revealed')");
+}
+
+#[test]
+fn a_terminal_is_told_where_the_core_path_goes_on() {
+    needs!(Namespaces);
+    let account = Account::new(users().pop().unwrap());
+    account.expect("start 1.3", 0, &[]);
+    account.expect("solve swarm", 0, &["The core path goes on with sitting 2.1."]);
+
+    let mut command = account.command(&["learn", "--plain"]);
+    command.env("TERM", "xterm");
+    Terminal::open(command, (50, 200)).until_shown("The core path goes on with sitting 2.1.");
+}
+
+#[test]
+fn an_exercise_that_is_answered_at_once_has_been_set_up() {
+    needs!(Namespaces);
+    let account = Account::new(users().pop().unwrap());
+    account.expect("start 8 --at from-file", 0, &[]);
+    account.expect_on_manager("printf wrong | docker secret create session-key - > /dev/null && echo made", "made");
+    account.expect("check from-file", 1, &["Not yet."]);
+}

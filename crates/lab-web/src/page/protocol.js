@@ -5,6 +5,7 @@
  * @property {string} chapter
  * @property {string} [handout]
  * @property {string} [exercise]
+ * @property {boolean} [instead] Whether the reader has agreed to stop another lab.
  *
  * @typedef {Partial<Target> & { state: "on" | "off" | "preparing", title?: string, nodes?: string[] }} Lab
  * @typedef {"open" | "done" | "skipped" | "passed by"} StepState

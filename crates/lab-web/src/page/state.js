@@ -45,6 +45,8 @@ export const state = {
   layout: recall("layout", DEFAULT_LAYOUT),
   /** @type {Pane | ""} The pane that covers the text on a narrow screen. */
   phonePane: "",
+  /** Whether a step or `edit` has opened the editor in place of the picture. The next **Run** brings the picture back. */
+  hasCoveredPicture: false,
   /** @type {string | null} The step that the reader is at. */
   reading: null,
   /** @type {string[]} What the text on screen points at in the picture, such as `node worker2`. */

@@ -135,7 +135,7 @@ export async function openInEditor(node, path) {
   await showPane("editor");
   // The server confirms that a lab has started before it lists the lab as ready.
   wanted = { node, path };
-  update({});
+  update({ hasCoveredPicture: true });
 }
 
 /**

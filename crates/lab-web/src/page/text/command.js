@@ -31,9 +31,6 @@ const TABLE = /\S( {3}|\t)/;
 /** About what a laptop's terminal shows without scrolling. A longer message is easier to read wrapped, in the text. */
 const VISIBLE_COLUMNS = 115;
 
-/** Whether a step has opened the editor in place of the picture. The next command brings the picture back. */
-let hasCoveredPicture = false;
-
 /**
  * @param {HTMLElement} element The book's markup for the command.
  * @param {Command["address"]} address
@@ -95,7 +92,6 @@ function buttonsView(command, run) {
  */
 async function edit({ address: { chapter }, node }, file) {
   if (await startLab({ chapter })) {
-    hasCoveredPicture = true;
     openInEditor(node, file);
   }
 }
@@ -120,8 +116,8 @@ async function toggle(command, event) {
   if (draft && !(await ask(`You haven't saved \`${draft}\`, so this command won't see your changes. Ctrl+S in the editor saves it.`, "Run it anyway"))) {
     return;
   }
-  if (hasCoveredPicture && !file) {
-    hasCoveredPicture = false;
+  if (state.hasCoveredPicture && !file) {
+    update({ hasCoveredPicture: false });
     setLayout({ upperPane: "cluster" });
   }
 

@@ -178,7 +178,7 @@ async function check(address) {
 
 /** @param {StepAddress} address */
 async function confirmReset(address) {
-  const warning = "This undoes your work on the exercise and takes back its points, so that you can solve it again. If that needs a new cluster, you keep your other points and your files in /root.";
+  const warning = "This undoes your work on the exercise and takes back its points, so that you can solve it again. If that needs a new cluster, it gets the book's solutions to the earlier exercises instead of yours. You keep your other points and your files in /root.";
   if (await ask(warning, "Undo the exercise")) {
     reset(address);
   }

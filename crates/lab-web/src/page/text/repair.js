@@ -47,7 +47,7 @@ export function startHereButton(address) {
  * @param {"step" | "sitting"} place
  */
 export async function confirmStart(address, place) {
-  const warning = `This replaces the cluster with one at the start of this ${place}, as the book builds it. Its services, containers and volumes go. You keep your points and your files in /root.`;
+  const warning = `This replaces the cluster with one at the start of this ${place}, built from the book's commands and solutions. Your own services, containers and volumes go. You keep your points and your files in /root.`;
   if (await ask(warning, "Replace the cluster")) {
     await prepare(address);
   }
@@ -63,7 +63,7 @@ function offerView(address, { mismatch: { headline, differences }, isTooEarly })
     <p><b>${isTooEarly ? "The swarm may need a moment to get there." : headline}</b></p>
     ${differences.length ? html`<ul>${differences.map((line) => html`<li>${message(line)}</li>`)}</ul>` : nothing}
     <p>
-      ${button("Start here", () => prepare(address), { primary: !isTooEarly, busy: !isReady() })}
+      ${button("Start here", () => confirmStart(address, "step"), { primary: !isTooEarly, busy: !isReady() })}
       <span>Replaces the cluster with one at the start of this step. You keep your points and files.</span>
     </p>
   </div>`;

@@ -16,6 +16,7 @@ export function mountSidebar() {
   const chapters = links.map((link) => ({
     id: link.pathname.replace(/^.*\/|\.html$/g, ""),
     slot: slot(link, "afterend"),
+    item: link.closest("li") ?? link,
   }));
   const top = slot(document.querySelector(".sidebar-scrollbox"), "afterbegin");
   if (IS_HOMEWORK) {
@@ -24,7 +25,7 @@ export function mountSidebar() {
 
   onUpdate(() => {
     render(courseView(), top);
-    chapters.forEach(({ id, slot }) => render(chapterView(id), slot));
+    chapters.forEach(({ id, slot, item }) => render(chapterView(id, findAll(":scope > .lab-sittings a", item)), slot));
     findAll(".lab-sittings a").forEach(markSitting);
   });
 }
@@ -97,16 +98,20 @@ function resumeView({ after, next }) {
 
 /**
  * @param {string} id
+ * @param {HTMLElement[]} sittings Those that are listed under the chapter, with its milestones.
  * @returns {View}
  */
-function chapterView(id) {
-  const score = state.board.course?.chapters[id];
+function chapterView(id, sittings) {
+  const own = state.board.course?.chapters[id];
+  const finished = sittings.filter((link) => completionOf(link) !== "open").length;
+  const score = own && sittings.length ? { ...own, finished, required: sittings.length } : own;
   const quiz = state.quizzes[id];
   const isDone = score && score.finished >= score.required;
 
   const parts = [
     score && (isDone ? "✓ done" : `${score.finished}/${score.required}`),
-    quiz && `quiz ${quiz.right}/${quiz.questions}`,
+    // Questions that the reader hasn't come to, such as those of deeper sittings, don't count against them.
+    quiz && `quiz ${quiz.right}/${quiz.chosen?.length ?? quiz.questions}`,
   ].filter(Boolean);
   const title = score && `${score.finished} of ${score.required} ${score.unit}s, ${score.earned} of ${score.points} points`;
   return parts.length ? html`<span class="wb-chapter-score" title=${title ?? nothing}>${parts.join(" · ")}</span>` : nothing;

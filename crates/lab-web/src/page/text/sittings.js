@@ -1,6 +1,6 @@
 // Lets the reader begin at any sitting.
 
-import { html, render } from "lit-html";
+import { html, nothing, render } from "lit-html";
 import { CHAPTER, isOpen, isReady, startLab } from "../lab.js";
 import { onUpdate, state, update } from "../state.js";
 import { button, findAll, slot } from "../widgets.js";
@@ -28,10 +28,17 @@ function beginView(address) {
   const isNew = !state.progress && !state.board.course?.chapters[address.chapter];
   const isNext = isNew ? findAll("main .lab-step")[0].id === `step-${address.step}` : state.progress?.upcoming === address.step;
   const isPrepared = isNext && isOpen(address) && isReady();
-  const action = () => (isNext && !isPrepared ? startLab({ chapter: address.chapter }) : begin(address));
+
+  // The label says that the other lab stops, so no dialog has to.
+  const { lab } = state.board;
+  const instead = lab?.state === "on" && !isOpen(address);
+  const warning = instead ? html`<b>The terminals are still in another lab,</b> which this stops and keeps. ` : nothing;
+  const effect = isNext && !isNew ? "Opens this lab as you left it." : "Builds a new cluster for this sitting.";
+
+  const action = () => (isNext && !isPrepared ? startLab({ chapter: address.chapter, instead }) : begin(address));
   return html`<div class="wb-begin">
     ${button("Start here", action, { primary: !isPrepared, busy: state.board.lab?.state === "preparing" })}
-    <span role="status">${isPrepared ? "The lab is ready for this sitting." : isNext && !isNew ? "Keeps your work." : "Builds a new cluster for this sitting."}</span>
+    <span role="status">${warning}${isPrepared ? "The lab is ready for this sitting." : effect}</span>
   </div>`;
 }
 

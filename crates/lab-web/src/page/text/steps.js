@@ -72,6 +72,8 @@ function mountStep(section, chapter) {
     noticeSlot: slot(section.querySelector(".lab-head"), "afterend"),
     actionsSlot: isExercise ? slot(instructions, "afterend") : null,
     endingSlot: slot(section, "beforeend"),
+    // Whether the lab has revealed the step. The reader can also do that.
+    wasRevealed: false,
   };
 }
 
@@ -92,12 +94,16 @@ function renderStep(step) {
   const standing = isOptional ? "optional" : current;
 
   section.dataset.state = standing;
-  if (recorded === "done" || step.commands.slice(-1).every((command) => runOf(command)?.runs === false)) {
-    section.classList.toggle("lab-revealed", true);
+  // A result stays known, but a new cluster asks the reader to write the command again.
+  const isKnown = recorded === "done" && (isInCluster || !section.matches(".lab-write"));
+  const isRevealed = isKnown || step.commands.slice(-1).every((command) => runOf(command)?.runs === false);
+  if (isRevealed !== step.wasRevealed) {
+    step.wasRevealed = isRevealed;
+    section.classList.toggle("lab-revealed", isRevealed);
   }
   render(html`<span class="wb-badge" role="status">${badgeOf(standing, address.step)}</span>${isOptional || step.actionsSlot ? nothing : startHereButton(address)}`, step.badgeSlot);
   render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], progress.canPull) : nothing, step.noticeSlot);
-  render(html`${step.actionsSlot ? nothing : repairView(address)}${endingView(address.step)}`, step.endingSlot);
+  render(html`${step.actionsSlot ? nothing : repairView(address)}${failsNow(address) ? nothing : endingView(address.step)}`, step.endingSlot);
 
   step.commands.forEach(renderCommand);
   step.checks.forEach(({ item, slot }, index) => {
@@ -179,7 +185,9 @@ function endingView(id) {
     return nothing;
   }
 
-  const { summary, next } = ending;
+  // At the end of a core sitting, its place to stop says where the path goes on.
+  const { summary } = ending;
+  const next = findAll("main .lab-sitting").at(-1)?.matches(".lab-core") ? null : ending.next;
   return html`<div class="wb-ending" role="status">
     <p>${message(summary.join(" "))}</p>
     ${next ? html`<p>The next chapter is <a href=${new URL(`${next.id}.html`, ROOT)}>${next.title}</a>.</p>` : nothing}
