@@ -71,7 +71,8 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
         "ManagerStatus": { "Reachability": "reachable" },
     });
     let network = json!({ "Id": "b", "Name": "back" });
-    let responses = [json!([service]), json!([node]), json!([task]), json!([network]), json!([]), json!([])];
+    let other = json!({ "ID": "o", "Spec": { "Name": "web", "TaskTemplate": { "Networks": [{ "Target": "b" }] } } });
+    let responses = [json!([service, other]), json!([node]), json!([task]), json!([network]), json!([]), json!([])];
 
     let lab = lab::parse("c.md", "```exercise {step=a}\nDo it.\n```\n", "labs/t/lab.toml", lab).unwrap();
     let report = |check: &lab::Check| {
@@ -103,7 +104,7 @@ fn the_most_specific_cause_leads() {
         ("/Name", json!("mailler"), "", "There is a service called `mailler`"),
         ("/Name", json!("quirky_hopper"), "", "Without `--name`"),
         ("/Name", json!("mailer-canary"), "", "The author's guess."),
-        ("/Name", json!("mailer"), "task: non-zero exit (1)", "The last line of the latest one was: there is no key"),
+        ("/Name", json!("mailer"), "task: non-zero exit (1)", "The latest one printed \"there is no key\""),
         (arguments, json!(["sleep infinity"]), "executable file not found in $PATH", "the quotes made that one word"),
         (arguments, json!(["slep", "infinity"]), "executable file not found in $PATH", "no program called `slep`"),
         (arguments, json!(["sleep", "infinity", "--replicas", "2"]), "", "`--replicas` comes after the image"),
@@ -181,6 +182,9 @@ fn swapped_ports_are_found_from_the_address_that_does_not_answer() {
         .replace("\"file\"\npath = \"/answer\"", "\"http\"\nurl = \"http://worker1:9000/\"\nexpect = \"tea\"");
     let changes = [("/EndpointSpec/Ports/0", json!({ "PublishedPort": 80, "TargetPort": 9000 }))];
     assert!(diagnose(&lab, &changes, json!({})).contains("`mailer` publishes `80:9000`"));
+
+    let changes = [("/EndpointSpec/Ports/0", json!({ "TargetPort": 9000 }))];
+    assert!(diagnose(&lab, &changes, json!({})).contains("the swarm chose the published one"));
 }
 
 #[test]
@@ -193,4 +197,24 @@ fn missing_members_are_explained() {
         let found = diagnose(&lab, &[], json!({}));
         assert!(found.contains(expected), "{expected}: {found}");
     }
+}
+
+#[test]
+fn a_missing_or_unwanted_peer_is_blamed_on_neither_service() {
+    let found = diagnose(&expecting(r#"peers = ["web"]"#), &[], json!({}));
+    assert_eq!(
+        found,
+        "`mailer` (networks: none) and `web` (networks: `back`) share no network, so they can't find each other."
+    );
+
+    let changes = [("/TaskTemplate/Networks", json!([{ "Target": "b" }]))];
+    let found = diagnose(&expecting(r#"peers = { lacks = "web" }"#), &changes, json!({}));
+    assert!(found.ends_with("share a network, so they can reach each other."), "{found}");
+}
+
+#[test]
+fn a_rejected_task_names_its_node() {
+    let lab = expecting("running = 1").replace("say = \"The author's guess.\"", "");
+    let found = diagnose(&lab, &[], json!({ "State": "rejected", "Err": "bind source path does not exist" }));
+    assert_eq!(found, "manager1 rejects the tasks of `mailer`: bind source path does not exist.");
 }

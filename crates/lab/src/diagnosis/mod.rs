@@ -6,6 +6,7 @@
 mod advice;
 mod members;
 mod names;
+mod networks;
 mod placement;
 mod ports;
 mod settings;
@@ -125,13 +126,14 @@ impl Scene<'_> {
             return Vec::from_iter(names::misnamed(self, snapshot, object));
         };
         if is_riddle(step, service) {
-            return Vec::new();
+            return Vec::from_iter(settings::untouched(&properties, object.name, check));
         }
 
         let findings = [
             ports::mixed_up(&properties, object.name, check),
             placement::too_loose(snapshot, service, &properties, check),
-            settings::open_network(&properties, object.name, check),
+            networks::open_route(&properties, object.name, check),
+            networks::wrong_peer(snapshot, service, &properties, check),
             settings::wrong(&properties, object.name, check),
         ];
         findings.into_iter().flatten().collect()

@@ -40,8 +40,13 @@ pub(super) fn reversed_for(service: &Value, url: &str) -> Option<Finding> {
         return None;
     }
 
-    let published = ports.find(|port| port["TargetPort"] == wanted)?["PublishedPort"].as_u64()?;
-    Some(reversed(name(service), &format!("{published}:{wanted}")))
+    let name = name(service);
+    Some(match ports.find(|port| port["TargetPort"] == wanted)?["PublishedPort"].as_u64() {
+        Some(published @ 1..) => reversed(name, &format!("{published}:{wanted}")),
+        _ => Finding::Cause(format!(
+            "`{name}` has {wanted} as the container's port, and the swarm chose the published one. Write both, as PUBLISHED:TARGET."
+        )),
+    })
 }
 
 fn reversed(name: &str, mapping: &str) -> Finding {

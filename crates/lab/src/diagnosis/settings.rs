@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::{Finding, listed, mismatches};
+use super::{Finding, mismatches};
 use crate::Check;
-use crate::object::service::texts;
+use crate::object_kind::Property;
 use crate::predicate::feedback::Feedback;
 
 /// Names the first wrong setting, with its value and the one that the exercise asks for.
 pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<Finding> {
-    let (property, wanted) = mismatches(check, service).find(|(property, _)| property.is_declared)?;
+    let (property, wanted) = mismatches(check, service).find(|(property, _)| is_own(property))?;
     let label = property.label;
     let value = Feedback::default().value(service.get(property.key));
 
@@ -20,15 +20,13 @@ pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<Findin
     Some(Finding::Fact(format!("A setting of `{name}` is wrong ({label}: now {value}{wanted}).")))
 }
 
-/// Explains a route to the outside, which is a setting of a network and not of the service.
-pub(super) fn open_network(service: &Value, name: &str, check: &Check) -> Option<Finding> {
-    mismatches(check, service).find(|(property, _)| property.key == "open_networks")?;
-    let mut open = texts(service, "/open_networks").map(str::to_owned).peekable();
-    open.peek()?;
+/// For a service whose fault is the learner's to find, says only that their work so far hasn't touched it.
+pub(super) fn untouched(service: &Value, name: &str, check: &Check) -> Option<Finding> {
+    mismatches(check, service).find(|(property, _)| is_own(property))?;
+    Some(Finding::Clue(format!("The service `{name}` itself hasn't been changed yet.")))
+}
 
-    let networks = listed(open);
-    Some(Finding::Cause(format!(
-        "`{name}` has a route to the outside through {networks}. Only a network that was created with `--internal` (in a stack \
-         file, `internal: true`) has none, and a network can't be changed afterwards."
-    )))
+/// Returns whether the service's own definition decides a property. Other services can join or leave its networks.
+fn is_own(property: &Property) -> bool {
+    property.is_declared && property.key != "peers"
 }

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use super::Finding;
-use crate::object::service::{image, is_current, mode, running, texts};
-use crate::object::snapshot::{Snapshot, name, text};
+use super::{Finding, listed};
+use crate::object::service::{image, is_current, mode, running, secrets_and_configs, texts};
+use crate::object::snapshot::{Snapshot, hostname, name, text};
 
 /// The starts of the options of `docker service create` that beginners use, and that a program rarely has.
 const SERVICE_OPTIONS: [&str; 10] = [
@@ -54,10 +54,12 @@ pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value, read_log: ReadLo
         return None;
     }
     let ended = tasks.filter(|task| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete"));
-    ended_task(service, ended.max_by_key(|task| text(task, "/Status/Timestamp"))?, read_log)
+    let latest = ended.max_by_key(|task| text(task, "/Status/Timestamp"))?;
+    let node = snapshot.all("/nodes").find(|node| node["ID"] == latest["NodeID"]).map_or("Its node", hostname);
+    ended_task(service, latest, node, read_log)
 }
 
-fn ended_task(service: &Value, task: &Value, read_log: ReadLog<'_>) -> Option<Finding> {
+fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) -> Option<Finding> {
     let name = name(service);
     let error = text(task, "/Status/Err");
     let container = &task["Spec"]["ContainerSpec"];
@@ -82,7 +84,12 @@ fn ended_task(service: &Value, task: &Value, read_log: ReadLog<'_>) -> Option<Fi
     let has_given_up = text(task, "/Status/State") == "failed" && !error.contains("unhealthy");
     if let Some(line) = has_given_up.then(|| read_log(text(task, "/ID"))).flatten() {
         let line: String = line.chars().take(MAX_QUOTED).collect();
-        return Some(Finding::Fact(format!("The tasks of `{name}` fail. The last line of the latest one was: {line}")));
+        let files = secrets_and_configs(&task["Spec"]);
+        let secrets = match listed(texts(&files, "/secret_files").map(str::to_owned)).as_str() {
+            "none" => String::new(),
+            files => format!(" Its secrets and their files: {files}."),
+        };
+        return Some(Finding::Fact(format!("The tasks of `{name}` fail. The latest one printed \"{line}\".{secrets}")));
     }
 
     let is_restarted = matches!(text(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "" | "any");
@@ -93,7 +100,7 @@ fn ended_task(service: &Value, task: &Value, read_log: ReadLog<'_>) -> Option<Fi
             "The program of `{name}` exits, and its restart condition is `any`, so the swarm keeps replacing its task. {logs} \
              shows what it printed."
         ),
-        "rejected" => format!("The node rejects the tasks of `{name}`: {}.", error_of(task)),
+        "rejected" => format!("{node} rejects the tasks of `{name}`: {}.", error_of(task)),
         _ => format!("The tasks of `{name}` fail ({}). {logs} shows what the program printed.", error_of(task)),
     }))
 }

@@ -100,7 +100,7 @@ fn mount(mount: &Value) -> String {
     format!("{source}:{}{}", text(mount, "/Target"), if mount["ReadOnly"] == true { ":ro" } else { "" })
 }
 
-fn secrets_and_configs(template: &Value) -> Value {
+pub(crate) fn secrets_and_configs(template: &Value) -> Value {
     let secrets = || list(template, "/ContainerSpec/Secrets");
     let secret_names = secrets().map(|secret| text(secret, "/SecretName"));
     let secret_files = secrets().map(|secret| format!("{}:{}", text(secret, "/SecretName"), secret_path(secret)));

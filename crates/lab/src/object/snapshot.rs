@@ -97,7 +97,7 @@ impl<'r> Snapshot<'r> {
     }
 
     /// Returns the networks that a service is attached to, except the ingress network.
-    pub(super) fn networks_of(&self, service: &Value) -> Vec<&'r Value> {
+    pub(crate) fn networks_of(&self, service: &Value) -> Vec<&'r Value> {
         let attachments = list(service, "/Spec/TaskTemplate/Networks").chain(list(service, "/Spec/Networks"));
         let targets: Vec<&str> = attachments.map(|attachment| text(attachment, "/Target")).collect();
         let attached =
