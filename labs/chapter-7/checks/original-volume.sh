@@ -6,4 +6,4 @@ task=$(docker ps -q -f label=com.docker.swarm.service.name=invoices | head -n 1)
 [ -n "$task" ] || { echo "no task of invoices runs on this node"; exit; }
 book=$(docker volume inspect order-book --format '{{.Mountpoint}}')
 docker inspect $task --format '{{range .Mounts}}{{println .Source .Destination}}{{end}}' | grep -qxF "$book /data" &&
-  echo 'the book with the original order' || echo 'a different book'
+  echo 'the book with the original order' || echo 'a different book, or none'
