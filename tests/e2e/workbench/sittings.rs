@@ -16,8 +16,11 @@ fn run_types_in_an_idle_terminal_and_leaves_any_other_alone() {
     let browser = &mut reader.browser;
     browser.resize(1366, 768);
 
-    // A service's task that has ended with code 0 gets no tick.
+    // A service's task that has ended with code 0 gets no tick. The picture drops old tasks, so this makes new ones.
+    reader.account.expect("shell manager1 -- docker service create -d --name brief swarmlab/tools:1.0 true", 0, &[]);
     browser.until_text(".pic-task.pic-grey", "exited");
+    reader.account.expect("shell manager1 -- docker service rm brief", 0, &[]);
+
     browser.until_text("#sitting-3-2", "The lab is ready");
     browser.run("step-scale", 0);
     browser.until_printed("web scaled to 10");
