@@ -91,7 +91,7 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
     browser.click_text("#sitting-1-1 button", quoted("Start here"));
     browser.agree("Replace the cluster");
     browser.until_text("#step-scale-web .wb-badge", "done earlier");
-    account.expect("status", 0, &["1 of 4 points"]);
+    account.expect("status", 0, &["1 of 4 points", "0 of 2 sittings done"]);
     browser.work_through(5);
     browser.choose("manager1");
     browser.enter("docker node ls");
