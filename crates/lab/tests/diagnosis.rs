@@ -45,8 +45,8 @@ impl Machines for TwoSwarms {
         (task == "t").then(|| "there is no key".to_owned())
     }
 
-    fn node_ids(&self) -> Vec<(String, String)> {
-        vec![("manager1".into(), "n".into()), ("worker1".into(), "other".into())]
+    fn node_ids(&self) -> Vec<(String, Option<String>)> {
+        vec![("manager1".into(), Some("n".into())), ("worker1".into(), Some("other".into())), ("worker2".into(), None)]
     }
 }
 
@@ -116,6 +116,7 @@ fn the_most_specific_cause_leads() {
         ),
         ("/TaskTemplate/ContainerSpec/Image", json!("tools:2"), "No such image: tools:2", "no image `tools:2`"),
         ("/TaskTemplate/Placement", json!({ "Constraints": ["node.labels.disk == fast"] }), "", "`disk=ssd`"),
+        ("/TaskTemplate/Placement", json!({ "Constraints": ["node.labels.role==worker"] }), "", "aren't labels"),
         (port, json!({ "PublishedPort": 80, "TargetPort": 9000 }), "", "The published port comes first"),
         (port, json!({ "PublishedPort": 9000, "TargetPort": 80, "PublishMode": "host" }), "", "in host mode"),
     ] {
@@ -210,6 +211,17 @@ fn a_missing_or_unwanted_peer_is_blamed_on_neither_service() {
     let changes = [("/TaskTemplate/Networks", json!([{ "Target": "b" }]))];
     let found = diagnose(&expecting(r#"peers = { lacks = "web" }"#), &changes, json!({}));
     assert!(found.ends_with("share a network, so they can reach each other."), "{found}");
+}
+
+#[test]
+fn a_broken_condition_of_the_starting_state_is_no_riddle() {
+    let given = "[[step.given]]\nkind = \"service\"\nname = \"mailer\"\nwords = \"`mailer` exists.\"\n[[step.wrong]]";
+    let lab = expecting(r#"peers = { lacks = "web" }"#).replace("[[step.wrong]]", given);
+    let changes = [("/TaskTemplate/Networks", json!([{ "Target": "b" }]))];
+    assert_eq!(diagnose(&lab, &changes, json!({})), "The author's guess.");
+
+    let lab = lab.replace("words = \"It runs.\"", "words = \"It runs.\"\nalways = \"It did before.\"");
+    assert!(diagnose(&lab, &changes, json!({})).contains("share a network"));
 }
 
 #[test]

@@ -81,8 +81,8 @@ impl Machines for LabMachines<'_> {
         api::last_log_line(&self.manager, task, TIMEOUT).ok().filter(|line| !line.is_empty())
     }
 
-    fn node_ids(&self) -> Vec<(String, String)> {
+    fn node_ids(&self) -> Vec<(String, Option<String>)> {
         let id_in = |info: &Value| info["Swarm"]["NodeID"].as_str().filter(|id| !id.is_empty()).map(str::to_owned);
-        self.ask_each("/info").filter_map(|(node, info)| Some((node, id_in(&info)?))).collect()
+        self.ask_each("/info").map(|(node, info)| (node, id_in(&info))).collect()
     }
 }

@@ -9,7 +9,7 @@ use crate::object::snapshot::{Snapshot, text};
 pub(super) fn explain(machines: &dyn Machines, snapshot: &Snapshot<'_>, check: &Check) -> Option<Finding> {
     let swarm = snapshot.swarm();
     mismatches(check, &swarm).find_map(|(property, _)| match property.key {
-        "nodes" | "ready_nodes" | "active_nodes" | "workers" => in_other_swarms(machines, snapshot),
+        "nodes" | "ready_nodes" | "active_nodes" | "workers" => outsiders(machines, snapshot),
         "fault_tolerance" if swarm["managers"] == swarm["reachable_managers"] => {
             let count = amount(texts(&swarm, "/managers").count(), "manager");
             let names = listed(texts(&swarm, "/managers").map(str::to_owned));
@@ -22,14 +22,19 @@ pub(super) fn explain(machines: &dyn Machines, snapshot: &Snapshot<'_>, check: &
     })
 }
 
-fn in_other_swarms(machines: &dyn Machines, snapshot: &Snapshot<'_>) -> Option<Finding> {
+fn outsiders(machines: &dyn Machines, snapshot: &Snapshot<'_>) -> Option<Finding> {
     let is_member = |id: &str| snapshot.all("/nodes").any(|node| text(node, "/ID") == id);
-    let mut outsiders = machines.node_ids().into_iter().filter(|(_, id)| !is_member(id)).peekable();
-    outsiders.peek()?;
+    let outsiders = machines.node_ids().into_iter().filter(|(_, id)| !id.as_deref().is_some_and(is_member));
+    let (elsewhere, standalone): (Vec<_>, Vec<_>) = outsiders.partition(|(_, id)| id.is_some());
+    let names = |machines: Vec<(String, _)>| listed(machines.into_iter().map(|(name, _)| name));
 
-    let names = listed(outsiders.map(|(name, _)| name));
-    Some(Finding::Cause(format!(
-        "These machines are in another swarm, or were removed from this one: {names}. Every `docker swarm init` creates a new \
-         swarm, and a machine must leave its swarm before it can join another."
-    )))
+    if !elsewhere.is_empty() {
+        return Some(Finding::Cause(format!(
+            "These machines are in another swarm, or were removed from this one: {}. Every `docker swarm init` creates a new \
+             swarm, and a machine must leave its swarm before it can join another.",
+            names(elsewhere)
+        )));
+    }
+    // An exercise may want some machines to stay outside.
+    (!standalone.is_empty()).then(|| Finding::Clue(format!("These machines are in no swarm: {}.", names(standalone))))
 }

@@ -42,8 +42,8 @@ pub trait Machines {
     fn find_container(&self, name: &str) -> Option<String>;
     /// Returns the last line that the task with this ID has printed.
     fn last_log_line(&self, task: &str) -> Option<String>;
-    /// Returns the name and the node ID of each machine that is in any swarm.
-    fn node_ids(&self) -> Vec<(String, String)>;
+    /// Returns the name of each machine, and its node ID if it's in any swarm.
+    fn node_ids(&self) -> Vec<(String, Option<String>)>;
 }
 
 /// An explanation of a failure, in a sentence or two. The more specific kinds come first.
@@ -125,8 +125,9 @@ impl Scene<'_> {
         let Some((service, properties)) = service.zip(describe(snapshot, object.name)) else {
             return Vec::from_iter(names::misnamed(self, snapshot, object));
         };
-        if is_riddle(step, service) {
-            return Vec::from_iter(settings::untouched(&properties, object.name, check));
+        // What held at the start can only have been broken by the learner, perhaps through another service.
+        if is_riddle(step, service) && check.always.is_none() {
+            return Vec::from_iter(settings::still_wrong(&properties, object.name, check));
         }
 
         let findings = [

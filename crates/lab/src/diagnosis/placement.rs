@@ -35,7 +35,7 @@ pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Fin
 
     let obstacles: Option<Vec<String>> = allowed.into_iter().map(obstacle).collect();
     let obstacles = obstacles?.join(", and ");
-    Some(Finding::Clue(format!("The nodes that `{name}` may use accept no new tasks: {obstacles}.")))
+    Some(Finding::Fact(format!("The nodes that `{name}` may use accept no new tasks: {obstacles}.")))
 }
 
 /// Explains why a service may run on other nodes than `check` asks, if it may run anywhere at all.
@@ -98,6 +98,9 @@ fn what_nodes_have(nodes: &[&Value], key: &str) -> String {
     match key.to_ascii_lowercase().as_str() {
         "node.role" => "The roles are `manager` and `worker`.".to_owned(),
         "node.hostname" => format!("The host names are {}.", values_at("/Description/Hostname")),
+        "node.labels.role" | "node.labels.hostname" => {
+            "A node's role and name aren't labels. Their keys are `node.role` and `node.hostname`.".to_owned()
+        }
         key if key.starts_with("node.labels.") => format!("Node labels in this swarm: {}.", labels_at("/Spec/Labels")),
         key if key.starts_with("engine.labels.") => {
             "That key refers to `daemon.json`. The labels from `docker node update` are `node.labels.NAME`.".to_owned()

@@ -20,10 +20,10 @@ pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<Findin
     Some(Finding::Fact(format!("A setting of `{name}` is wrong ({label}: now {value}{wanted}).")))
 }
 
-/// For a service whose fault is the learner's to find, says only that their work so far hasn't touched it.
-pub(super) fn untouched(service: &Value, name: &str, check: &Check) -> Option<Finding> {
+/// For a service whose fault is the learner's to find, says only that it's still there. They may have recreated the service.
+pub(super) fn still_wrong(service: &Value, name: &str, check: &Check) -> Option<Finding> {
     mismatches(check, service).find(|(property, _)| is_own(property))?;
-    Some(Finding::Clue(format!("The service `{name}` itself hasn't been changed yet.")))
+    Some(Finding::Clue(format!("A setting of the service `{name}` itself is still wrong.")))
 }
 
 /// Returns whether the service's own definition decides a property. Other services can join or leave its networks.
