@@ -86,7 +86,9 @@ fn a_good_release_fails_no_order_and_a_stop_loses_none() {
     sh(&c, "docker service update -d --env-add ORDERS_KEY=second-flush orders");
     let log = "docker service logs orders 2>&1";
     within(Duration::from_secs(60), log, || {
-        Some(sh(&c, log)).filter(|log| log.contains("another key")).ok_or("no refusal".to_owned())
+        Some(sh(&c, log))
+            .filter(|log| log.contains("the variable ORDERS_KEY") && log.contains("another key"))
+            .ok_or("no refusal".to_owned())
     });
 }
 

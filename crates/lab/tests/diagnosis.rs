@@ -61,6 +61,8 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
         "EndpointSpec": { "Ports": [{ "PublishedPort": 9000, "TargetPort": 80, "PublishMode": "ingress" }] },
         "TaskTemplate": { "ContainerSpec": { "Image": "tools:1", "Args": ["sleep", "infinity"] }, "Placement": {}, "Networks": [] },
         "Labels": {},
+        "Mode": {},
+        "RollbackConfig": {},
     }});
     changes.iter().for_each(|(pointer, value)| *service["Spec"].pointer_mut(pointer).unwrap() = value.clone());
     let task = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "Spec": service["Spec"]["TaskTemplate"], "Status": status });
@@ -222,6 +224,30 @@ fn a_broken_condition_of_the_starting_state_is_no_riddle() {
 
     let lab = lab.replace("words = \"It runs.\"", "words = \"It runs.\"\nalways = \"It did before.\"");
     assert!(diagnose(&lab, &changes, json!({})).contains("share a network"));
+}
+
+#[test]
+fn a_setting_is_traced_to_the_option_that_was_used_instead() {
+    for (properties, pointer, value, expected) in [
+        ("replicas = 8", "/Mode", json!({ "Global": {} }), "has the mode `global`"),
+        ("running = 2", "/RollbackConfig", json!({ "Order": "start-first" }), "`--update-order` is still `stop-first`"),
+        (
+            "nodes = { count = 2 }",
+            "/TaskTemplate/Placement",
+            json!({ "Constraints": ["node.hostname==manager1"] }),
+            "`node.hostname==manager1` of `mailer` rules out no",
+        ),
+    ] {
+        let found = diagnose(&expecting(properties), &[(pointer, value)], json!({}));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn another_service_of_a_stack_is_no_misspelling() {
+    let lab = LAB.replace("name = \"mailer\"", "name = \"till_register\"");
+    let changes = [("/Name", json!("till_stock")), ("/Labels", json!({ "com.docker.stack.namespace": "till" }))];
+    assert!(diagnose(&lab, &changes, json!({})).contains("with the services `stock`, and without `register`"));
 }
 
 #[test]

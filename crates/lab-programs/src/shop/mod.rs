@@ -45,6 +45,8 @@ enum StartError {
     Ledger(#[from] ledger::LedgerError),
     #[error(transparent)]
     Book(#[from] order_book::BookError),
+    #[error("with the key in {origin}: {source}")]
+    Opening { origin: String, source: order_book::BookError },
     #[error(transparent)]
     Signals(#[from] SignalError),
     #[error(transparent)]

@@ -25,8 +25,13 @@ pub(crate) fn main() -> ExitCode {
 
 fn run() -> Result<(), StartError> {
     server::stop_gracefully()?;
-    let key = read_key(variable("ORDERS_KEY"), variable("ORDERS_KEY_FILE"))?;
-    let mut book = OrderBook::open(BOOK.into(), key)?;
+    let value = variable("ORDERS_KEY");
+    let file = variable("ORDERS_KEY_FILE");
+    let origin =
+        if value.is_some() { "the variable ORDERS_KEY" } else { file.as_deref().unwrap_or(KEY_FILE) }.to_owned();
+
+    let key = read_key(value, file)?;
+    let mut book = OrderBook::open(BOOK.into(), key).map_err(|source| StartError::Opening { origin, source })?;
     println!("{BOOK} has {} orders", book.orders()?.len());
 
     let book = Mutex::new(book);

@@ -113,7 +113,7 @@ impl Scene<'_> {
         let object = match check.probe() {
             Probe::Object(object) => object,
             Probe::Http { url, from: Location::Node, .. } => {
-                return subjects(snapshot, step).filter_map(|service| ports::reversed_for(service, url)).collect();
+                return subjects(snapshot, step).filter_map(|service| ports::closed(snapshot, service, url)).collect();
             }
             _ => return Vec::new(),
         };
@@ -127,15 +127,16 @@ impl Scene<'_> {
         };
         // What held at the start can only have been broken by the learner, perhaps through another service.
         if is_riddle(step, service) && check.always.is_none() {
-            return Vec::from_iter(settings::still_wrong(&properties, object.name, check));
+            return Vec::from_iter(settings::wrong(&properties, object.name, check).map(Finding::Clue));
         }
 
         let findings = [
             ports::mixed_up(&properties, object.name, check),
-            placement::too_loose(snapshot, service, &properties, check),
+            placement::mistaken(snapshot, service, &properties, check),
             networks::open_route(&properties, object.name, check),
             networks::wrong_peer(snapshot, service, &properties, check),
-            settings::wrong(&properties, object.name, check),
+            settings::wrong_mode(&properties, object.name, check),
+            settings::wrong(&properties, object.name, check).map(Finding::Fact),
         ];
         findings.into_iter().flatten().collect()
     }
@@ -148,6 +149,7 @@ impl Scene<'_> {
             tasks::misplaced_option(service),
             placement::impossible(snapshot, service),
             tasks::failing(snapshot, service, &read_log),
+            settings::set_for_rollbacks(service),
         ];
         findings.into_iter().flatten().collect()
     }

@@ -3,10 +3,11 @@
 use serde_json::Value;
 
 use super::{Finding, listed, mismatches};
-use crate::Check;
 use crate::object::placement::Constraint;
 use crate::object::service::texts;
 use crate::object::snapshot::{Snapshot, hostname, list, name, pairs, text};
+use crate::object_kind::Property;
+use crate::{Check, Predicate};
 
 /// Names the constraints that no node meets, or the allowed nodes if none of them accepts tasks.
 pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Finding> {
@@ -39,18 +40,18 @@ pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Fin
 }
 
 /// Explains why a service may run on other nodes than `check` asks, if it may run anywhere at all.
-pub(super) fn too_loose(
-    snapshot: &Snapshot<'_>,
-    service: &Value,
-    properties: &Value,
-    check: &Check,
-) -> Option<Finding> {
-    let is_placement = |key: &str| matches!(key, "allowed_nodes" | "allows_new_worker" | "allows_new_manager");
-    mismatches(check, properties).find(|(property, _)| is_placement(property.key))?;
+pub(super) fn mistaken(snapshot: &Snapshot<'_>, service: &Value, properties: &Value, check: &Check) -> Option<Finding> {
+    let constraints = constraints_of(service);
+    let is_placement = |(property, wanted): &(&Property, &Predicate)| match property.key {
+        "allowed_nodes" | "allows_new_worker" | "allows_new_manager" => true,
+        // The constraints are to blame only if a task on every allowed node wouldn't pass either.
+        "nodes" => !constraints.is_empty() && !wanted.test(properties.get("allowed_nodes")),
+        _ => false,
+    };
+    mismatches(check, properties).find(is_placement)?;
     texts(properties, "/allowed_nodes").next()?;
 
     let name = name(service);
-    let constraints = constraints_of(service);
     if constraints.is_empty() {
         return Some(unconstrained(service));
     }
@@ -70,7 +71,7 @@ pub(super) fn too_loose(
         (false, true) => ", and any manager that joins later",
         (false, false) => "",
     };
-    Some(Finding::Fact(format!("The constraints of `{name}` ({written}) allow {allowed}{new_nodes}.")))
+    Some(Finding::Fact(format!("The constraints of `{name}` ({written}) allow only {allowed}{new_nodes}.")))
 }
 
 fn unconstrained(service: &Value) -> Finding {

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::Finding;
-use crate::object::service::texts;
-use crate::object::snapshot::{list, name};
+use crate::object::service::{running, texts};
+use crate::object::snapshot::{Snapshot, hostname, list, name};
 use crate::{Check, Predicate};
 
 pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Finding> {
@@ -31,16 +31,24 @@ pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Fin
     None
 }
 
-/// Finds the port of a `url` that doesn't answer on the container's side of a mapping.
-pub(super) fn reversed_for(service: &Value, url: &str) -> Option<Finding> {
-    let authority = url.split('/').nth(2)?;
-    let wanted: u64 = authority.rsplit_once(':')?.1.parse().ok()?;
+/// Explains why the port of a `url` is closed, although the service mentions it.
+pub(super) fn closed(snapshot: &Snapshot<'_>, service: &Value, url: &str) -> Option<Finding> {
+    let (host, port) = url.split('/').nth(2)?.rsplit_once(':')?;
+    let wanted: u64 = port.parse().ok()?;
+    let name = name(service);
     let mut ports = list(service, "/Spec/EndpointSpec/Ports");
-    if ports.clone().any(|port| port["PublishedPort"] == wanted) {
-        return None;
+
+    if let Some(port) = ports.clone().find(|port| port["PublishedPort"] == wanted) {
+        let node = snapshot.all("/nodes").find(|node| hostname(node) == host)?;
+        let tasks = running(snapshot, service);
+        let runs_elsewhere = !tasks.is_empty() && tasks.iter().all(|task| task["NodeID"] != node["ID"]);
+        return (port["PublishMode"] == "host" && runs_elsewhere).then(|| {
+            Finding::Fact(format!(
+                "`{name}` publishes port {wanted} with `mode=host`, so only a node with one of its tasks answers, and {host} has none."
+            ))
+        });
     }
 
-    let name = name(service);
     Some(match ports.find(|port| port["TargetPort"] == wanted)?["PublishedPort"].as_u64() {
         Some(published @ 1..) => reversed(name, &format!("{published}:{wanted}")),
         _ => Finding::Cause(format!(

@@ -4,11 +4,15 @@ use serde_json::Value;
 
 use super::{Finding, mismatches};
 use crate::Check;
+use crate::object::snapshot::{name, text};
 use crate::object_kind::Property;
 use crate::predicate::feedback::Feedback;
 
-/// Names the first wrong setting, with its value and the one that the exercise asks for.
-pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<Finding> {
+/// The settings that updates and rollbacks both have: the field, the end of its option, and its default.
+const TWINS: [(&str, &str, &str); 2] = [("Order", "order", "stop-first"), ("FailureAction", "failure-action", "pause")];
+
+/// Names the first wrong setting, with its value and the one that the exercise asks for. The check's report has both already.
+pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<String> {
     let (property, wanted) = mismatches(check, service).find(|(property, _)| is_own(property))?;
     let label = property.label;
     let value = Feedback::default().value(service.get(property.key));
@@ -17,13 +21,32 @@ pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<Findin
     let is_worded = check.expect.iter().any(|expect| expect.feedback.wanted.is_some());
     let wanted =
         if is_worded { String::new() } else { format!("; wanted {}", Feedback::default().expectation(wanted)) };
-    Some(Finding::Fact(format!("A setting of `{name}` is wrong ({label}: now {value}{wanted}).")))
+    Some(format!("A setting of `{name}` is wrong ({label}: now {value}{wanted})."))
 }
 
-/// For a service whose fault is the learner's to find, says only that it's still there. They may have recreated the service.
-pub(super) fn still_wrong(service: &Value, name: &str, check: &Check) -> Option<Finding> {
-    mismatches(check, service).find(|(property, _)| is_own(property))?;
-    Some(Finding::Clue(format!("A setting of the service `{name}` itself is still wrong.")))
+/// Explains a wrong mode, which no update can correct.
+pub(super) fn wrong_mode(service: &Value, name: &str, check: &Check) -> Option<Finding> {
+    let needs_other_mode = |key: &str| key == "mode" || (key == "replicas" && service["replicas"].is_null());
+    mismatches(check, service).find(|(property, _)| needs_other_mode(property.key))?;
+
+    let mode = text(service, "/mode");
+    Some(Finding::Cause(format!(
+        "`{name}` has the mode `{mode}`, which isn't what the exercise needs. A service's mode can't be changed, so remove it and \
+         create it again."
+    )))
+}
+
+/// Finds an option that was set for rollbacks, while the same option for updates has its default.
+pub(super) fn set_for_rollbacks(service: &Value) -> Option<Finding> {
+    let (_, option, default) = TWINS.into_iter().find(|(field, _, default)| {
+        let is_default = |config: &str| ["", default].contains(&text(service, &format!("/Spec/{config}/{field}")));
+        is_default("UpdateConfig") && !is_default("RollbackConfig")
+    })?;
+
+    let name = name(service);
+    Some(Finding::Fact(format!(
+        "`--rollback-{option}` applies only while `{name}` is being rolled back. Its `--update-{option}` is still `{default}`."
+    )))
 }
 
 /// Returns whether the service's own definition decides a property. Other services can join or leave its networks.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Finding, listed};
-use crate::object::service::{image, is_current, mode, running, secrets_and_configs, texts};
+use crate::object::service::{command, image, is_current, mode, running, secrets_and_configs, texts};
 use crate::object::snapshot::{Snapshot, hostname, name, text};
 
 /// The starts of the options of `docker service create` that beginners use, and that a program rarely has.
@@ -101,7 +101,11 @@ fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) 
              shows what it printed."
         ),
         "rejected" => format!("{node} rejects the tasks of `{name}`: {}.", error_of(task)),
-        _ => format!("The tasks of `{name}` fail ({}). {logs} shows what the program printed.", error_of(task)),
+        _ => {
+            let command: String = command(&task["Spec"]).chars().take(MAX_QUOTED).collect();
+            let running = if command.is_empty() { command } else { format!(" run `{command}`, and") };
+            format!("The tasks of `{name}`{running} fail ({}). {logs} shows what the program printed.", error_of(task))
+        }
     }))
 }
 

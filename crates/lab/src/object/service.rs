@@ -41,7 +41,7 @@ pub(crate) fn image(task_spec: &Value) -> &str {
     text(task_spec, "/ContainerSpec/Image").split('@').next().unwrap_or_default()
 }
 
-fn command(task_spec: &Value) -> String {
+pub(crate) fn command(task_spec: &Value) -> String {
     let words: Vec<&str> =
         texts(task_spec, "/ContainerSpec/Command").chain(texts(task_spec, "/ContainerSpec/Args")).collect();
     match words[..] {

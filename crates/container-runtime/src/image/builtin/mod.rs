@@ -128,7 +128,7 @@ const fn shop(
     args: &'static [&'static str],
     description: &'static str,
 ) -> Builtin {
-    Builtin { name, args, healthy: Some(PROBE), program: Some(program), port: Some(80), description }
+    Builtin { program: Some(program), ..web(name, args, Some(PROBE), description) }
 }
 
 const fn web(
