@@ -247,7 +247,7 @@ fn a_setting_is_traced_to_the_option_that_was_used_instead() {
 fn another_service_of_a_stack_is_no_misspelling() {
     let lab = LAB.replace("name = \"mailer\"", "name = \"till_register\"");
     let changes = [("/Name", json!("till_stock")), ("/Labels", json!({ "com.docker.stack.namespace": "till" }))];
-    assert!(diagnose(&lab, &changes, json!({})).contains("with the services `stock`, and without `register`"));
+    assert!(diagnose(&lab, &changes, json!({})).contains("no service `register`, only `stock`"));
 }
 
 #[test]

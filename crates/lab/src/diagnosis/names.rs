@@ -41,7 +41,7 @@ fn missing_from_stack(snapshot: &Snapshot<'_>, object: Object<'_>) -> Option<Fin
     keys.peek()?;
 
     Some(Finding::Cause(format!(
-        "The stack `{stack}` was deployed from a file with the services {}, and without `{wanted}`.",
+        "The stack `{stack}` has no service `{wanted}`, only {}. Those names come from the file that was deployed.",
         listed(keys)
     )))
 }
