@@ -73,7 +73,11 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
         "ManagerStatus": { "Reachability": "reachable" },
     });
     let network = json!({ "Id": "b", "Name": "back" });
-    let other = json!({ "ID": "o", "Spec": { "Name": "web", "TaskTemplate": { "Networks": [{ "Target": "b" }] } } });
+    let other = json!({ "ID": "o", "Spec": {
+        "Name": "web",
+        "Labels": { "com.docker.stack.namespace": "site" },
+        "TaskTemplate": { "Networks": [{ "Target": "b" }] },
+    }});
     let responses = [json!([service, other]), json!([node]), json!([task]), json!([network]), json!([]), json!([])];
 
     let lab = lab::parse("c.md", "```exercise {step=a}\nDo it.\n```\n", "labs/t/lab.toml", lab).unwrap();
@@ -106,7 +110,12 @@ fn the_most_specific_cause_leads() {
         ("/Name", json!("mailler"), "", "There is a service called `mailler`"),
         ("/Name", json!("quirky_hopper"), "", "Without `--name`"),
         ("/Name", json!("mailer-canary"), "", "The author's guess."),
-        ("/Name", json!("mailer"), "task: non-zero exit (1)", "The latest one printed \"there is no key\""),
+        (
+            "/Name",
+            json!("mailer"),
+            "task: non-zero exit (1)",
+            "run `sleep infinity`, and fail. The latest one printed \"there is no key\"",
+        ),
         (arguments, json!(["sleep infinity"]), "executable file not found in $PATH", "the quotes made that one word"),
         (arguments, json!(["slep", "infinity"]), "executable file not found in $PATH", "no program called `slep`"),
         (arguments, json!(["sleep", "infinity", "--replicas", "2"]), "", "`--replicas` comes after the image"),
@@ -244,10 +253,23 @@ fn a_setting_is_traced_to_the_option_that_was_used_instead() {
 }
 
 #[test]
-fn another_service_of_a_stack_is_no_misspelling() {
+fn a_service_that_a_stack_lacks_is_no_misspelling() {
     let lab = LAB.replace("name = \"mailer\"", "name = \"till_register\"");
-    let changes = [("/Name", json!("till_stock")), ("/Labels", json!({ "com.docker.stack.namespace": "till" }))];
-    assert!(diagnose(&lab, &changes, json!({})).contains("no service `register`, only `stock`"));
+    for (stack, key, expected) in [
+        ("till", "stock", "no service `register`, only `stock`"),
+        ("shop", "register", "`register` is in the stack `shop`, but the exercise asks for `till`"),
+    ] {
+        let changes =
+            [("/Name", json!(format!("{stack}_{key}"))), ("/Labels", json!({ "com.docker.stack.namespace": stack }))];
+        let found = diagnose(&lab, &changes, json!({}));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn a_stack_is_not_blamed_for_a_port_that_another_service_holds() {
+    let lab = LAB.replace("name = \"mailer\"", "name = \"site_mailer\"");
+    assert!(diagnose(&lab, &[], json!({})).contains("while `mailer` publishes its port"));
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod networks;
 mod placement;
 mod ports;
 mod settings;
+mod stacks;
 mod tasks;
 
 use std::collections::BTreeSet;
@@ -123,7 +124,9 @@ impl Scene<'_> {
 
         let service = snapshot.service(object.name).filter(|_| object.kind == ObjectKind::Service);
         let Some((service, properties)) = service.zip(describe(snapshot, object.name)) else {
-            return Vec::from_iter(names::misnamed(self, snapshot, object));
+            let is_service = object.kind == ObjectKind::Service;
+            let in_stack = is_service.then(|| stacks::missing_service(self, snapshot, object.name, check)).flatten();
+            return Vec::from_iter(in_stack.or_else(|| names::misnamed(self, snapshot, object)));
         };
         // What held at the start can only have been broken by the learner, perhaps through another service.
         if is_riddle(step, service) && check.always.is_none() {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Finding, Scene, listed, tasks};
+use super::{Finding, Scene, tasks};
 use crate::nearest;
 use crate::object::Object;
 use crate::object::snapshot::{Snapshot, name, stack_of, text};
@@ -17,10 +17,6 @@ pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Snapshot<'_>, object: Objec
         return None;
     }
 
-    if let Some(finding) = missing_from_stack(snapshot, object) {
-        return Some(finding);
-    }
-
     existing.retain(|found| !scene.known_names.contains(found));
     let in_other_case = existing.iter().copied().find(|found| found.eq_ignore_ascii_case(wanted));
     if let Some(found) = in_other_case.or_else(|| nearest(wanted, existing.iter().copied()).first().copied()) {
@@ -31,19 +27,6 @@ pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Snapshot<'_>, object: Objec
 
     let new_services = snapshot.all("/services").filter(|service| existing.contains(&name(service)));
     (object.kind == ObjectKind::Service).then(|| unnamed_service(scene, new_services, wanted)).flatten()
-}
-
-/// Lists the services of the stack that should have `object`. Their common prefix would make each look like a misspelling.
-fn missing_from_stack(snapshot: &Snapshot<'_>, object: Object<'_>) -> Option<Finding> {
-    let (stack, wanted) = object.name.split_once('_').filter(|_| object.kind == ObjectKind::Service)?;
-    let services = snapshot.all("/services").filter(|service| stack_of(service) == Some(stack));
-    let mut keys = services.filter_map(|service| Some(name(service).split_once('_')?.1.to_owned())).peekable();
-    keys.peek()?;
-
-    Some(Finding::Cause(format!(
-        "The stack `{stack}` has no service `{wanted}`, only {}. Those names come from the file that was deployed.",
-        listed(keys)
-    )))
 }
 
 fn names_of<'r>(snapshot: &Snapshot<'r>, kind: ObjectKind) -> Option<Vec<&'r str>> {

@@ -80,6 +80,12 @@ fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) 
         )));
     }
 
+    let command: String = command(&task["Spec"]).chars().take(MAX_QUOTED).collect();
+    let they_fail = match command.is_empty() {
+        true => format!("The tasks of `{name}` fail"),
+        false => format!("The tasks of `{name}` run `{command}`, and fail"),
+    };
+
     // The last line of a program that was stopped says nothing about why.
     let has_given_up = text(task, "/Status/State") == "failed" && !error.contains("unhealthy");
     if let Some(line) = has_given_up.then(|| read_log(text(task, "/ID"))).flatten() {
@@ -89,7 +95,7 @@ fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) 
             "none" => String::new(),
             files => format!(" Its secrets and their files: {files}."),
         };
-        return Some(Finding::Fact(format!("The tasks of `{name}` fail. The latest one printed \"{line}\".{secrets}")));
+        return Some(Finding::Fact(format!("{they_fail}. The latest one printed \"{line}\".{secrets}")));
     }
 
     let is_restarted = matches!(text(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "" | "any");
@@ -101,11 +107,7 @@ fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) 
              shows what it printed."
         ),
         "rejected" => format!("{node} rejects the tasks of `{name}`: {}.", error_of(task)),
-        _ => {
-            let command: String = command(&task["Spec"]).chars().take(MAX_QUOTED).collect();
-            let running = if command.is_empty() { command } else { format!(" run `{command}`, and") };
-            format!("The tasks of `{name}`{running} fail ({}). {logs} shows what the program printed.", error_of(task))
-        }
+        _ => format!("{they_fail} ({}). {logs} shows what the program printed.", error_of(task)),
     }))
 }
 
