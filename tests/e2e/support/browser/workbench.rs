@@ -10,8 +10,10 @@ const ROWS: &str = ".wb-terminal .xterm-rows";
 impl Browser {
     /// Clicks the button that runs a step's command, and waits for the command to finish.
     pub fn run(&mut self, step: &str, command: u64) {
-        self.unlock(step);
         let button = format!("document.querySelectorAll('#{step} .wb-run')[{command}]");
+        // A page that is still loading has nothing to unlock yet.
+        self.until(&button);
+        self.unlock(step);
         self.click_found(&button);
         self.until(&format!("{button}.matches('[data-ended]')"));
     }
