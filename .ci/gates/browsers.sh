@@ -4,10 +4,10 @@
 # Set by .ci/run.
 : "${cache:?}"
 
-# Only Chromium can suspend a tab.
-not_in_firefox=(web::a_suspended_tab)
+# Only Chromium can suspend a tab, or change the storage quota of an open page.
+not_in_firefox=(web::a_suspended_tab web::an_old_snapshot)
 not_in_webkit=(
-  web::a_suspended_tab
+  "${not_in_firefox[@]}"
   # An automated WebKitGTK has no downloads, no profile that outlives it, and no setting for the storage quota.
   workbench::homework::homework_is_done web::homework_from_a_browser web::work_survives_new_editions
   web::a_chapter_is_finished_offline web::work_that_cannot_be_stored web::a_file_that_does_not_fit

@@ -480,6 +480,27 @@ fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
 
 #[test]
 #[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn an_old_snapshot_makes_room_for_the_work() {
+    let publisher = Publisher::new();
+    let address = publisher.url("chapter-7.html");
+    let mut browser = publisher.open("chapter-7.html");
+    browser.work_through(1);
+    shell(&mut browser, "head -c 8000000 /dev/urandom >/tmp/noise; echo wrote:$?", "wrote:0");
+    std::thread::sleep(CRASH_WINDOW);
+
+    // The disk fills up. Chromium looks at the quota again only after half a minute.
+    let usage = browser.value("navigator.storage.estimate().then((estimate) => estimate.usage)").as_u64().unwrap();
+    browser.limit_storage(&address, usage - (2 << 20));
+    std::thread::sleep(std::time::Duration::from_secs(31));
+    browser.work_through(2);
+    browser.until_text(".wb-unsaved", "Your progress and files are saved, but your cluster isn't");
+
+    std::thread::sleep(CRASH_WINDOW);
+    browser.crash_and_reopen().until_finished(2);
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn a_file_that_does_not_fit_into_the_cache_is_left_out() {
     let publisher = Publisher::new();
     let mut browser = Browser::open_with_little_storage(&publisher.url("chapter-7.html"));

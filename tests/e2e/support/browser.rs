@@ -173,10 +173,15 @@ impl Browser {
 
         let mut browser = Self::launch(Arc::new(profile), "about:blank");
         if browser.engine != Engine::Firefox {
-            browser.call("Storage.overrideQuotaForOrigin", json!({ "origin": address, "quotaSize": 10 << 20 }));
+            browser.limit_storage(address, 10 << 20);
         }
         browser.go(address);
         browser
+    }
+
+    /// Sets the storage quota of a site, in bytes. Only Chromium can do that.
+    pub fn limit_storage(&mut self, address: &str, quota: u64) {
+        self.call("Storage.overrideQuotaForOrigin", json!({ "origin": address, "quotaSize": quota }));
     }
 
     fn launch(profile: Arc<tempfile::TempDir>, address: &str) -> Self {

@@ -137,11 +137,23 @@ export class Autosave {
     this.#schedule();
 
     if (error === "QuotaExceededError") {
-      // The work is small. The older snapshot mustn't be resumed over it, but the next save builds on its segments.
-      report((await store({ records: [...this.#workRecords(), ["machine", undefined]] })) ?? "OnlyWork");
+      report((await this.#storeOnlyWork()) ?? "OnlyWork");
     } else if (error !== "MissingSegment") {
       report(error);
     }
+  }
+
+  /** @returns {Promise<string | null>} The name of the error, if even the work can't be stored. */
+  async #storeOnlyWork() {
+    // The older snapshot mustn't be resumed over the work, but the next save builds on its segments.
+    const storeWork = () => store({ records: [...this.#workRecords(), ["machine", undefined]] });
+    const error = await storeWork();
+    if (error !== "QuotaExceededError") {
+      return error;
+    }
+
+    // A full storage still accepts a write that only deletes.
+    return (await store({ records: [], segments: [] })) ?? storeWork();
   }
 }
 

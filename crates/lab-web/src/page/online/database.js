@@ -62,7 +62,9 @@ async function apply(store, { owner, claims, replaces, records, segments }) {
   try {
     keys.filter((key) => typeof key === "number" && segments?.includes(key) === false).forEach((key) => store.delete(key));
     records.forEach(([key, value]) => store.put(value, key));
-    store.put(owner, "owner");
+    if (current !== owner) {
+      store.put(owner, "owner");
+    }
   } catch (error) {
     store.transaction.abort();
     throw error;
