@@ -94,13 +94,18 @@ impl ActiveLab {
             return Mismatch::default();
         }
 
+        self.await_lasting(cluster, step, &step.given);
+        self.missing(cluster, step)
+    }
+
+    /// Gives the programs of a lab that has just booted time to meet those of `checks` that held all through the recorded step.
+    pub(super) fn await_lasting(&self, cluster: &dyn Cluster, step: &Step, checks: &[Check]) {
         let deadline = Instant::now() + RESUME_TIMEOUT;
-        let lasting = || step.given.iter().filter(|check| self.states().holds(step, &check.words));
+        let lasting = || checks.iter().filter(|check| self.states().holds(step, &check.words));
         let lacks = |feature: &str| self.lacks(feature);
         while Executor::new(cluster, &lacks).first_failing(lasting()).is_some() && Instant::now() < deadline {
             std::thread::sleep(POLL_INTERVAL);
         }
-        self.missing(cluster, step)
     }
 
     /// Records the cluster's differences as harmless, because it has just been prepared or has passed the step's checks.

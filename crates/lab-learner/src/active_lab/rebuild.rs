@@ -169,7 +169,11 @@ fn boot_snapshot(
 
     let cluster = active.cluster()?;
     let lacks = |feature: &str| active.lacks(feature);
-    Ok(Executor::new(&*cluster, &lacks).await_restored(snapshot, last, next)?)
+    Executor::new(&*cluster, &lacks).await_restored(snapshot, last, next)?;
+    if let Some(next) = next {
+        active.await_lasting(&*cluster, next, &next.checks);
+    }
+    Ok(())
 }
 
 /// Deletes the lab's cluster, if it is running.
