@@ -54,6 +54,11 @@ fn expecting(properties: &str) -> String {
     LAB.replace(r#"running = 1, command = "sleep infinity", ports = ["9000:80"]"#, properties)
 }
 
+fn beginning_with_mailer(lab: &str) -> String {
+    let given = "[[step.given]]\nkind = \"service\"\nname = \"mailer\"\nwords = \"`mailer` exists.\"\n[[step.wrong]]";
+    lab.replace("[[step.wrong]]", given)
+}
+
 /// Returns the diagnosis for a service that is right except for `changes`, and whose only task has this status.
 fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
     let mut service = json!({ "ID": "s", "Spec": {
@@ -138,9 +143,8 @@ fn the_most_specific_cause_leads() {
 
 #[test]
 fn the_fault_that_an_exercise_begins_with_is_not_given_away() {
-    let given = "[[step.given]]\nkind = \"service\"\nname = \"mailer\"\nwords = \"`mailer` exists.\"\n[[step.wrong]]";
     let status = json!({ "State": "rejected", "Err": "No such image: tools:1" });
-    assert_eq!(diagnose(&LAB.replace("[[step.wrong]]", given), &[], status), "The author's guess.");
+    assert_eq!(diagnose(&beginning_with_mailer(LAB), &[], status), "The author's guess.");
 }
 
 #[test]
@@ -158,9 +162,8 @@ words = "There is no `mailer` yet."
 
 #[test]
 fn the_log_of_a_service_that_the_exercise_began_with_is_not_quoted() {
-    let given = "[[step.given]]\nkind = \"service\"\nname = \"mailer\"\nwords = \"`mailer` exists.\"\n[[step.wrong]]";
     let status = json!({ "State": "failed", "Err": "task: non-zero exit (1)" });
-    assert_eq!(diagnose(&LAB.replace("[[step.wrong]]", given), &[], status), "The author's guess.");
+    assert_eq!(diagnose(&beginning_with_mailer(LAB), &[], status), "The author's guess.");
 }
 
 #[test]
@@ -226,8 +229,7 @@ fn a_missing_or_unwanted_peer_is_blamed_on_neither_service() {
 
 #[test]
 fn a_broken_condition_of_the_starting_state_is_no_riddle() {
-    let given = "[[step.given]]\nkind = \"service\"\nname = \"mailer\"\nwords = \"`mailer` exists.\"\n[[step.wrong]]";
-    let lab = expecting(r#"peers = { lacks = "web" }"#).replace("[[step.wrong]]", given);
+    let lab = beginning_with_mailer(&expecting(r#"peers = { lacks = "web" }"#));
     let changes = [("/TaskTemplate/Networks", json!([{ "Target": "b" }]))];
     assert_eq!(diagnose(&lab, &changes, json!({})), "The author's guess.");
 

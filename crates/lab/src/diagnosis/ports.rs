@@ -2,23 +2,20 @@
 
 use serde_json::Value;
 
-use super::Finding;
+use super::{Finding, mismatches};
+use crate::Check;
 use crate::object::service::{running, texts};
 use crate::object::snapshot::{Snapshot, hostname, list, name};
-use crate::{Check, Predicate};
 
 pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Finding> {
-    for (property, wanted) in check.expect.iter().flat_map(Predicate::properties) {
+    for (property, wanted) in mismatches(check, service) {
         let (other_key, other_mode) = match property.key {
             "ports" => ("host_ports", "in host mode, but the exercise asks for the routing mesh"),
             "host_ports" => ("ports", "through the routing mesh, but the exercise asks for `mode=host`"),
             _ => continue,
         };
-        let mappings = &service[property.key];
-        if wanted.test(Some(mappings)) {
-            continue;
-        }
 
+        let mappings = &service[property.key];
         let swapped: Value = texts(mappings, "").filter_map(swap).collect();
         if let Some(mapping) = texts(mappings, "").next().filter(|_| wanted.test(Some(&swapped))) {
             return Some(reversed(name, mapping));
