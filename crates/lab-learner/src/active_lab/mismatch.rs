@@ -67,9 +67,9 @@ impl Mismatch {
 impl ActiveLab {
     /// Compares the lab with the start of a step that has failed.
     pub fn mismatch(&self, cluster: &dyn Cluster, step: &Step, stage: Stage) -> Mismatch {
-        let mut mismatch = self.compare(cluster, step, stage);
+        let (mut mismatch, lost_start) = self.compare(cluster, step, stage);
         // The exercise has begun, so the learner's own attempt may have broken its starting state.
-        mismatch.changed.extend(self.lost_start(cluster, step));
+        mismatch.changed.extend(lost_start);
         mismatch.changed.extend(self.no_longer_true(cluster, step, &step.checks));
 
         // Steps also change what no fact describes, such as a program's data.
@@ -83,8 +83,8 @@ impl ActiveLab {
 
     /// Finds only what a step builds on and doesn't have. That is worth saying before the step has failed.
     pub fn missing(&self, cluster: &dyn Cluster, step: &Step) -> Mismatch {
-        let mut missing = self.compare(cluster, step, Stage::During).missing;
-        missing.extend(self.lost_start(cluster, step));
+        let (Mismatch { mut missing, .. }, lost_start) = self.compare(cluster, step, Stage::During);
+        missing.extend(lost_start);
         Mismatch { missing, changed: Vec::new() }
     }
 
@@ -126,11 +126,12 @@ impl ActiveLab {
         differences
     }
 
-    fn compare(&self, cluster: &dyn Cluster, step: &Step, stage: Stage) -> Mismatch {
+    /// Returns the differences, and a part of the exercise's starting state that was there and should have lasted.
+    fn compare(&self, cluster: &dyn Cluster, step: &Step, stage: Stage) -> (Mismatch, Option<String>) {
         let mut mismatch = Mismatch::default();
         if self.swarm_is_gone(cluster, step) {
             mismatch.missing.push("The swarm no longer exists, because all of its managers have left.".to_owned());
-            return mismatch;
+            return (mismatch, None);
         }
 
         if let Some(before) = self.open_prerequisite(step) {
@@ -141,14 +142,11 @@ impl ActiveLab {
             list.push(difference.to_string());
         }
 
-        mismatch.missing.extend(self.unmet_precondition(cluster, step).map(|check| not_set_up(&check.words)));
-        mismatch
-    }
-
-    /// Describes a part of the exercise's starting state that was there, and should have lasted.
-    fn lost_start(&self, cluster: &dyn Cluster, step: &Step) -> Option<String> {
-        let has_begun = !self.swarm_is_gone(cluster, step) && self.unmet_precondition(cluster, step).is_none();
-        has_begun.then(|| self.no_longer_true(cluster, step, &step.given)).flatten()
+        if let Some(check) = self.unmet_precondition(cluster, step) {
+            mismatch.missing.push(not_set_up(&check.words));
+            return (mismatch, None);
+        }
+        (mismatch, self.no_longer_true(cluster, step, &step.given))
     }
 
     /// Describes the first of `checks` that fails, although it held all through the recorded step.
