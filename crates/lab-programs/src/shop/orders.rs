@@ -25,12 +25,7 @@ pub(crate) fn main() -> ExitCode {
 
 fn run() -> Result<(), StartError> {
     server::stop_gracefully()?;
-    let value = variable("ORDERS_KEY");
-    let file = variable("ORDERS_KEY_FILE");
-    let origin =
-        if value.is_some() { "the variable ORDERS_KEY" } else { file.as_deref().unwrap_or(KEY_FILE) }.to_owned();
-
-    let key = read_key(value, file)?;
+    let (key, origin) = read_key(variable("ORDERS_KEY"), variable("ORDERS_KEY_FILE"))?;
     let mut book = OrderBook::open(BOOK.into(), key).map_err(|source| StartError::Opening { origin, source })?;
     println!("{BOOK} has {} orders", book.orders()?.len());
 
@@ -44,12 +39,12 @@ fn run() -> Result<(), StartError> {
     Ok(super::serve("orders 1.0", answer)?)
 }
 
-/// Returns the key, exactly as it was given: as a `value`, in a `file`, or in the default secret.
-pub(super) fn read_key(value: Option<String>, file: Option<String>) -> Result<Vec<u8>, StartError> {
+/// Returns the key, exactly as it was given: as a `value`, in a `file`, or in the default secret. Also names that source.
+pub(super) fn read_key(value: Option<String>, file: Option<String>) -> Result<(Vec<u8>, String), StartError> {
     let refuse = |reason: String| Err(StartError::Setting(reason));
     let path = match (value, &file) {
         (Some(_), Some(_)) => return refuse("both ORDERS_KEY and ORDERS_KEY_FILE are set; remove one".into()),
-        (Some(value), None) => return Ok(value.into_bytes()),
+        (Some(value), None) => return Ok((value.into_bytes(), "the variable ORDERS_KEY".to_owned())),
         (None, file) => file.as_deref().unwrap_or(KEY_FILE),
     };
 
@@ -57,7 +52,7 @@ pub(super) fn read_key(value: Option<String>, file: Option<String>) -> Result<Ve
         Ok(key) if key.is_empty() || key.len() as u64 > MAX_KEY_BYTES => {
             refuse(format!("the key in {path} must have 1 to {MAX_KEY_BYTES} bytes"))
         }
-        Ok(key) => Ok(key),
+        Ok(key) => Ok((key, path.to_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound && file.is_none() => refuse(format!(
             "there is no key for the order book; provide it as {KEY_FILE}, or set ORDERS_KEY_FILE or ORDERS_KEY"
         )),
