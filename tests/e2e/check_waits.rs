@@ -115,3 +115,26 @@ fn a_node_is_at_rest_while_only_containers_run() {
         learner.says("stop --discard", 0);
     }
 }
+
+#[test]
+fn verify_waits_for_a_starting_state_that_the_previous_step_has_only_asked_for() {
+    needs!(Namespaces);
+    let chapter = "# A lab
+
+```console {step=web}
+manager1$ docker service create --detach --name web swarmlab/web:slow >/dev/null
+```
+
+```exercise {step=note}
+Create `/root/note`.
+```
+";
+    let (head, steps) = LAB.split_once("[[step]]").unwrap();
+    let (_, note) = steps.split_once("[[step]]").unwrap();
+    let web = "[[step.check]]\nkind = \"service\"\nname = \"web\"\nwords = \"`web` exists.\"\n";
+    let given =
+        "[[step.given]]\nkind = \"service\"\nname = \"web\"\nexpect = { running = 1 }\nwords = \"`web` runs.\"\n";
+    let lab = format!("{head}[[step]]\nid = \"web\"\n{web}[[step]]{note}{given}");
+
+    Learner::all(chapter, &lab).last().unwrap().says("verify --checks 7", 0);
+}

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use lab::report::CheckReport;
-use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind, WaitPolicy};
+use lab::{Check, CheckResult, Eventually, Round, Standing, Status, Step, StepJudge, StepKind, WaitPolicy};
 
 use lab_cluster::speed;
 use lab_cluster::stopwatch::Stopwatch;
@@ -16,6 +16,10 @@ use super::{Event, Executor, Listener, Purpose, convergence, names, outlook};
 /// Until then, the checks might still pass, so the wait continues up to `limit`.
 pub const LEARNER_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit: Duration::from_secs(60) };
+
+/// The wait for a condition of a starting state that has none of its own. The previous step may pass before its tasks run.
+const GIVEN_WAIT: Eventually =
+    Eventually { timeout: Duration::from_secs(20), interval: Duration::from_millis(250), stable_for: Duration::ZERO };
 
 /// If API requests take longer than this, the machine counts as overloaded, and nodes may be missing heartbeats. An
 /// idle machine responds in tens of milliseconds.
@@ -188,7 +192,10 @@ impl Executor<'_> {
 
     /// Waits for an exercise's starting state, and returns the first condition that is still unmet.
     pub fn await_given(&self, step: &Step, policy: WaitPolicy) -> Option<CheckReport> {
-        let start = Step { kind: StepKind::Demo, checks: step.given.clone(), ..step.clone() };
+        let mut start = Step { kind: StepKind::Demo, checks: step.given.clone(), ..step.clone() };
+        for check in &mut start.checks {
+            check.eventually.get_or_insert(GIVEN_WAIT);
+        }
         self.judge(&start, policy, &mut |_| {}).failure().cloned()
     }
 
