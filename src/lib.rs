@@ -26,6 +26,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use lab_cluster::{IN_PAGE, copy, editor, engine, forward, home, netview, probe, stand_ins};
+use lab_learner::active_lab::last_change;
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
@@ -45,7 +46,7 @@ pub fn main() -> ExitCode {
     match (called_as, mode) {
         // This arm comes first, so that `docker probe` is treated as an unknown `docker` command and not as swarmlab's
         // internal `probe` subcommand.
-        (Some("docker"), _) => docker_cli::main(args.into_iter().skip(1)),
+        (Some("docker"), _) => docker_cli::main_observed(args.into_iter().skip(1), last_change::note),
         (Some("docker-compose"), _) => docker_cli::main(["compose".into()].into_iter().chain(args.into_iter().skip(1))),
         (Some(name), _) if lab_programs::APPLETS.contains(&name) => {
             let rest = strings(args.get(1..).unwrap_or_default());

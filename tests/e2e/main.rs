@@ -28,6 +28,7 @@ mod daemon;
 mod daemon_json;
 mod daemon_log;
 mod delivery;
+mod diagnoses;
 mod encrypted;
 mod engine_resources;
 mod fault;

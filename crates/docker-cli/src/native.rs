@@ -28,8 +28,16 @@ pub use credential_helper::stored_login;
 
 /// Runs the CLI and returns Docker's exit code. `args` must not include the program name.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
+    main_observed(args, |_, _| {})
+}
+
+/// Like [`main`], and calls `observe` with the arguments and the error message, which is empty if there is none.
+pub fn main_observed(args: impl Iterator<Item = OsString>, observe: impl FnOnce(&[String], &str)) -> ExitCode {
     let args: Vec<String> = args.map(|arg| arg.to_string_lossy().into_owned()).collect();
-    match run(&args) {
+    let result = run(&args);
+    observe(&args, result.as_ref().err().map_or("", |error| &error.message));
+
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             if !error.message.is_empty() {

@@ -53,8 +53,11 @@ pub fn is_plain_bashrc(text: &[u8]) -> bool {
     [BASHRC_END, include_str!("completion.bash")].iter().any(|end| text.ends_with(end.as_bytes()))
 }
 
-/// Brings our part of `.bashrc` up to date, and keeps the learner's.
+/// Brings our part of `.bashrc` up to date, and keeps the learner's. Also creates the file for its exit codes.
 pub fn write(node: &str) -> std::io::Result<()> {
+    // `docker` adds to this file only where it exists. It may be there already, and the node works without it.
+    let _ = fs::File::create_new("/root/.swarmlab-exits");
+
     let path = Path::new("/root/.bashrc");
     // The node's users may have put anything there, such as a pipe.
     let is_readable = path.metadata().is_ok_and(|file| file.is_file() && file.len() < 1 << 20);

@@ -64,7 +64,7 @@ pub use check_file::list as checks;
 pub use compat::Found;
 pub use completion::Completion;
 pub use credit::{Evidence, Typed};
-pub use diagnosis::{Machines, Scene, diagnosis, leading_failure};
+pub use diagnosis::{Machines, Refusal, Scene, diagnosis, leading_failure};
 pub use diagnostic::{Diagnostic, nearest, suggestion};
 pub use duration::{parse_duration, show_duration};
 pub use eventually::{Held, Verdict, Watch};

@@ -48,6 +48,10 @@ impl Machines for TwoSwarms {
     fn node_ids(&self) -> Vec<(String, Option<String>)> {
         vec![("manager1".into(), Some("n".into())), ("worker1".into(), Some("other".into())), ("worker2".into(), None)]
     }
+
+    fn differs_from_start(&self, service: &str) -> bool {
+        service == "recreated"
+    }
 }
 
 fn expecting(properties: &str) -> String {
@@ -64,13 +68,18 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
     let mut service = json!({ "ID": "s", "Spec": {
         "Name": "mailer",
         "EndpointSpec": { "Ports": [{ "PublishedPort": 9000, "TargetPort": 80, "PublishMode": "ingress" }] },
-        "TaskTemplate": { "ContainerSpec": { "Image": "tools:1", "Args": ["sleep", "infinity"] }, "Placement": {}, "Networks": [] },
+        "TaskTemplate": { "ContainerSpec": { "Image": "tools:1", "Args": ["sleep", "infinity"], "Mounts": [] }, "Placement": {}, "Networks": [] },
         "Labels": {},
         "Mode": {},
         "RollbackConfig": {},
+        "UpdateConfig": {},
     }});
+    let original = service["Spec"].clone();
     changes.iter().for_each(|(pointer, value)| *service["Spec"].pointer_mut(pointer).unwrap() = value.clone());
-    let task = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "Spec": service["Spec"]["TaskTemplate"], "Status": status });
+    if original["UpdateConfig"] != service["Spec"]["UpdateConfig"] {
+        service["PreviousSpec"] = original;
+    }
+    let task = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "DesiredState": "running", "Spec": service["Spec"]["TaskTemplate"], "Status": status });
     let node = json!({
         "ID": "n",
         "Spec": { "Role": "manager", "Labels": { "disk": "ssd" } },
@@ -114,7 +123,7 @@ fn the_most_specific_cause_leads() {
     for (pointer, value, error, expected) in [
         ("/Name", json!("mailler"), "", "There is a service called `mailler`"),
         ("/Name", json!("quirky_hopper"), "", "Without `--name`"),
-        ("/Name", json!("mailer-canary"), "", "The author's guess."),
+        ("/Name", json!("mailer-canary"), "", "There is no service `mailer`."),
         (
             "/Name",
             json!("mailer"),
@@ -130,6 +139,7 @@ fn the_most_specific_cause_leads() {
             "task: non-zero exit (1)",
             "(command: now sleep infinty; wanted sleep infinity)",
         ),
+        (arguments, json!(["swarmlab/web:1.0"]), "No such image: tools:1", "Docker took `tools:1` for the image"),
         ("/TaskTemplate/ContainerSpec/Image", json!("tools:2"), "No such image: tools:2", "no image `tools:2`"),
         ("/TaskTemplate/Placement", json!({ "Constraints": ["node.labels.disk == fast"] }), "", "`disk=ssd`"),
         ("/TaskTemplate/Placement", json!({ "Constraints": ["node.labels.role==worker"] }), "", "aren't labels"),
@@ -241,6 +251,12 @@ fn a_broken_condition_of_the_starting_state_is_no_riddle() {
 fn a_setting_is_traced_to_the_option_that_was_used_instead() {
     for (properties, pointer, value, expected) in [
         ("replicas = 8", "/Mode", json!({ "Global": {} }), "has the mode `global`"),
+        (
+            r#"mounts = ["book:/data"]"#,
+            "/TaskTemplate/ContainerSpec/Mounts",
+            json!([{ "Type": "volume", "Source": "/data", "Target": "/book" }]),
+            "the path `/data` as the `source` of a volume",
+        ),
         ("running = 2", "/RollbackConfig", json!({ "Order": "start-first" }), "`--update-order` is still `stop-first`"),
         (
             "nodes = { count = 2 }",
@@ -279,4 +295,41 @@ fn a_rejected_task_names_its_node() {
     let lab = expecting("running = 1").replace("say = \"The author's guess.\"", "");
     let found = diagnose(&lab, &[], json!({ "State": "rejected", "Err": "bind source path does not exist" }));
     assert_eq!(found, "manager1 rejects the tasks of `mailer`: bind source path does not exist.");
+}
+
+#[test]
+fn a_service_that_was_created_again_with_other_settings_is_no_riddle() {
+    let lab = beginning_with_mailer(LAB).replace("mailer", "recreated");
+    let status = json!({ "State": "rejected", "Err": "No such image: tools:1" });
+    assert!(diagnose(&lab, &[("/Name", json!("recreated"))], status).contains("no image `tools:1`"));
+}
+
+#[test]
+fn a_published_port_that_refuses_is_traced_to_its_target() {
+    let lab = expecting("running = 2")
+        .replace("\"file\"\npath = \"/answer\"", "\"http\"\nurl = \"http://manager1:9000/\"\nexpect = \"tea\"");
+    for (protocol, state, expected) in [
+        ("tcp", "running", "publishes port 9000 and sends it to port 81 in the container, where nothing listens."),
+        ("udp", "running", "publishes port 9000 for UDP"),
+        ("tcp", "starting", "The author's guess."),
+    ] {
+        let port = json!({ "PublishedPort": 9000, "TargetPort": 81, "Protocol": protocol });
+        let found = diagnose(&lab, &[("/EndpointSpec/Ports/0", port)], json!({ "State": state }));
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn update_settings_that_came_without_a_release_are_named() {
+    let lab = expecting("running = 2");
+    let order = ("/UpdateConfig", json!({ "Order": "start-first" }));
+    assert!(diagnose(&lab, std::slice::from_ref(&order), json!({})).contains("apply only to later releases"));
+
+    let image = ("/TaskTemplate/ContainerSpec/Image", json!("tools:2"));
+    assert_eq!(diagnose(&lab, &[order, image], json!({})), "The author's guess.");
+}
+
+#[test]
+fn a_service_that_was_never_updated_has_no_wrong_setting() {
+    assert_eq!(diagnose(&expecting("updated = true"), &[], json!({})), "The author's guess.");
 }

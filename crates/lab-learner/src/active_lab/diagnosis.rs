@@ -1,17 +1,19 @@
 //! Adds the cause of a failure to a step's results. Every front end gets its results through here, so they all say the same.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lab::report::CheckReport;
-use lab::{HintParts, LAB_NODE, Machines, Scene, Status, Step, StepKind};
+use lab::{HintParts, LAB_NODE, Machines, Refusal, Scene, Status, Step, StepKind};
 use serde_json::Value;
 
-use super::{ActiveLab, user_objects};
+use super::{ActiveLab, last_change, user_objects};
 use lab_cluster::engine::{Cluster, api, view};
 use lab_cluster::host_http::with_local_ports;
+use lab_runner::states::{Difference, Stage};
 
 /// A diagnosis isn't worth waiting for a node that hangs.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,13 +23,24 @@ impl ActiveLab {
     pub(super) fn explain(&self, cluster: &dyn Cluster, step: &Step, reports: &mut [CheckReport]) {
         reports.iter_mut().for_each(|report| use_local_ports(cluster, report));
 
-        let has_failed = step.kind == StepKind::Exercise && reports.iter().any(|report| report.status == Status::Fail);
-        let Some((manager, responses)) = has_failed.then(|| ask_a_manager(cluster)).flatten() else { return };
+        if step.kind != StepKind::Exercise || reports.iter().all(|report| report.status != Status::Fail) {
+            return;
+        }
+
+        self.look_in_swarm(cluster, step, reports);
+        if let Some((node, change)) = last_change::failed(cluster, self.source()) {
+            Refusal { node, args: &change.args, error: &change.error }.lead(reports);
+        }
+    }
+
+    fn look_in_swarm(&self, cluster: &dyn Cluster, step: &Step, reports: &mut [CheckReport]) {
+        let Some((manager, responses)) = ask_a_manager(cluster) else { return };
 
         let earlier = self.source().steps.iter().filter(|other| other.kind == StepKind::Demo);
         let words: Vec<String> = earlier.flat_map(user_objects::names_in).collect();
         let known_names: BTreeSet<&str> = words.iter().map(String::as_str).chain(self.states().names()).collect();
-        let machines = LabMachines { cluster, manager, demos_names: &words };
+        let differences: Differences<'_> = LazyCell::new(Box::new(|| self.differences(cluster, step, Stage::Before)));
+        let machines = LabMachines { cluster, manager, demos_names: &words, differences };
         Scene { responses: &responses, known_names: &known_names, machines: &machines }.diagnose(step, reports);
     }
 }
@@ -50,11 +63,15 @@ fn ask_a_manager(cluster: &dyn Cluster) -> Option<(PathBuf, Vec<Arc<Value>>)> {
     })
 }
 
+/// How the cluster differs from the step's start. Finding out takes several requests, and is rarely needed.
+type Differences<'a> = LazyCell<Vec<Difference>, Box<dyn FnOnce() -> Vec<Difference> + 'a>>;
+
 struct LabMachines<'a> {
     cluster: &'a dyn Cluster,
     manager: PathBuf,
     /// A container with one of these names is the book's, and not the learner's mistake.
     demos_names: &'a [String],
+    differences: Differences<'a>,
 }
 
 impl LabMachines<'_> {
@@ -84,5 +101,9 @@ impl Machines for LabMachines<'_> {
     fn node_ids(&self) -> Vec<(String, Option<String>)> {
         let id_in = |info: &Value| info["Swarm"]["NodeID"].as_str().filter(|id| !id.is_empty()).map(str::to_owned);
         self.ask_each("/info").map(|(node, info)| (node, id_in(&info))).collect()
+    }
+
+    fn differs_from_start(&self, service: &str) -> bool {
+        self.differences.iter().any(|difference| difference.service() == Some(service))
     }
 }

@@ -6,6 +6,7 @@ pub mod credit;
 mod diagnosis;
 mod glance;
 pub mod homework;
+pub mod last_change;
 pub mod mismatch;
 pub mod outcome;
 mod prepared;

@@ -60,7 +60,7 @@ impl<'c> Histories<'c> {
     }
 
     /// Returns a node's history, and then a record of each run.
-    fn records(&mut self, node: &str) -> impl Iterator<Item = &str> + use<'_> {
+    pub(super) fn records(&mut self, node: &str) -> impl Iterator<Item = &str> + use<'_> {
         self.read.entry(node.to_owned()).or_insert_with(|| history(self.cluster, node)).split('\0')
     }
 }

@@ -58,6 +58,12 @@ impl Difference {
         let key = Key::of(&self.key);
         key.property.is_none() && (!self.recorded.is_empty() || key.kind == "faults")
     }
+
+    /// Returns the name of the service that differs, if it's a service that does.
+    pub fn service(&self) -> Option<&str> {
+        let key = Key::of(&self.key);
+        (key.kind == "service").then_some(key.name)
+    }
 }
 
 impl fmt::Display for Difference {

@@ -5,10 +5,12 @@
 
 mod advice;
 mod members;
+mod mounts;
 mod names;
 mod networks;
 mod placement;
 mod ports;
+mod refusal;
 mod settings;
 mod stacks;
 mod tasks;
@@ -25,6 +27,7 @@ use crate::report::CheckReport;
 use crate::{Check, Location, Predicate, Probe, Status, Step};
 use advice::{advice_of, set_advice};
 pub use advice::{diagnosis, leading_failure};
+pub use refusal::Refusal;
 
 /// What a diagnosis may look at.
 pub struct Scene<'a> {
@@ -45,6 +48,8 @@ pub trait Machines {
     fn last_log_line(&self, task: &str) -> Option<String>;
     /// Returns the name of each machine, and its node ID if it's in any swarm.
     fn node_ids(&self) -> Vec<(String, Option<String>)>;
+    /// Returns whether a service is known to differ from the one that the step began with.
+    fn differs_from_start(&self, service: &str) -> bool;
 }
 
 /// An explanation of a failure, in a sentence or two. The more specific kinds come first.
@@ -82,12 +87,12 @@ impl Scene<'_> {
         let snapshot = Snapshot::new(Self::SOURCES, self.responses);
         let mut findings = Vec::new();
         for &index in &failed {
-            let found = self.examine_check(&snapshot, step, &step.checks[index]);
+            let found = self.examine_check(&snapshot, step, &step.checks[index], &reports[index].seen);
             findings.extend(found.into_iter().map(|finding| (index, finding)));
         }
 
         // A service whose settings are as asked may still be why a check fails.
-        for service in subjects(&snapshot, step) {
+        for service in self.subjects(&snapshot, step) {
             let about_it = failed.iter().find(|at| is_about(&step.checks[**at], service));
             let found = self.examine_service(&snapshot, step, service);
             findings.extend(found.into_iter().map(|finding| (*about_it.unwrap_or(&first), finding)));
@@ -110,11 +115,12 @@ impl Scene<'_> {
     }
 
     /// Compares what a failed check asks for with what is there.
-    fn examine_check(&self, snapshot: &Snapshot<'_>, step: &Step, check: &Check) -> Vec<Finding> {
+    fn examine_check(&self, snapshot: &Snapshot<'_>, step: &Step, check: &Check, seen: &str) -> Vec<Finding> {
         let object = match check.probe() {
             Probe::Object(object) => object,
             Probe::Http { url, from: Location::Node, .. } => {
-                return subjects(snapshot, step).filter_map(|service| ports::closed(snapshot, service, url)).collect();
+                let closed = |service| ports::closed(snapshot, service, url, seen);
+                return self.subjects(snapshot, step).filter_map(closed).collect();
             }
             _ => return Vec::new(),
         };
@@ -129,7 +135,7 @@ impl Scene<'_> {
             return Vec::from_iter(in_stack.or_else(|| names::misnamed(self, snapshot, object)));
         };
         // What held at the start can only have been broken by the learner, perhaps through another service.
-        if is_riddle(step, service) && check.always.is_none() {
+        if self.is_riddle(step, service) && check.always.is_none() {
             return Vec::from_iter(settings::wrong(&properties, object.name, check).map(Finding::Clue));
         }
 
@@ -138,6 +144,7 @@ impl Scene<'_> {
             placement::mistaken(snapshot, service, &properties, check),
             networks::open_route(&properties, object.name, check),
             networks::wrong_peer(snapshot, service, &properties, check),
+            mounts::path_as_volume(service, &properties, check),
             settings::wrong_mode(&properties, object.name, check),
             settings::wrong(&properties, object.name, check).map(Finding::Fact),
         ];
@@ -152,16 +159,24 @@ impl Scene<'_> {
             tasks::misplaced_option(service),
             placement::impossible(snapshot, service),
             tasks::failing(snapshot, service, &read_log),
+            mounts::all_removed(service),
             settings::set_for_rollbacks(service),
+            settings::set_after_release(service),
         ];
         findings.into_iter().flatten().collect()
     }
-}
 
-/// Returns the services that the exercise's checks are about, and whose faults may be named.
-fn subjects<'r>(snapshot: &Snapshot<'r>, step: &Step) -> impl Iterator<Item = &'r Value> {
-    let is_subject = |service: &&Value| step.checks.iter().any(|check| is_about(check, service));
-    snapshot.all("/services").filter(is_subject).filter(|service| !is_riddle(step, service))
+    /// Returns the services that the exercise's checks are about, and whose faults may be named.
+    fn subjects<'r>(&self, snapshot: &Snapshot<'r>, step: &Step) -> impl Iterator<Item = &'r Value> {
+        let is_subject = |service: &&Value| step.checks.iter().any(|check| is_about(check, service));
+        snapshot.all("/services").filter(is_subject).filter(|service| !self.is_riddle(step, service))
+    }
+
+    /// Returns whether the exercise began with this service, and the learner hasn't changed it. Its fault is theirs to find.
+    fn is_riddle(&self, step: &Step, service: &Value) -> bool {
+        let is_changed = || service["PreviousSpec"].is_object() || self.machines.differs_from_start(name(service));
+        began_with(step, service) && !is_changed()
+    }
 }
 
 fn is_about(check: &Check, service: &Value) -> bool {
@@ -175,11 +190,6 @@ fn is_about(check: &Check, service: &Value) -> bool {
 fn mismatches<'c>(check: &'c Check, properties: &'c Value) -> impl Iterator<Item = (&'static Property, &'c Predicate)> {
     let tested = check.expect.iter().flat_map(Predicate::properties);
     tested.filter(|(property, wanted)| !wanted.test(properties.get(property.key)))
-}
-
-/// Returns whether the exercise began with this service, and the learner hasn't changed it. Its fault is theirs to find.
-fn is_riddle(step: &Step, service: &Value) -> bool {
-    began_with(step, service) && !service["PreviousSpec"].is_object()
 }
 
 fn began_with(step: &Step, service: &Value) -> bool {

@@ -8,7 +8,8 @@ use crate::object::Object;
 use crate::object::snapshot::{Snapshot, name, stack_of, text};
 use crate::object_kind::ObjectKind;
 
-/// Explains why `object` is missing, if something else was evidently meant to be it.
+/// Explains why `object` is missing, if something else was evidently meant to be it. A missing service matters more than what
+/// other checks fail to get from it, so it is always named.
 pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Snapshot<'_>, object: Object<'_>) -> Option<Finding> {
     let wanted = object.name;
     let kind = object.kind.name();
@@ -26,7 +27,8 @@ pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Snapshot<'_>, object: Objec
     }
 
     let new_services = snapshot.all("/services").filter(|service| existing.contains(&name(service)));
-    (object.kind == ObjectKind::Service).then(|| unnamed_service(scene, new_services, wanted)).flatten()
+    let absence = || Finding::Fact(format!("There is no service `{wanted}`."));
+    (object.kind == ObjectKind::Service).then(|| unnamed_service(scene, new_services, wanted).unwrap_or_else(absence))
 }
 
 fn names_of<'r>(snapshot: &Snapshot<'r>, kind: ObjectKind) -> Option<Vec<&'r str>> {

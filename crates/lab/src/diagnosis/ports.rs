@@ -28,22 +28,32 @@ pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Fin
     None
 }
 
-/// Explains why the port of a `url` is closed, although the service mentions it.
-pub(super) fn closed(snapshot: &Snapshot<'_>, service: &Value, url: &str) -> Option<Finding> {
+/// Explains why a request to `url` got no answer, only the error `seen`, although the service mentions that port.
+pub(super) fn closed(snapshot: &Snapshot<'_>, service: &Value, url: &str, seen: &str) -> Option<Finding> {
     let (host, port) = url.split('/').nth(2)?.rsplit_once(':')?;
     let wanted: u64 = port.parse().ok()?;
     let name = name(service);
     let mut ports = list(service, "/Spec/EndpointSpec/Ports");
 
-    if let Some(port) = ports.clone().find(|port| port["PublishedPort"] == wanted) {
+    let published = ports.clone().filter(|port| port["PublishedPort"] == wanted);
+    if let Some(port) = published.min_by_key(|port| port["Protocol"] == "udp") {
         let node = snapshot.all("/nodes").find(|node| hostname(node) == host)?;
         let tasks = running(snapshot, service);
-        let runs_elsewhere = !tasks.is_empty() && tasks.iter().all(|task| task["NodeID"] != node["ID"]);
-        return (port["PublishMode"] == "host" && runs_elsewhere).then(|| {
-            Finding::Fact(format!(
-                "`{name}` publishes port {wanted} with `mode=host`, so only a node with one of its tasks answers, and {host} has none."
-            ))
-        });
+        if tasks.is_empty() {
+            return None;
+        }
+
+        let target = &port["TargetPort"];
+        let fact = if port["PublishMode"] == "host" && tasks.iter().all(|task| task["NodeID"] != node["ID"]) {
+            format!("with `mode=host`, so only a node with one of its tasks answers, and {host} has none")
+        } else if port["Protocol"] == "udp" {
+            "for UDP, but HTTP uses TCP".to_owned()
+        } else if seen.contains("connection refused") {
+            format!("and sends it to port {target} in the container, where nothing listens")
+        } else {
+            return None;
+        };
+        return Some(Finding::Fact(format!("`{name}` publishes port {wanted} {fact}.")));
     }
 
     Some(match ports.find(|port| port["TargetPort"] == wanted)?["PublishedPort"].as_u64() {

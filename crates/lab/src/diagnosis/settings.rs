@@ -18,10 +18,9 @@ pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<String
     let value = Feedback::default().value(service.get(property.key));
 
     // Authors word a condition themselves if its generated form is unreadable, as a regular expression is.
-    let is_worded = check.expect.iter().any(|expect| expect.feedback.wanted.is_some());
-    let wanted =
-        if is_worded { String::new() } else { format!("; wanted {}", Feedback::default().expectation(wanted)) };
-    Some(format!("A setting of `{name}` is wrong ({label}: now {value}{wanted})."))
+    let worded = check.expect.as_ref().and_then(|expect| expect.feedback.wanted.clone());
+    let wanted = worded.unwrap_or_else(|| Feedback::default().expectation(wanted));
+    Some(format!("A setting of `{name}` is wrong ({label}: now {value}; wanted {wanted})."))
 }
 
 /// Explains a wrong mode, which no update can correct.
@@ -49,7 +48,21 @@ pub(super) fn set_for_rollbacks(service: &Value) -> Option<Finding> {
     )))
 }
 
-/// Returns whether the service's own definition decides a property. Other services can join or leave its networks.
+/// Finds settings for updates that no update has used yet.
+pub(super) fn set_after_release(service: &Value) -> Option<Finding> {
+    let previous = service.get("PreviousSpec")?;
+    let has_changed = |part: &str| previous[part] != service["Spec"][part];
+
+    (has_changed("UpdateConfig") && !has_changed("TaskTemplate")).then(|| {
+        Finding::Fact(format!(
+            "Your last change to `{}` set how it's updated, but replaced no task. Those settings apply only to later releases.",
+            name(service)
+        ))
+    })
+}
+
+/// Returns whether the service's own definition decides a property. Its peers depend on other services, and `updated` on its
+/// history.
 fn is_own(property: &Property) -> bool {
-    property.is_declared && property.key != "peers"
+    property.is_declared && !["peers", "updated"].contains(&property.key)
 }

@@ -75,9 +75,16 @@ fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) 
     }
     if error.contains("No such image") {
         let image = image(&task["Spec"]);
-        return Some(Finding::Cause(format!(
-            "`{name}` can't start, because there is no image `{image}`. `docker images` lists the names and tags."
-        )));
+        let looks_like_image = program.contains('/') && program.contains(':') && !program.starts_with(['/', '.']);
+        return Some(Finding::Cause(match looks_like_image {
+            true => format!(
+                "Docker took `{image}` for the image of `{name}`, and `{program}` for its command. The first word that belongs \
+                 to no option is the image, so look for a stray space or a missing `=`."
+            ),
+            false => format!(
+                "`{name}` can't start, because there is no image `{image}`. `docker images` lists the names and tags."
+            ),
+        }));
     }
 
     let command: String = command(&task["Spec"]).chars().take(MAX_QUOTED).collect();
