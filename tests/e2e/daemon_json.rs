@@ -201,7 +201,7 @@ fn an_unusable_file_stops_the_daemon_with_the_message_that_validate_prints() {
 
     write(&c, "manager1", r#"{"debug": true,}"#);
     let prefix = format!("unable to configure the Docker daemon with file {FILE}");
-    let message = format!("{prefix}: invalid character '}}' looking for beginning of object key string");
+    let message = format!("{prefix}: invalid JSON: invalid character '}}' looking for beginning of object key string");
     assert_eq!(validate(), format!("{message}\n1"));
     fail_to_restart(&c, "manager1");
     await_log(&c, "manager1", |line| line.ends_with(&message));

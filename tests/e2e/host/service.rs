@@ -31,7 +31,8 @@ fn stops_and_starts(c: &Cluster) {
 }
 
 fn an_invalid_file_needs_a_start(c: &Cluster) {
-    let failure = "unable to configure the Docker daemon with file /etc/docker/daemon.json: invalid character '}'";
+    let failure =
+        "unable to configure the Docker daemon with file /etc/docker/daemon.json: invalid JSON: invalid character '}'";
     expect(c, r#"echo '{"labels": ["disk=ssd"],}' >/etc/docker/daemon.json"#, 0, &[]);
     expect(c, "systemctl restart docker", 1, &["Job for docker.service failed", "journalctl -xeu docker.service"]);
     expect(c, "systemctl status docker", 3, &["failed (Result: exit-code)", "status=1/FAILURE"]);

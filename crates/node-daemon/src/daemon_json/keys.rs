@@ -133,7 +133,7 @@ impl Type {
             (Self::Int, Value::Number(number)) => format!("number {number}"),
             _ => kind_of(value).to_owned(),
         };
-        Err(Mistake::Form(format!(
+        Err(Mistake::Json(format!(
             "json: cannot unmarshal {found} into Go struct field {path} of type {}",
             self.name()
         )))

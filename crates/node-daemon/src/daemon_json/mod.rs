@@ -66,9 +66,12 @@ pub(crate) struct Ignored {
 /// A mistake in the file. The variants are in the order in which Docker finds them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Mistake {
-    /// The file can't be read, isn't JSON, or has an unknown key or a value of the wrong type.
+    /// The file can't be read or decoded, or has an unknown key.
     #[error("{0}")]
     Form(String),
+    /// It isn't JSON, or has a value of the wrong type.
+    #[error("invalid JSON: {0}")]
+    Json(String),
     #[error("merged configuration validation from file and command line flags failed: {0}")]
     Value(String),
     #[error("{0}")]
@@ -82,14 +85,16 @@ impl Mistake {
     /// Returns the line that dockerd prints before it exits.
     pub fn line(&self, path: &str) -> String {
         match self {
-            Self::Form(_) | Self::Value(_) => format!("unable to configure the Docker daemon with file {path}: {self}"),
+            Self::Form(_) | Self::Json(_) | Self::Value(_) => {
+                format!("unable to configure the Docker daemon with file {path}: {self}")
+            }
             Self::LabelConflict(_) | Self::AtStart(_) => self.to_string(),
         }
     }
 
     fn rank(&self) -> u8 {
         match self {
-            Self::Form(_) => 0,
+            Self::Form(_) | Self::Json(_) => 0,
             Self::Value(_) => 1,
             Self::LabelConflict(_) => 2,
             Self::AtStart(_) => 3,

@@ -24,12 +24,12 @@ pub(super) fn object(bytes: &[u8]) -> Checked<Map<String, Value>> {
     match serde_json::from_str(text) {
         Ok(Value::Object(object)) => Ok(object),
         Ok(Value::Null) => Ok(Map::new()),
-        Ok(other) => Err(Mistake::Form(format!(
+        Ok(other) => Err(Mistake::Json(format!(
             "json: cannot unmarshal {} into Go value of type map[string]interface {{}}",
             kind_of(&other)
         ))),
         // The grammar allows a few things that `serde_json` refuses, such as a number that is out of range.
-        Err(error) => Err(check(text).err().unwrap_or_else(|| Mistake::Form(error.to_string()))),
+        Err(error) => Err(check(text).err().unwrap_or_else(|| Mistake::Json(error.to_string()))),
     }
 }
 
@@ -68,7 +68,7 @@ fn unexpected(found: char, context: &str) -> Mistake {
         control if control.is_control() => format!("\\x{first_byte:02x}"),
         other => other.to_string(),
     };
-    Mistake::Form(format!("invalid character '{shown}' {context}"))
+    Mistake::Json(format!("invalid character '{shown}' {context}"))
 }
 
 struct Scanner<'a>(Peekable<Chars<'a>>);
@@ -170,7 +170,7 @@ impl Scanner<'_> {
     }
 
     fn take(&mut self) -> Checked<char> {
-        self.0.next().ok_or_else(|| Mistake::Form("unexpected end of JSON input".into()))
+        self.0.next().ok_or_else(|| Mistake::Json("unexpected end of JSON input".into()))
     }
 
     /// Skips the next character if it's one of these, and returns whether it was.

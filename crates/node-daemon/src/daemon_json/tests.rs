@@ -46,7 +46,8 @@ fn mistakes_in_the_form_have_dockers_messages() {
         {"default-address-pools": [{"base": "10.0.0.0", "size": 24}]} => netip.ParsePrefix("10.0.0.0"): no '/'
         {"dns": ["x"]} => ParseAddr("x"): unable to parse IP"#;
     for (text, message) in table.trim().lines().map(|row| row.trim().split_once(" => ").unwrap()) {
-        assert_eq!(first_line(text), format!("unable to configure the Docker daemon with file F: {message}"));
+        let kind = if message.contains("directives") { "" } else { "invalid JSON: " };
+        assert_eq!(first_line(text), format!("unable to configure the Docker daemon with file F: {kind}{message}"));
     }
     assert!(first_line(&"[".repeat(60_000)).ends_with("exceeded max depth"));
 }

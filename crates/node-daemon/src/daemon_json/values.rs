@@ -171,7 +171,7 @@ fn log_level(text: &str) -> Checked<LevelFilter> {
 }
 
 fn dns_server(text: &str) -> Checked<&str> {
-    let invalid = |_| Mistake::Form(format!("ParseAddr({text:?}): unable to parse IP"));
+    let invalid = |_| Mistake::Json(format!("ParseAddr({text:?}): unable to parse IP"));
     text.parse::<IpAddr>().map(|_| text).map_err(invalid)
 }
 
@@ -311,6 +311,6 @@ fn prefix(text: &str) -> Checked<Cidr> {
             Some((_, bits)) if bits.parse::<u32>().is_ok() => "prefix length out of range".to_owned(),
             Some((_, bits)) => format!("bad bits after slash: {bits:?}"),
         };
-        Mistake::Form(format!("netip.ParsePrefix({text:?}): {why}"))
+        Mistake::Json(format!("netip.ParsePrefix({text:?}): {why}"))
     })
 }
