@@ -1,4 +1,5 @@
 //! Tests that `swarmlab check` waits only while its answer can still change.
+#![allow(clippy::unwrap_used)]
 
 use crate::pace::one_author;
 use crate::support::{Learner, eventually};

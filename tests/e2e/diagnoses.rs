@@ -6,6 +6,7 @@ const CHAPTER: &str = "# A lab
 
 ```console {step=refused}
 manager1$ docker network rm none-such
+...
 ```
 
 ```exercise {step=web}
@@ -67,8 +68,9 @@ fn a_refused_change_is_quoted_until_the_learner_makes_another() {
         let advice = advice_after("manager1", "docker service inspect none-such");
         assert!(advice.contains(expected), "neither looking nor checking is a change: {advice}");
 
-        let advice = advice_after("manager1", "docker network rm none-such");
-        assert!(!advice.contains("Your last"), "the demo is meant to fail: {advice}");
+        learner.says("solve refused", 0);
+        let advice = advice_after("manager1", "docker service ls");
+        assert!(!advice.contains("Your last"), "the lab ran that command: {advice}");
 
         let advice = advice_after(
             "manager1",

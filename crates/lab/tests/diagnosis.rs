@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lab::report::CheckReport;
-use lab::{Machines, Observation, Probe, Reply, Scene};
+use lab::{Machines, Observation, Probe, Refusal, Reply, Scene};
 use serde_json::{Value, json};
 
 const LAB: &str = r#"
@@ -75,11 +75,21 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
         "UpdateConfig": {},
     }});
     let original = service["Spec"].clone();
-    changes.iter().for_each(|(pointer, value)| *service["Spec"].pointer_mut(pointer).unwrap() = value.clone());
+    for (pointer, value) in changes {
+        match *pointer {
+            "UpdateStatus" => service["UpdateStatus"] = value.clone(),
+            _ => *service["Spec"].pointer_mut(pointer).unwrap() = value.clone(),
+        }
+    }
     if original["UpdateConfig"] != service["Spec"]["UpdateConfig"] {
         service["PreviousSpec"] = original;
     }
     let task = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "DesiredState": "running", "Spec": service["Spec"]["TaskTemplate"], "Status": status });
+    let older = json!({
+        "ServiceID": "s",
+        "Spec": { "ContainerSpec": { "Image": "tols:2" } },
+        "Status": { "State": "rejected", "Err": "No such image" },
+    });
     let node = json!({
         "ID": "n",
         "Spec": { "Role": "manager", "Labels": { "disk": "ssd" } },
@@ -92,7 +102,8 @@ fn diagnose(lab: &str, changes: &[(&str, Value)], status: Value) -> String {
         "Labels": { "com.docker.stack.namespace": "site" },
         "TaskTemplate": { "Networks": [{ "Target": "b" }] },
     }});
-    let responses = [json!([service, other]), json!([node]), json!([task]), json!([network]), json!([]), json!([])];
+    let responses =
+        [json!([service, other]), json!([node]), json!([task, older]), json!([network]), json!([]), json!([])];
 
     let lab = lab::parse("c.md", "```exercise {step=a}\nDo it.\n```\n", "labs/t/lab.toml", lab).unwrap();
     let report = |check: &lab::Check| {
@@ -326,10 +337,44 @@ fn update_settings_that_came_without_a_release_are_named() {
     assert!(diagnose(&lab, std::slice::from_ref(&order), json!({})).contains("apply only to later releases"));
 
     let image = ("/TaskTemplate/ContainerSpec/Image", json!("tools:2"));
-    assert_eq!(diagnose(&lab, &[order, image], json!({})), "The author's guess.");
+    let resumed = ("UpdateStatus", json!({ "State": "updating" }));
+    for release in [image, resumed] {
+        assert_eq!(diagnose(&lab, &[order.clone(), release], json!({})), "The author's guess.");
+    }
 }
 
 #[test]
 fn a_service_that_was_never_updated_has_no_wrong_setting() {
     assert_eq!(diagnose(&expecting("updated = true"), &[], json!({})), "The author's guess.");
+}
+
+#[test]
+fn a_setting_that_a_rollback_undid_is_traced_to_the_failed_task() {
+    let lab = expecting(r#"image = "tools:2""#);
+    let found = diagnose(&lab, &[("UpdateStatus", json!({ "State": "rollback_completed" }))], json!({}));
+    assert!(found.contains("rolled back, with every setting in it. A task from `tols:2` had failed"), "{found}");
+    assert!(diagnose(&lab, &[], json!({})).starts_with("A setting of `mailer` is wrong"));
+}
+
+#[test]
+fn a_refusal_is_followed_by_its_explanation_or_by_the_advice() {
+    let lab = lab::parse("c.md", "```exercise {step=a}\nDo it.\n```\n", "labs/t/lab.toml", LAB).unwrap();
+    let check = &lab.steps[0].checks[0];
+    for (line, error, expected) in [
+        (
+            "service update --network-add back web",
+            "Error response from daemon: network back not found",
+            "Your last `docker service update` failed on worker1: \"network back not found\". A service's network must",
+        ),
+        ("service update web", "network is already attached", "attached\". The author's guess."),
+        ("swarm join-token boss", "unknown role boss\n\nUsage: ...", "role boss\". The author's guess."),
+        ("--debug swarm init", "no\x1b[2J", "Your last `docker` failed on worker1: \"no[2J\"."),
+    ] {
+        let mut reports = [CheckReport::new(check, lab::judge(check, &Observation::File(None)))];
+        let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        Refusal { node: "worker1", args: &args, error }.lead(&mut reports);
+
+        let found = lab::diagnosis(&reports).unwrap();
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
 }

@@ -28,7 +28,7 @@ impl ActiveLab {
         }
 
         self.look_in_swarm(cluster, step, reports);
-        if let Some((node, change)) = last_change::failed(cluster, self.source()) {
+        if let Some((node, change)) = last_change::failed(cluster) {
             Refusal { node, args: &change.args, error: &change.error }.lead(reports);
         }
     }

@@ -8,8 +8,6 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use classroom::shell;
-use lab::{Lab, StepKind};
 use serde::{Deserialize, Serialize};
 
 use super::typed::Histories;
@@ -17,6 +15,7 @@ use crate::journal;
 use lab_cluster::engine::Cluster;
 use lab_cluster::engine::actions::HISTORY_FILES;
 use lab_runner::answer::classify;
+use lab_runner::executor::SCRIPTED;
 
 /// How much of an error is kept, in characters.
 const MAX_ERROR: usize = 500;
@@ -27,7 +26,7 @@ pub(super) struct Change {
     /// When it ended, by [`journal::now`].
     at: u64,
     pub args: Vec<String>,
-    /// Empty if it succeeded.
+    /// Empty if it succeeded, or if the lab ran it: some demos are meant to fail, and a reset may.
     pub error: String,
 }
 
@@ -37,6 +36,7 @@ pub(super) struct Change {
 #[allow(clippy::disallowed_methods, reason = "appends only to a file of the node's shells")]
 pub fn note(args: &[String], error: &str) {
     let Some(home) = std::env::var_os("HOME").filter(|_| is_change(args)) else { return };
+    let error = if std::env::var_os(SCRIPTED).is_some() { "" } else { error };
     let change = Change { at: journal::now(), args: args.to_vec(), error: error.chars().take(MAX_ERROR).collect() };
     let record = format!("\0{}\n", serde_json::to_string(&change).unwrap_or_default());
 
@@ -54,7 +54,7 @@ fn is_change(args: &[String]) -> bool {
 }
 
 /// Returns the latest change on any node, and that node, if the change failed and was the learner's own.
-pub(super) fn failed<'c>(cluster: &'c dyn Cluster, lab: &Lab) -> Option<(&'c str, Change)> {
+pub(super) fn failed(cluster: &dyn Cluster) -> Option<(&str, Change)> {
     let mut histories = Histories::of(cluster);
     let latest_on_each = cluster.nodes().iter().filter_map(|node| {
         let latest =
@@ -62,19 +62,5 @@ pub(super) fn failed<'c>(cluster: &'c dyn Cluster, lab: &Lab) -> Option<(&'c str
         Some((node.name.as_str(), latest?))
     });
 
-    let (node, change) = latest_on_each.max_by_key(|(_, change)| change.at)?;
-    (!change.error.is_empty() && !is_the_labs(lab, node, &change.args)).then_some((node, change))
-}
-
-/// Returns whether a demo or a reset has this command. Some of those are meant to fail, or allowed to.
-fn is_the_labs(lab: &Lab, node: &str, args: &[String]) -> bool {
-    let demos = lab.steps.iter().filter(|step| step.kind == StepKind::Demo).flat_map(|step| &step.commands);
-    let commands = demos.chain(lab.steps.iter().flat_map(|step| &step.reset)).filter(|command| command.node == node);
-
-    commands.flat_map(|command| shell::calls(&command.line)).any(|call| match call.argv().as_slice() {
-        ["docker", words @ ..] => {
-            words.len() == args.len() && words.iter().zip(args).all(|(word, arg)| word == arg || word.contains('$'))
-        }
-        _ => false,
-    })
+    latest_on_each.max_by_key(|(_, change)| change.at).filter(|(_, change)| !change.error.is_empty())
 }

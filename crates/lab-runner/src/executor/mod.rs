@@ -44,6 +44,9 @@ use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};
 use lab_cluster::stopwatch::Stopwatch;
 use lab_cluster::{host_command, speed};
 
+/// The variable that is set for a lab's own commands, so that their failures aren't taken for the learner's.
+pub const SCRIPTED: &str = "SWARMLAB_SCRIPTED";
+
 /// The text that reports show for a command that was retried after a transient Docker error.
 const RETRIED: &str = "Docker refused the command, so it was retried.";
 
@@ -459,7 +462,7 @@ impl<'a> Executor<'a> {
     ) -> Result<engine::ExecResult, EngineError> {
         let options = ExecOptions {
             timeout: stretched(timeout),
-            env: self.saved.iter().map(|(k, v)| (k.clone(), v.clone())).collect(),
+            env: self.saved.clone().into_iter().chain([(SCRIPTED.to_owned(), "1".to_owned())]).collect(),
             output_limit: lab::limits::OUTPUT_BYTES,
             ..ExecOptions::default()
         };

@@ -46,7 +46,8 @@ impl Cluster for Script {
 
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError> {
         let Command::Shell(line) = command else { panic!("only shell lines here") };
-        let env: String = options.env.iter().map(|(k, v)| format!("{k}={v} ")).collect();
+        let env: String =
+            options.env.iter().filter(|(k, _)| k != super::SCRIPTED).map(|(k, v)| format!("{k}={v} ")).collect();
         self.ran.lock().unwrap().push(format!("{node}$ {env}{line}"));
         let mut answers = self.answers.lock().unwrap();
         let list = answers.get_mut(line.as_str());

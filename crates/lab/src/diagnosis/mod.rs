@@ -98,7 +98,8 @@ impl Scene<'_> {
             findings.extend(found.into_iter().map(|finding| (*about_it.unwrap_or(&first), finding)));
         }
 
-        let best = findings.iter().min_by_key(|(at, finding)| (finding.rank(), *at));
+        // Among equals the first wins, so a wrong setting comes before the failure that it causes.
+        let best = findings.iter().min_by_key(|(_, finding)| finding.rank());
         let mut advised = step.checks.iter().zip(&*reports).filter(|(_, report)| advice_of(report).is_some());
         let (shown_at, text) = match best {
             Some((at, Finding::Cause(text))) => (*at, text),
@@ -139,6 +140,8 @@ impl Scene<'_> {
             return Vec::from_iter(settings::wrong(&properties, object.name, check).map(Finding::Clue));
         }
 
+        let with_rollback =
+            |fact| tasks::rolled_back(snapshot, service).into_iter().chain([fact]).collect::<Vec<_>>().join(" ");
         let findings = [
             ports::mixed_up(&properties, object.name, check),
             placement::mistaken(snapshot, service, &properties, check),
@@ -146,7 +149,7 @@ impl Scene<'_> {
             networks::wrong_peer(snapshot, service, &properties, check),
             mounts::path_as_volume(service, &properties, check),
             settings::wrong_mode(&properties, object.name, check),
-            settings::wrong(&properties, object.name, check).map(Finding::Fact),
+            settings::wrong(&properties, object.name, check).map(with_rollback).map(Finding::Fact),
         ];
         findings.into_iter().flatten().collect()
     }

@@ -5,6 +5,33 @@ use crate::report::CheckReport;
 
 /// What Docker puts in front of the reason, in this order.
 const WRAPPERS: [&str; 3] = ["Error response from daemon: ", "Error: ", " desc = "];
+/// Errors that don't say what to do: the start of a command, parts of its error with `...` between them, and the explanation.
+const EXPLAINED: [(&str, &str, &str); 8] = [
+    (
+        "docker swarm join",
+        "already part of a swarm",
+        "Run it on the machine that isn't a member yet. To change a member's role, use `docker node promote` on a manager.",
+    ),
+    (
+        "docker swarm join",
+        "",
+        "On a manager, `docker swarm join-token` prints this swarm's token and that manager's address.",
+    ),
+    ("docker service create", "name conflicts", "The service exists, so change it with `docker service update`."),
+    (
+        "docker service update",
+        "duplicate published ports",
+        "Remove the old mapping in the same command. `--publish-rm` takes the container's port.",
+    ),
+    (
+        "docker service",
+        "network ... not found",
+        "A service's network must exist, and have been created with `--driver overlay`.",
+    ),
+    ("docker network connect", "No such container", "That is for containers. A service has `--network-add`."),
+    ("docker stack", "must be a mapping", "That key needs settings below it, indented by more than the key."),
+    ("docker stack", "Additional property", "That key is misspelt, or its indentation puts it under the wrong parent."),
+];
 /// How much of the reason is quoted, in characters.
 const MAX_QUOTED: usize = 240;
 
@@ -20,18 +47,23 @@ pub struct Refusal<'a> {
 }
 
 impl Refusal<'_> {
-    /// Puts the refusal in front of the advice that the `reports` of a step's checks lead with.
+    /// Makes the `reports` of a step's checks lead with the refusal, followed by its explanation or else by their own advice.
     pub fn lead(&self, reports: &mut [CheckReport]) {
         let Some(leading) = leading_failure(reports) else { return };
         let report = &mut reports[leading];
 
         let verbs = self.args.iter().take(2).map(String::as_str);
-        let verbs: Vec<&str> = verbs.take_while(|word| word.bytes().all(|byte| byte.is_ascii_lowercase())).collect();
-        let command = ["docker"].into_iter().chain(verbs).collect::<Vec<_>>().join(" ");
-        let refusal = format!("Your last `{command}` failed on {}: \"{}\".", self.node, self.reason());
+        let verbs: Vec<&str> = verbs.take_while(|word| word.starts_with(|c: char| c.is_ascii_lowercase())).collect();
+        let command = ["docker"].into_iter().chain(verbs).collect::<Vec<_>>().join(" ").replace(char::is_control, " ");
+        let reason = self.reason();
+        let has_all = |parts: &str| parts.split("...").all(|part| reason.contains(part));
+        let explained = EXPLAINED
+            .iter()
+            .find(|(start, parts, _)| format!("{command} ").starts_with(&format!("{start} ")) && has_all(parts));
+        let rest = explained.map(|(_, _, explanation)| *explanation).or(advice_of(report)).unwrap_or_default();
 
-        let advice = advice_of(report).map_or_else(|| refusal.clone(), |advice| format!("{refusal} {advice}"));
-        set_advice(report, Some(&advice));
+        let advice = format!("Your last `{command}` failed on {}: \"{reason}\". {rest}", self.node);
+        set_advice(report, Some(advice.trim_end()));
     }
 
     /// Returns the first line of the error, without the wrappers.

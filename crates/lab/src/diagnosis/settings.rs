@@ -18,9 +18,13 @@ pub(super) fn wrong(service: &Value, name: &str, check: &Check) -> Option<String
     let value = Feedback::default().value(service.get(property.key));
 
     // Authors word a condition themselves if its generated form is unreadable, as a regular expression is.
-    let worded = check.expect.as_ref().and_then(|expect| expect.feedback.wanted.clone());
-    let wanted = worded.unwrap_or_else(|| Feedback::default().expectation(wanted));
-    Some(format!("A setting of `{name}` is wrong ({label}: now {value}; wanted {wanted})."))
+    // Their words cover the whole check.
+    let expect = check.expect.as_ref()?;
+    let wanted = match &expect.feedback.wanted {
+        Some(words) => format!("). The exercise asks for: {words}"),
+        None => format!("; wanted {})", Feedback::default().expectation(wanted)),
+    };
+    Some(format!("A setting of `{name}` is wrong ({label}: now {value}{wanted}."))
 }
 
 /// Explains a wrong mode, which no update can correct.
@@ -52,8 +56,10 @@ pub(super) fn set_for_rollbacks(service: &Value) -> Option<Finding> {
 pub(super) fn set_after_release(service: &Value) -> Option<Finding> {
     let previous = service.get("PreviousSpec")?;
     let has_changed = |part: &str| previous[part] != service["Spec"][part];
+    // Any change resumes an update that was paused.
+    let has_replaced_tasks = has_changed("TaskTemplate") || service["UpdateStatus"].is_object();
 
-    (has_changed("UpdateConfig") && !has_changed("TaskTemplate")).then(|| {
+    (has_changed("UpdateConfig") && !has_replaced_tasks).then(|| {
         Finding::Fact(format!(
             "Your last change to `{}` set how it's updated, but replaced no task. Those settings apply only to later releases.",
             name(service)

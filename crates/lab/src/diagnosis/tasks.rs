@@ -59,6 +59,21 @@ pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value, read_log: ReadLo
     ended_task(service, latest, node, read_log)
 }
 
+/// Explains a rollback after a failure, which has also undone the settings that came with the update.
+pub(super) fn rolled_back(snapshot: &Snapshot<'_>, service: &Value) -> Option<String> {
+    text(service, "/UpdateStatus/State").strip_prefix("rollback")?;
+    let tasks = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"] && !is_current(task, service));
+    let failed = tasks.filter(|task| matches!(text(task, "/Status/State"), "failed" | "rejected"));
+    let latest = failed.max_by_key(|task| text(task, "/Status/Timestamp"))?;
+
+    Some(format!(
+        "The last update of `{}` was rolled back, with every setting in it. A task from `{}` had failed: {}.",
+        name(service),
+        image(&latest["Spec"]),
+        error_of(latest)
+    ))
+}
+
 fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) -> Option<Finding> {
     let name = name(service);
     let error = text(task, "/Status/Err");
@@ -118,6 +133,7 @@ fn ended_task(service: &Value, task: &Value, node: &str, read_log: ReadLog<'_>) 
     }))
 }
 
+/// Returns the first sentence of a task's error.
 fn error_of(task: &Value) -> String {
-    text(task, "/Status/Err").chars().take(MAX_QUOTED).collect()
+    text(task, "/Status/Err").split(". ").next().unwrap_or_default().chars().take(MAX_QUOTED).collect()
 }
