@@ -66,7 +66,7 @@ fn what_is_left_at_a_mount_point_leads_nowhere_at_the_next_boot() {
         fault(&c, "kill manager1");
         fault(&c, "start manager1");
 
-        assert_eq!(run(&c, "worker1", "ls -A /root").1, ".bashrc\n");
+        assert_eq!(run(&c, "worker1", "ls -A /root").1, ".bashrc\n.swarmlab-exits\n");
         expect(&c, "test ! -L /var && test ! -L /tmp && test -L /var.replaced-1 && docker info", 0, &[]);
     }
 }
