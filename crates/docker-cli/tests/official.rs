@@ -339,7 +339,8 @@ fn masked(text: &str) -> String {
 fn is_id(word: &str) -> bool {
     let hex = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
     let base36 = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'z'));
-    word.bytes().any(|b| b.is_ascii_digit()) && (hex && matches!(word.len(), 12 | 64) || base36 && word.len() == 25)
+    // One ID in a few thousand has no digit.
+    hex && matches!(word.len(), 12 | 64) || base36 && word.len() == 25
 }
 
 /// Sorts a spec's environment variables and ports, because the Docker CLI sends the variables in random order when it
