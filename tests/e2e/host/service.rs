@@ -31,12 +31,13 @@ fn stops_and_starts(c: &Cluster) {
 }
 
 fn an_invalid_file_needs_a_start(c: &Cluster) {
+    // Docker 20.10 has no "invalid JSON: " between these. `daemon_json.rs` tests our whole message.
     let failure =
-        "unable to configure the Docker daemon with file /etc/docker/daemon.json: invalid JSON: invalid character '}'";
+        ["unable to configure the Docker daemon with file /etc/docker/daemon.json: ", "invalid character '}'"];
     expect(c, r#"echo '{"labels": ["disk=ssd"],}' >/etc/docker/daemon.json"#, 0, &[]);
     expect(c, "systemctl restart docker", 1, &["Job for docker.service failed", "journalctl -xeu docker.service"]);
     expect(c, "systemctl status docker", 3, &["failed (Result: exit-code)", "status=1/FAILURE"]);
-    expect(c, "journalctl -xeu docker.service", 0, &[failure]);
+    expect(c, "journalctl -xeu docker.service", 0, &failure);
 
     // The node comes back without its daemon, so that the file can be repaired.
     for restart in [|c: &Cluster| drop([fault(c, "kill manager1"), fault(c, "start manager1")]), stop_and_resume] {
