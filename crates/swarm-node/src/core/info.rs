@@ -40,7 +40,8 @@ impl Core {
             info.remote_managers = managing.managers();
             // A manager without a leader is still a manager. The missing leader is reported in `error`.
             info.control_available = true;
-            if managing.manager.leader().is_none() && info.error.is_empty() {
+            // A manager that has just been elected can't serve requests yet either.
+            if active.route(0).is_err() && info.error.is_empty() {
                 info.error = NO_LEADER.to_owned();
             }
             info.nodes = store.nodes().len() as u64;
