@@ -13,6 +13,7 @@ pub mod forward;
 pub mod home;
 pub mod host_command;
 pub mod host_http;
+pub mod inspect;
 pub mod interrupt;
 pub mod local_node;
 pub mod machine;

@@ -17,7 +17,6 @@ pub mod error;
 pub mod executor;
 pub mod fixtures;
 pub mod folder;
-mod json;
 pub mod listener;
 pub mod outline;
 pub mod output;

@@ -73,7 +73,7 @@ fn send(
 }
 
 /// Waits for a request.
-pub(super) fn block_on<T: Send>(request: impl Future<Output = Result<T, ApiError>> + Send) -> Result<T, ApiError> {
+pub(crate) fn block_on<T: Send>(request: impl Future<Output = Result<T, ApiError>> + Send) -> Result<T, ApiError> {
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()

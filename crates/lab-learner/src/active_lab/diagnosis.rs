@@ -2,7 +2,6 @@
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,8 +10,9 @@ use lab::{HintParts, LAB_NODE, Machines, Refusal, Scene, Status, Step, StepKind}
 use serde_json::Value;
 
 use super::{ActiveLab, last_change, user_objects};
-use lab_cluster::engine::{Cluster, api, view};
+use lab_cluster::engine::{Cluster, api};
 use lab_cluster::host_http::with_local_ports;
+use lab_cluster::inspect::{Daemon, Manager, query};
 use lab_runner::states::{Difference, Stage};
 
 /// A diagnosis isn't worth waiting for a node that hangs.
@@ -53,14 +53,11 @@ fn use_local_ports(cluster: &dyn Cluster, report: &mut CheckReport) {
     }
 }
 
-/// Returns the socket of the first manager that answers, and its responses.
-fn ask_a_manager(cluster: &dyn Cluster) -> Option<(PathBuf, Vec<Arc<Value>>)> {
-    cluster.nodes().iter().find_map(|node| {
-        let socket = cluster.socket(&node.name).ok()?;
-        let responses = Scene::SOURCES.iter().map(|path| view::read(&socket, path, TIMEOUT).ok());
-        let responses = responses.collect::<Option<_>>()?;
-        Some((socket, responses))
-    })
+/// Returns a manager that answers, and its responses.
+fn ask_a_manager(cluster: &dyn Cluster) -> Option<(Daemon, Vec<Arc<Value>>)> {
+    let daemon = Manager::of(cluster, TIMEOUT)?.daemon;
+    let responses = Scene::SOURCES.iter().map(|path| daemon.response(path).ok()).collect::<Option<_>>()?;
+    Some((daemon, responses))
 }
 
 /// How the cluster differs from the step's start. Finding out takes several requests, and is rarely needed.
@@ -68,19 +65,10 @@ type Differences<'a> = LazyCell<Vec<Difference>, Box<dyn FnOnce() -> Vec<Differe
 
 struct LabMachines<'a> {
     cluster: &'a dyn Cluster,
-    manager: PathBuf,
+    manager: Daemon,
     /// A container with one of these names is the book's, and not the learner's mistake.
     demos_names: &'a [String],
     differences: Differences<'a>,
-}
-
-impl LabMachines<'_> {
-    fn ask_each(&self, path: &str) -> impl Iterator<Item = (String, Arc<Value>)> {
-        self.cluster.nodes().iter().filter_map(move |node| {
-            let socket = self.cluster.socket(&node.name).ok()?;
-            Some((node.name.clone(), view::read(&socket, path, TIMEOUT).ok()?))
-        })
-    }
 }
 
 impl Machines for LabMachines<'_> {
@@ -89,18 +77,22 @@ impl Machines for LabMachines<'_> {
             return None;
         }
 
-        let wanted = format!("/{name}");
-        let has_it = |list: &Value| list.as_array().into_iter().flatten().any(|found| found["Names"][0] == wanted);
-        self.ask_each("/containers/json?all=1").find(|(_, list)| has_it(list)).map(|(node, _)| node)
+        let has_it = |daemon: &Daemon| {
+            daemon.read(query::CONTAINERS).is_ok_and(|all| all.iter().any(|found| found.name() == name))
+        };
+        Daemon::all(self.cluster, TIMEOUT).into_iter().find(has_it).map(|daemon| daemon.name)
     }
 
     fn last_log_line(&self, task: &str) -> Option<String> {
-        api::last_log_line(&self.manager, task, TIMEOUT).ok().filter(|line| !line.is_empty())
+        api::last_log_line(&self.manager.socket, task, TIMEOUT).ok().filter(|line| !line.is_empty())
     }
 
     fn node_ids(&self) -> Vec<(String, Option<String>)> {
-        let id_in = |info: &Value| info["Swarm"]["NodeID"].as_str().filter(|id| !id.is_empty()).map(str::to_owned);
-        self.ask_each("/info").map(|(node, info)| (node, id_in(&info))).collect()
+        let with_id = |daemon: Daemon| {
+            let id = daemon.read(query::INFO).ok()?.swarm.node_id;
+            Some((daemon.name, Some(id).filter(|id| !id.is_empty())))
+        };
+        Daemon::all(self.cluster, TIMEOUT).into_iter().filter_map(with_id).collect()
     }
 
     fn differs_from_start(&self, service: &str) -> bool {

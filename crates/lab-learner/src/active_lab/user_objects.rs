@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lab::{Lab, Step, StepKind};
-use serde_json::Value;
 
 use super::ActiveLab;
 use crate::progress_file::cluster_name;
-use lab_cluster::engine::{self, Cluster, Role, api};
+use lab_cluster::engine::{self, Cluster};
+use lab_cluster::inspect::{Daemon, Manager, query};
 use lab_runner::states::States;
 
 /// The timeout for one request, long enough for a busy machine. A node that doesn't respond is skipped.
@@ -44,61 +44,45 @@ pub fn of_lab(active: &ActiveLab) -> Vec<String> {
 
 fn of(cluster: &dyn Cluster, known: &Known) -> Vec<String> {
     let broken = cluster.broken().unwrap_or_default();
-    let running_nodes = || cluster.nodes().iter().filter(|node| !broken.is_silent(&node.name));
+    let mut daemons = Daemon::all(cluster, TIMEOUT);
+    daemons.retain(|daemon| !broken.is_silent(&daemon.name));
 
     let mut found = BTreeSet::new();
-    for node in running_nodes() {
-        found.extend(on_node(cluster, &node.name, known));
+    for daemon in &daemons {
+        let unknown = on_node(daemon).filter(|(_, name)| !known.has(name));
+        found.extend(unknown.map(|(kind, name)| format!("the {kind} {name} on {}", daemon.name)));
     }
-
-    // Find one manager that responds, and list all swarm objects through it. Give up if none responds: without a
-    // leader, every further request would fail slowly.
-    let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
-    if let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) {
-        found.extend(in_swarm(cluster, &manager.name, known));
+    if let Ok(manager) = Manager::find(&daemons, None) {
+        let unknown = in_swarm(&manager.daemon).filter(|(_, name)| !known.has(name));
+        found.extend(unknown.map(|(kind, name)| format!("the {kind} {name}")));
     }
     found.into_iter().collect()
 }
 
-/// Lists the learner's containers and volumes on one node.
-fn on_node(cluster: &dyn Cluster, node: &str, known: &Known) -> Vec<String> {
-    let mut found = Vec::new();
-    for (kind, path, name_field) in
-        [("container", "/containers/json?all=1", "/Names/0"), ("volume", "/volumes", "/Name")]
-    {
-        let objects = list(cluster, node, path).unwrap_or_default();
-        found.extend(known.unknown_names(&objects, name_field).map(|name| format!("the {kind} {name} on {node}")));
+/// Returns the kinds and names of a node's containers and volumes, except those of tasks and anonymous ones.
+fn on_node(daemon: &Daemon) -> impl Iterator<Item = (&'static str, String)> + use<> {
+    let containers = daemon.read(query::CONTAINERS).unwrap_or_default().into_iter();
+    let standalone = containers.filter(|container| container.task().is_none());
+
+    let is_anonymous = |name: &str| name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let volumes = daemon.read(query::VOLUMES).unwrap_or_default().volumes.into_iter();
+    let named = volumes.filter(move |volume| !is_anonymous(&volume.name));
+
+    let containers = standalone.map(|container| ("container", container.name().to_owned()));
+    containers.chain(named.map(|volume| ("volume", volume.name)))
+}
+
+/// Returns the kinds and names of the swarm's objects.
+fn in_swarm(manager: &Daemon) -> impl Iterator<Item = (&'static str, String)> + use<> {
+    let services = manager.read(query::SERVICES).unwrap_or_default().into_iter();
+    let networks = manager.read(query::NETWORKS).unwrap_or_default().into_iter();
+
+    let mut found = Vec::from_iter(services.map(|service| ("service", service.spec.name)));
+    found.extend(networks.map(|network| ("network", network.name)));
+    for (kind, query) in [("secret", query::SECRETS), ("config", query::CONFIGS)] {
+        found.extend(manager.read(query).unwrap_or_default().into_iter().map(|object| (kind, object.spec.name)));
     }
-    found
-}
-
-/// Lists the learner's swarm objects.
-fn in_swarm(cluster: &dyn Cluster, manager: &str, known: &Known) -> Vec<String> {
-    let mut found = Vec::new();
-    for (kind, path, name_field) in [
-        ("service", "/services", "/Spec/Name"),
-        ("secret", "/secrets", "/Spec/Name"),
-        ("config", "/configs", "/Spec/Name"),
-        ("network", "/networks", "/Name"),
-    ] {
-        let objects = list(cluster, manager, path).unwrap_or_default();
-        found.extend(known.unknown_names(&objects, name_field).map(|name| format!("the {kind} {name}")));
-    }
-    found
-}
-
-/// Lists objects through a node's API. Returns `None` if the request fails.
-fn list(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Vec<Value>> {
-    let response = api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()?;
-    // The API wraps the list of volumes in a JSON object.
-    response.get("Volumes").unwrap_or(&response).as_array().cloned()
-}
-
-/// Returns whether Docker created the object implicitly: a task's container or an anonymous volume.
-fn is_implicit(object: &Value) -> bool {
-    let name = object["Name"].as_str().unwrap_or_default();
-    let is_anonymous = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
-    is_anonymous || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
+    found.into_iter()
 }
 
 /// Returns the words of a step that may be the name of an object or a file.
@@ -116,13 +100,6 @@ impl Known {
         let words =
             lab.steps.iter().filter(|step| step.kind == StepKind::Exercise || !states.has(step)).flat_map(names_in);
         Self(words.chain(states.names().chain(BUILTIN_NETWORKS).map(str::to_owned)).collect())
-    }
-
-    /// Returns the names of the objects that no step creates.
-    fn unknown_names<'v>(&self, all: &'v [Value], name: &str) -> impl Iterator<Item = &'v str> {
-        let names =
-            all.iter().filter(|object| !is_implicit(object)).filter_map(move |object| object.pointer(name)?.as_str());
-        names.map(|name| name.trim_start_matches('/')).filter(|name| !self.has(name))
     }
 
     /// Returns whether a step mentions `name`, or each part of a stack-qualified name such as `shop_web`.

@@ -3,13 +3,13 @@
 //! `observe` asks the nodes, `draw` turns their answers into the `model`, and `riddle` withholds what would give an exercise away.
 #![allow(missing_docs, reason = "most fields are named as in Docker's API, and the others have a comment")]
 
-pub mod docker;
 pub mod draw;
 pub mod job;
 pub mod model;
 pub mod observe;
 pub mod riddle;
 pub mod spec;
+pub mod text;
 
 use crate::active_lab::ActiveLab;
 use job::block_on;
@@ -52,7 +52,7 @@ pub fn look(seen: &mut Observation, cluster: &dyn Cluster, layers: &[Layer]) -> 
     let running = seen.nodes.iter().filter(|name| !seen.is_off(name));
     let sockets: Vec<Socket> = running.filter_map(|name| Some((name.clone(), cluster.socket(name).ok()?))).collect();
 
-    let local = |(name, socket): &Socket| Some((name.clone(), block_on(observe::local(socket, layers))?.ok()?));
+    let local = |socket: &Socket| Some((socket.0.clone(), block_on(observe::local(socket, layers))?.ok()?));
     seen.local = sockets.iter().filter_map(local).collect();
     if let Some(answer) = block_on(observe::swarm(&sockets, None, layers)) {
         seen.set_swarm(answer);

@@ -1,18 +1,15 @@
 //! Queries the managers for the swarm's state, and each node for what really runs on it. It only sends `GET` requests.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use serde::de::DeserializeOwned;
-
-use super::docker::{self, Container, Member, Named, Network, Service, Stored, Task, Volumes};
 use super::spec::Layer;
+use super::text::MAX_CHARS;
 use lab_cluster::engine::FaultState;
 use lab_cluster::engine::api::ApiError;
-use lab_cluster::engine::view;
+use lab_cluster::inspect::objects::{Container, Member, Volume};
+use lab_cluster::inspect::{self, Daemon, Manager, Swarm, query};
 
 /// The timeout for listing the nodes, and for a node's own lists. A manager without a leader takes longer to refuse.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,20 +39,7 @@ pub struct Observation {
 #[derive(Default)]
 pub struct Local {
     pub containers: Vec<Container>,
-    pub volumes: Vec<Named>,
-}
-
-/// One manager's view of the swarm.
-#[derive(Default)]
-pub struct Swarm {
-    /// The manager that answered.
-    pub source: String,
-    pub members: Vec<Member>,
-    pub services: Vec<Service>,
-    pub tasks: Vec<Task>,
-    pub networks: Vec<Network>,
-    pub secrets: Vec<Stored>,
-    pub configs: Vec<Stored>,
+    pub volumes: Vec<Volume>,
 }
 
 /// Why a node doesn't list the swarm's nodes.
@@ -110,61 +94,51 @@ impl Observation {
 }
 
 /// Queries one node's daemon.
-pub async fn local(socket: &Path, layers: &[Layer]) -> Result<Local, ApiError> {
-    let mut local = Local { containers: get(socket, "/containers/json", TIMEOUT).await?, volumes: Vec::new() };
+pub async fn local(socket: &Socket, layers: &[Layer]) -> Result<Local, ApiError> {
+    let daemon = daemon_at(socket);
+    let mut local = Local { containers: daemon.get(query::RUNNING_CONTAINERS).await?, volumes: Vec::new() };
     if layers.contains(&Layer::Volumes) {
-        local.volumes = get::<Volumes>(socket, "/volumes", TIMEOUT).await?.volumes;
+        local.volumes = daemon.get(query::VOLUMES).await?.volumes;
     }
     Ok(local)
 }
 
 /// Queries the manager that answered `last`, or else any node, because roles change during a lab.
 pub async fn swarm(sockets: &[Socket], last: Option<&str>, layers: &[Layer]) -> Result<Swarm, Refusals> {
-    let mut refusals = Refusals::new();
-    for is_last in [true, false] {
-        let asked = sockets.iter().filter(|(name, _)| (Some(name.as_str()) == last) == is_last);
-        let mut answers: FuturesUnordered<_> =
-            asked.map(|socket| async move { (&socket.0, view_of(socket, layers).await) }).collect();
+    let daemons: Vec<Daemon> = sockets.iter().map(daemon_at).collect();
+    let classify = |errors: inspect::Errors| errors.into_iter().map(|(node, error)| (node, refusal(&error))).collect();
+    let manager = Manager::among(&daemons, last).await.map_err::<Refusals, _>(classify)?;
 
-        while let Some((name, answer)) = answers.next().await {
-            match answer {
-                Ok(swarm) => return Ok(swarm),
-                Err(error) => refusals.insert(name.clone(), refusal(&error.to_string())),
-            };
-        }
-    }
-    Err(refusals)
+    let name = manager.daemon.name.clone();
+    view_of(manager, layers).await.map_err(|error| [(name, refusal(&error))].into())
 }
 
-async fn view_of((name, socket): &Socket, layers: &[Layer]) -> Result<Swarm, ApiError> {
-    let mut swarm = Swarm {
-        source: name.clone(),
-        members: get(socket, "/nodes", TIMEOUT).await?,
-        services: get(socket, "/services?status=true", LIST_TIMEOUT).await?,
-        tasks: get(socket, "/tasks", LIST_TIMEOUT).await?,
-        ..Swarm::default()
-    };
+fn daemon_at((name, socket): &Socket) -> Daemon {
+    Daemon::at(name, socket.clone(), TIMEOUT).truncating(MAX_CHARS)
+}
+
+async fn view_of(mut manager: Manager, layers: &[Layer]) -> Result<Swarm, ApiError> {
+    manager.daemon.timeout = LIST_TIMEOUT;
+    let daemon = manager.daemon.clone();
+    let mut swarm = manager.swarm_with(query::SERVICES_WITH_COUNTS).await?;
 
     if layers.contains(&Layer::Networks) {
-        swarm.networks = get(socket, "/networks", LIST_TIMEOUT).await?;
+        swarm.networks = daemon.get(query::NETWORKS).await?;
     }
     if layers.contains(&Layer::Secrets) {
-        swarm.secrets = get(socket, "/secrets", LIST_TIMEOUT).await?;
-        swarm.configs = get(socket, "/configs", LIST_TIMEOUT).await?;
+        swarm.secrets = daemon.get(query::SECRETS).await?;
+        swarm.configs = daemon.get(query::CONFIGS).await?;
     }
     Ok(swarm)
 }
 
 /// Classifies Docker's error message. The status is 503 in all these cases.
-fn refusal(message: &str) -> Refusal {
+fn refusal(error: &ApiError) -> Refusal {
+    let message = error.to_string();
     let known = [
         ("Worker nodes", Refusal::Worker),
         ("docker swarm init", Refusal::NotInSwarm),
         ("docker swarm unlock", Refusal::Locked),
     ];
     known.into_iter().find(|(words, _)| message.contains(words)).map_or(Refusal::NoAnswer, |(_, refusal)| refusal)
-}
-
-async fn get<T: DeserializeOwned>(socket: &Path, path: &str, timeout: Duration) -> Result<T, ApiError> {
-    docker::parse(&*view::get(socket, path, timeout).await?).map_err(|error| ApiError::Transport(error.to_string()))
 }

@@ -8,18 +8,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use lab_cluster::engine::Cluster;
-use lab_cluster::engine::api::{self, ApiError};
-use serde_json::Value;
+use lab_cluster::engine::api::ApiError;
+use lab_cluster::inspect::objects::{Container, Image, Network, Service, SwarmSettings, Task, Volume};
+use lab_cluster::inspect::{Daemon, Manager, Swarm, query};
 
 use super::mention::{Kind, Mention, Shape, mentions};
-use crate::json::{list, text};
 
 /// The description of the key that `docker swarm unlock` asks for.
 pub const UNLOCK_KEY: &str = "the unlock key";
-
-const NODE_PATHS: [&str; 4] = ["/containers/json?all=1", "/images/json", "/volumes", "/networks"];
-const SWARM_PATHS: [&str; 8] =
-    ["/nodes", "/services", "/tasks", "/networks", "/secrets", "/configs", "/swarm", "/swarm/unlockkey"];
 
 /// A value, and what it identifies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,27 +120,59 @@ impl Inventory {
     }
 }
 
-/// Asks each running node for its own section and, because any node may be a manager, for the swarm's.
+/// Asks each running node for its own section, and a manager for the swarm's.
 fn fetch_sections(cluster: &dyn Cluster, timeout: Duration) -> Vec<Result<Section, ApiError>> {
-    let off = cluster.broken().unwrap_or_default().nodes;
-    let names = cluster.nodes().iter().map(|node| node.name.as_str());
-    let is_off = |name: &str| off.iter().any(|node| node.name == name);
-    let running = names.filter(|name| !is_off(name));
-    let sockets: Vec<_> = running.filter_map(|name| Some((name, cluster.socket(name).ok()?))).collect();
+    let broken = cluster.broken().unwrap_or_default();
+    let mut daemons = Daemon::all(cluster, timeout);
+    daemons.retain(|daemon| !broken.is_down(&daemon.name));
 
-    // Ask at the same time, because each manager without a quorum uses up the timeout.
+    // Ask at the same time, because a node that hangs uses up the timeout.
     std::thread::scope(|scope| {
-        let mut threads = Vec::new();
-        for (name, socket) in &sockets {
-            let get = move |path: &str| api::call(socket, "GET", path, None, timeout);
-            threads.push(scope.spawn(move || Section::of_swarm(&get)));
-            threads.push(scope.spawn(move || Section::of_node(name, &get)));
-        }
-        threads.into_iter().filter_map(|thread| thread.join().ok()).collect()
+        let threads = Vec::from_iter(daemons.iter().map(|daemon| scope.spawn(|| fetch_node(daemon))));
+        let mut sections = match Manager::find(&daemons, None) {
+            Ok(manager) => vec![fetch_swarm(manager)],
+            Err(errors) => errors.into_values().map(Err).collect(),
+        };
+        sections.extend(threads.into_iter().filter_map(|thread| thread.join().ok()));
+        sections
     })
 }
 
-type Get<'a> = dyn Fn(&str) -> Result<Value, ApiError> + 'a;
+fn fetch_swarm(manager: Manager) -> Result<Section, ApiError> {
+    let daemon = manager.daemon.clone();
+    let mut swarm = manager.swarm()?;
+    swarm.add_other_objects(&daemon)?;
+
+    let key = unless_refused(daemon.read(query::UNLOCK_KEY))?;
+    Ok(Section::of_swarm(&swarm, &daemon.read(query::SWARM)?, &key.unlock_key))
+}
+
+fn fetch_node(daemon: &Daemon) -> Result<Section, ApiError> {
+    let objects = NodeObjects {
+        containers: daemon.read(query::CONTAINERS)?,
+        images: unless_refused(daemon.read(query::IMAGES))?,
+        volumes: unless_refused(daemon.read(query::VOLUMES))?.volumes,
+        networks: unless_refused(daemon.read(query::NETWORKS))?,
+    };
+    Ok(Section::of_node(&daemon.name, &objects))
+}
+
+/// A node that refuses a request has no such objects.
+fn unless_refused<T: Default>(answer: Result<T, ApiError>) -> Result<T, ApiError> {
+    match answer {
+        Err(ApiError::Refused { .. }) => Ok(T::default()),
+        answer => answer,
+    }
+}
+
+/// What a node lists.
+#[derive(Default)]
+pub(super) struct NodeObjects {
+    pub containers: Vec<Container>,
+    pub images: Vec<Image>,
+    pub volumes: Vec<Volume>,
+    pub networks: Vec<Network>,
+}
 
 /// The objects of one node, or of the swarm.
 #[derive(Default)]
@@ -156,129 +184,127 @@ pub(super) struct Section {
 }
 
 impl Section {
-    pub(super) fn of_swarm(get: &Get<'_>) -> Result<Self, ApiError> {
-        let [nodes, services, tasks, networks, secrets, configs, swarm, key] = get_all(get, SWARM_PATHS)?;
+    pub(super) fn of_swarm(swarm: &Swarm, settings: &SwarmSettings, unlock_key: &str) -> Self {
         let mut section = Self::default();
 
-        for node in newest_first(&nodes) {
-            let name = text(node, "/Description/Hostname");
-            let object = section.add(Kind::Node, text(node, "/ID"), format!("the node {name}"));
-            object.name = name.to_owned();
-            object.is_up = text(node, "/Status/State") != "down";
+        for node in newest_first(&swarm.members, |node| &node.created_at) {
+            let object = section.add(Kind::Node, &node.id, format!("the node {}", node.name()));
+            object.name = node.name().to_owned();
+            object.is_up = node.status.state != "down";
         }
 
-        for (kind, noun, objects) in [(Kind::Secret, "secret", &secrets), (Kind::Config, "config", &configs)] {
-            for object in list(objects) {
-                let name = text(object, "/Spec/Name");
-                section.add(kind, text(object, "/ID"), format!("the {noun} {name}")).name = name.to_owned();
+        for (kind, noun, objects) in
+            [(Kind::Secret, "secret", &swarm.secrets), (Kind::Config, "config", &swarm.configs)]
+        {
+            for object in objects {
+                let name = &object.spec.name;
+                section.add(kind, &object.id, format!("the {noun} {name}")).name.clone_from(name);
             }
         }
-        section.add_networks(&networks, "swarm");
+        section.add_networks(&swarm.networks, "swarm");
 
-        newest_first(&services).into_iter().for_each(|service| section.add_service(service));
-        newest_first(&tasks).into_iter().for_each(|task| section.add_task(task));
+        newest_first(&swarm.services, |service| &service.created_at).for_each(|service| section.add_service(service));
+        newest_first(&swarm.tasks, |task| &task.created_at).for_each(|task| section.add_task(task));
 
-        section.add(Kind::Swarm, text(&swarm, "/ID"), "the swarm".into());
-        section.add(Kind::Token, text(&swarm, "/JoinTokens/Worker"), "the worker token".into());
-        section.add(Kind::Token, text(&swarm, "/JoinTokens/Manager"), "the manager token".into());
-        section.add(Kind::UnlockKey, text(&key, "/UnlockKey"), UNLOCK_KEY.into());
+        section.add(Kind::Swarm, &settings.id, "the swarm".into());
+        section.add(Kind::Token, &settings.join_tokens.worker, "the worker token".into());
+        section.add(Kind::Token, &settings.join_tokens.manager, "the manager token".into());
+        section.add(Kind::UnlockKey, unlock_key, UNLOCK_KEY.into());
 
         section.objects.retain(|object| !object.value.is_empty());
-        Ok(section)
+        section
     }
 
-    pub(super) fn of_node(node: &str, get: &Get<'_>) -> Result<Self, ApiError> {
-        let [containers, images, volumes, networks] = get_all(get, NODE_PATHS)?;
+    pub(super) fn of_node(node: &str, objects: &NodeObjects) -> Self {
         let mut section = Self { node: Some(node.to_owned()), ..Self::default() };
 
         // Docker lists the newest container first, but a service's replicas start in any order.
-        let mut containers: Vec<&Value> = list(&containers).collect();
+        let mut containers = Vec::from_iter(&objects.containers);
         // Sort them by slot, which is the middle of a task's name: `SERVICE.SLOT.ID`.
-        containers.sort_by_key(|container| text(container, "/Labels/com.docker.swarm.task.name").split('.').nth(1));
+        containers.sort_by_key(|container| container.labels.get("com.docker.swarm.task.name")?.split('.').nth(1));
         containers.into_iter().for_each(|container| section.add_container(container));
 
-        for image in list(&images) {
-            let tag = list(&image["RepoTags"]).filter_map(Value::as_str).min().unwrap_or("<none>");
-            section.add(Kind::Image, digest(text(image, "/Id")), format!("the image {tag}"));
-            section.add(Kind::Digest, digest(text(image, "/RepoDigests/0")), format!("the digest of {tag}"));
+        for image in &objects.images {
+            let tag = image.repo_tags.iter().min().map_or("<none>", String::as_str);
+            let repo_digest = image.repo_digests.first().map_or("", |reference| digest(reference));
+            section.add(Kind::Image, digest(&image.id), format!("the image {tag}"));
+            section.add(Kind::Digest, repo_digest, format!("the digest of {tag}"));
         }
 
-        for volume in newest_first(&volumes["Volumes"]) {
-            let name = text(volume, "/Name");
+        for Volume { name, .. } in newest_first(&objects.volumes, |volume| &volume.created_at) {
             if Shape::of(name) == Some(Shape::Id(64)) {
                 section.add(Kind::Volume, name, "the anonymous volume".into());
             } else {
-                section.add(Kind::Volume, name, format!("the volume {name}")).name = name.to_owned();
+                section.add(Kind::Volume, name, format!("the volume {name}")).name.clone_from(name);
             }
         }
-        section.add_networks(&networks, "local");
+        section.add_networks(&objects.networks, "local");
 
         section.objects.retain(|object| !object.value.is_empty());
-        Ok(section)
+        section
     }
 
-    fn add_networks(&mut self, networks: &Value, scope: &str) {
-        for network in list(networks).filter(|network| network["Scope"] == scope) {
-            let name = text(network, "/Name");
-            self.add(Kind::Network, text(network, "/Id"), format!("the network {name}")).name = name.to_owned();
+    fn add_networks(&mut self, networks: &[Network], scope: &str) {
+        for Network { id, name, .. } in networks.iter().filter(|network| network.scope == scope) {
+            self.add(Kind::Network, id, format!("the network {name}")).name.clone_from(name);
         }
     }
 
-    fn add_service(&mut self, service: &Value) {
-        let own_name = text(service, "/Spec/Name");
+    fn add_service(&mut self, service: &Service) {
+        let own_name = service.spec.name.as_str();
         let name = stable_name(own_name);
-        self.add(Kind::Service, text(service, "/ID"), format!("the service {name}")).name = name.to_owned();
+        self.add(Kind::Service, &service.id, format!("the service {name}")).name = name.to_owned();
         if name != own_name {
             self.add(Kind::Service, own_name, format!("the name of the service {name}"));
         }
 
-        for (spec, which) in [("Spec", "current"), ("PreviousSpec", "previous")] {
-            let image = text(&service[spec], "/TaskTemplate/ContainerSpec/Image");
+        for (spec, which) in [(Some(&service.spec), "current"), (service.previous_spec.as_ref(), "previous")] {
+            let image = spec.map_or("", |spec| &spec.task_template.container_spec.image);
             self.add(Kind::Digest, digest(image), format!("the {which} digest of {name}"));
         }
-        for address in list(&service["Endpoint"]["VirtualIPs"]) {
-            let network = self.name_of(text(address, "/NetworkID"));
-            self.add(Kind::Address, host(text(address, "/Addr")), format!("the virtual IP of {name} in {network}"));
+        for address in &service.endpoint.virtual_ips {
+            let network = self.name_of(&address.network);
+            self.add(Kind::Address, host(&address.addr), format!("the virtual IP of {name} in {network}"));
         }
     }
 
-    fn add_task(&mut self, task: &Value) {
-        let service = self.name_of(text(task, "/ServiceID"));
-        let slot = task["Slot"].as_u64().map_or_else(|| self.name_of(text(task, "/NodeID")), |slot| slot.to_string());
-        let is_current = task["DesiredState"] != "shutdown";
+    fn add_task(&mut self, task: &Task) {
+        let service = self.name_of(&task.service);
+        let slot = if task.slot == 0 { self.name_of(&task.node) } else { task.slot.to_string() };
+        let is_current = task.desired_state != "shutdown";
         let description = format!("the {} task {service}.{slot}", if is_current { "current" } else { "earlier" });
 
-        for attachment in list(&task["NetworksAttachments"]).filter(|_| is_current) {
-            let network = text(attachment, "/Network/Spec/Name");
-            let address = host(text(attachment, "/Addresses/0"));
+        for attachment in task.networks_attachments.iter().filter(|_| is_current) {
+            let network = &attachment.network.spec.name;
+            let address = attachment.addresses.first().map_or("", |address| host(address));
             self.add(Kind::Address, address, format!("the address in {network} of {description}"));
         }
-        self.add(Kind::Task, text(task, "/ID"), description);
+        self.add(Kind::Task, &task.id, description);
     }
 
     /// Adds a container. A replica is described by its service and not by its slot, because a command reaches only the
     /// containers of its own node.
-    fn add_container(&mut self, container: &Value) {
-        let name = text(container, "/Names/0").trim_start_matches('/');
-        let service = stable_name(text(container, "/Labels/com.docker.swarm.service.name"));
-        let is_up = matches!(text(container, "/State"), "running" | "paused");
+    fn add_container(&mut self, container: &Container) {
+        let name = container.name();
+        let service = stable_name(container.service().unwrap_or_default());
+        let is_up = matches!(&*container.state, "running" | "paused");
         let state = if is_up { "running" } else { "stopped" };
 
         let has_own_name = service.is_empty() && stable_name(name) == name;
         let description = if has_own_name {
             format!("the container {name}")
         } else if service.is_empty() {
-            let image = text(container, "/Image").split('@').next().unwrap_or_default();
+            let image = container.image.split('@').next().unwrap_or_default();
             format!("the {state} container from {image}")
         } else {
             format!("the {state} container of {service}")
         };
 
-        for (network, endpoint) in container["NetworkSettings"]["Networks"].as_object().into_iter().flatten() {
-            self.add(Kind::Address, text(endpoint, "/IPAddress"), format!("the address in {network} of {description}"));
+        for (network, endpoint) in &container.network_settings.networks {
+            self.add(Kind::Address, &endpoint.address, format!("the address in {network} of {description}"));
         }
 
-        let object = self.add(Kind::Container, text(container, "/Id"), description.clone());
+        let object = self.add(Kind::Container, &container.id, description.clone());
         object.is_up = is_up;
         if has_own_name {
             object.name = name.to_owned();
@@ -319,22 +345,10 @@ impl Section {
     }
 }
 
-/// Fetches several paths. Only the first may be refused: a node that refuses a later one has no such objects.
-fn get_all<const N: usize>(get: &Get<'_>, paths: [&str; N]) -> Result<[Value; N], ApiError> {
-    let mut answers = [const { Value::Null }; N];
-    for (index, path) in paths.iter().enumerate() {
-        match get(path) {
-            Err(ApiError::Refused { .. }) if index > 0 => {}
-            answer => answers[index] = answer?,
-        }
-    }
-    Ok(answers)
-}
-
-fn newest_first(objects: &Value) -> Vec<&Value> {
-    let mut objects: Vec<&Value> = list(objects).collect();
-    objects.sort_by_cached_key(|object| Reverse(text(object, "/CreatedAt").parse::<jiff::Timestamp>().ok()));
-    objects
+fn newest_first<T>(objects: &[T], created_at: impl Fn(&T) -> &String) -> std::vec::IntoIter<&T> {
+    let mut objects = Vec::from_iter(objects);
+    objects.sort_by_cached_key(|object| Reverse(created_at(object).parse::<jiff::Timestamp>().ok()));
+    objects.into_iter()
 }
 
 /// Returns a name, or a placeholder if the engine chose it at random.

@@ -3,11 +3,12 @@
 
 use classroom::sheet::facts::{self, Claim, Facts};
 use lab::{Command, Recording};
-use serde_json::{Value, json};
+use lab_cluster::inspect::{Swarm, query};
+use serde_json::json;
 
 use super::binding::{Bindings, Bound, Unbound};
 use super::doubt::{Difference, Doubt};
-use super::inventory::{Inventory, Section};
+use super::inventory::{Inventory, NodeObjects, Section};
 use super::mention::mentions;
 
 const NO_LISTING: (&str, &str) = ("", "");
@@ -34,22 +35,19 @@ fn cluster(prefixes: IdPrefixes) -> Inventory {
     };
     // Clusters get different addresses if their services' prefixes differ in length.
     let virtual_ip = format!("10.0.1.{}/24", service.len());
-    let get = |path: &str| {
-        Ok(match path {
-            "/nodes" => json!([node(down, "down", 2025), node(ready, "ready", 2026)]),
-            "/services" => json!([{"ID": format!("{service:x<25}"), "Spec": {"Name": "web"},
-                                   "Endpoint": {"VirtualIPs": [{"Addr": virtual_ip}]}}]),
-            "/swarm" => {
-                json!({"JoinTokens": {"Worker": format!("SWMTKN-1-{ready}"), "Manager": format!("SWMTKN-1-{down}")}})
-            }
-            "/containers/json?all=1" => json!([container(ledger, "ledger"), container(shop, "shop")]),
-            _ => Value::Null,
-        })
-    };
+    let nodes = json!([node(down, "down", 2025), node(ready, "ready", 2026)]);
+    let services = json!([{"ID": format!("{service:x<25}"), "Spec": {"Name": "web"},
+                           "Endpoint": {"VirtualIPs": [{"Addr": virtual_ip}]}}]);
+    let tokens = json!({"JoinTokens": {"Worker": format!("SWMTKN-1-{ready}"), "Manager": format!("SWMTKN-1-{down}")}});
+    let containers = json!([container(ledger, "ledger"), container(shop, "shop")]);
+
+    let members = query::NODES.parse(&nodes).unwrap();
+    let swarm = Swarm { members, services: query::SERVICES.parse(&services).unwrap(), ..Swarm::default() };
+    let on_node = NodeObjects { containers: query::CONTAINERS.parse(&containers).unwrap(), ..NodeObjects::default() };
 
     let mut inventory = Inventory::default();
-    inventory.insert(Section::of_swarm(&get).unwrap());
-    inventory.insert(Section::of_node("worker1", &get).unwrap());
+    inventory.insert(Section::of_swarm(&swarm, &query::SWARM.parse(&tokens).unwrap(), ""));
+    inventory.insert(Section::of_node("worker1", &on_node));
     inventory
 }
 

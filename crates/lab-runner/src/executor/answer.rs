@@ -20,6 +20,7 @@ use crate::answer::inventory::Inventory;
 use crate::error::CliError;
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, ExecResult, api};
 use lab_cluster::host_command;
+use lab_cluster::inspect::Manager;
 
 /// The timeout for a command that would run forever, such as `docker events`.
 const ENDLESS_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -206,8 +207,8 @@ impl Executor<'_> {
     /// machine, a healthy node can miss such a short deadline, and the managers then report the wrong state for its
     /// tasks.
     pub(super) fn shorten_heartbeat(&self) -> bool {
-        let Some(manager) = self.cluster.nodes().first() else { return false };
-        let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
+        let Some(manager) = Manager::of(self.cluster, convergence::TIMEOUT) else { return false };
+        let socket = manager.daemon.socket;
         let call = |method, path: &str, body: Option<&Value>| api::call(&socket, method, path, body, API_TIMEOUT).ok();
         let Some(swarm) = call("GET", "/swarm", None) else { return false };
 

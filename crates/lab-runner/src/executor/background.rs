@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{answer_shell, outlook};
-use crate::json::list;
-use lab_cluster::engine::{Cluster, Command, ExecOptions, view};
+use lab_cluster::engine::{Cluster, Command, ExecOptions};
+use lab_cluster::inspect::{Daemon, query};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -17,7 +17,6 @@ pub(crate) fn is_at_rest(cluster: &dyn Cluster, node: &str) -> bool {
     }
 
     // Containers come second, because a process may start one just before it ends.
-    let Ok(socket) = cluster.socket(node) else { return false };
-    let Ok(containers) = view::read(&socket, "/containers/json", TIMEOUT) else { return false };
-    !list(&containers).flat_map(|container| list(&container["Mounts"])).any(outlook::has_docker_socket)
+    let containers = Daemon::of(cluster, node, TIMEOUT).and_then(|daemon| daemon.read(query::RUNNING_CONTAINERS).ok());
+    containers.is_some_and(|all| !all.iter().flat_map(|container| &container.mounts).any(outlook::has_docker_socket))
 }

@@ -10,11 +10,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use lab::{LAB_NODE, Step};
-use serde_json::Value;
 
-use super::convergence::{View, in_progress, is_outside_swarm, list, text};
-use super::{Executor, StepFailure, endpoints};
-use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
+use super::convergence::{in_progress, is_outside_swarm};
+use super::{Executor, StepFailure, endpoints, history};
+use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions};
+use lab_cluster::inspect::objects::{Container, Member, Service};
+use lab_cluster::inspect::{Daemon, Swarm, query};
 use lab_sandbox::{SandboxError, state};
 
 /// How long a restored cluster may take to reach the state described in the snapshot's summary.
@@ -155,45 +156,47 @@ struct Summary(BTreeSet<String>);
 
 impl Summary {
     fn of(cluster: &dyn Cluster, with_swarm: bool, wants_ports: impl Fn(&Self) -> bool) -> Self {
-        let view = if with_swarm { View::of_any(cluster).unwrap_or_default() } else { View::default() };
+        let swarm = with_swarm.then(|| Swarm::of(cluster, API_TIMEOUT)).flatten().unwrap_or_default();
         let broken = cluster.broken().unwrap_or_default();
         let is_on = |name: &str| !broken.is_silent(name);
 
         let mut summary = Self(BTreeSet::new());
-        for node in list(&view.nodes) {
-            let name = text(node, "/Description/Hostname");
-            summary.add_node(node, is_on(name) && !is_outside_swarm(cluster, name));
+        for node in &swarm.members {
+            summary.add_node(node, is_on(node.name()) && !is_outside_swarm(cluster, node.name()));
         }
 
         // Leave out tasks that are in a crash loop or being removed, because they will have exited before a restored
         // cluster is compared with the summary.
-        let has_managers = list(&view.nodes).next().is_some();
-        let short_lived = |id: &str| match list(&view.tasks).find(|task| task["ID"] == id) {
-            Some(task) => view.is_crash_looping(task) || task["DesiredState"] == "remove",
-            None => has_managers,
+        let short_lived = |id: &str| match swarm.tasks.iter().find(|task| task.id == id) {
+            Some(task) => history::is_crash_looping(&swarm.tasks, task) || task.desired_state == "remove",
+            None => !swarm.members.is_empty(),
         };
-        for task in list(&view.tasks) {
-            let id = text(task, "/ID");
-            if text(task, "/Status/State") == "running" && !short_lived(id) {
-                summary.0.insert(format!("task {id} runs"));
-            }
-        }
+        let running = swarm.tasks.iter().filter(|task| task.is_running() && !short_lived(&task.id));
+        summary.0.extend(running.map(|task| format!("task {} runs", task.id)));
 
-        let nodes = || cluster.nodes().iter().map(|node| node.name.as_str()).filter(|node| is_on(node));
-        let running: BTreeSet<String> =
-            nodes().flat_map(|node| summary.add_containers(cluster, node, &short_lived)).collect();
+        let mut nodes: Vec<(Daemon, Vec<Container>)> = Vec::new();
+        for daemon in Daemon::all(cluster, API_TIMEOUT).into_iter().filter(|daemon| is_on(&daemon.name)) {
+            let mut containers = daemon.read(query::RUNNING_CONTAINERS).unwrap_or_default();
+            containers.retain(|container| !container.task().is_some_and(short_lived));
+            summary.add_containers(&daemon.name, &containers);
+            nodes.push((daemon, containers));
+        }
 
         // Across a fault, a node only remembers endpoints, and a restored one can't learn them again.
         if cluster.broken().is_ok_and(|broken| broken.faults.is_empty()) {
-            nodes().for_each(|node| summary.add_endpoints(cluster, node, &running));
+            let running = nodes.iter().flat_map(|(_, containers)| containers).map(Container::name).collect();
+            nodes.iter().for_each(|(daemon, containers)| summary.add_endpoints(daemon, containers, &running));
         }
 
         if wants_ports(&summary) {
             // A blocked port uses up its timeout, so the nodes are tried side by side.
             std::thread::scope(|scope| {
-                let services = &view.services;
+                let services = &swarm.services;
                 let tries = Vec::from_iter(
-                    nodes().map(|node| (node, scope.spawn(move || open_ports(cluster, node, services)))),
+                    nodes
+                        .iter()
+                        .map(|(daemon, _)| &daemon.name)
+                        .map(|node| (node, scope.spawn(move || open_ports(cluster, node, services)))),
                 );
                 for (node, ports) in tries {
                     let ports = ports.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -205,63 +208,47 @@ impl Summary {
     }
 
     /// Adds those of the `running` containers that a node has learned of by gossip, and so can route traffic to.
-    fn add_endpoints(&mut self, cluster: &dyn Cluster, node: &str, running: &BTreeSet<String>) {
-        let Ok(socket) = cluster.socket(node) else { return };
-        let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
-
-        let lasting = list(&containers).filter(|container| running.contains(text(container, "/Names/0")));
-        let attached = lasting.filter_map(|container| container["NetworkSettings"]["Networks"].as_object()).flatten();
-        for name in BTreeSet::from_iter(attached.map(|(name, _)| name.as_str()).chain(["ingress"])) {
-            let known = endpoints::known_to(&socket, name).unwrap_or_default();
-            let names =
-                known.iter().map(|endpoint| format!("/{}", endpoint.name)).filter(|task| running.contains(task));
-            self.0.extend(names.map(|task| format!("{node} reaches {task} in {name}")));
+    fn add_endpoints(&mut self, daemon: &Daemon, own: &[Container], running: &BTreeSet<&str>) {
+        let attached = own.iter().flat_map(|container| container.network_settings.networks.keys());
+        for name in BTreeSet::from_iter(attached.map(String::as_str).chain(["ingress"])) {
+            let known = endpoints::known_to(daemon, name).unwrap_or_default();
+            let tasks = known.iter().map(|endpoint| &*endpoint.name).filter(|task| running.contains(task));
+            self.0.extend(tasks.map(|task| format!("{} reaches /{task} in {name}", daemon.name)));
         }
     }
 
-    fn add_node(&mut self, node: &Value, sends_heartbeats: bool) {
+    fn add_node(&mut self, node: &Member, sends_heartbeats: bool) {
         // Leave out nodes whose status is about to change. A new leader may not have heard from a node yet, or may not
         // have noticed that a node has gone silent.
-        let state = text(node, "/Status/State");
+        let state = &node.status.state;
         if state == "unknown" || (!sends_heartbeats && state != "down") {
             return;
         }
 
-        let name = text(node, "/Description/Hostname");
-        let reachability = text(node, "/ManagerStatus/Reachability");
+        let name = node.name();
+        let reachability = node.manager_status.as_ref().map_or("", |status| &status.reachability);
         self.0.insert(format!("{NODE}{name} is {state} {reachability}"));
-        if node["ManagerStatus"]["Leader"] == true {
+        if node.manager_status.as_ref().is_some_and(|status| status.leader) {
             self.0.insert(format!("{name}{LEADS}"));
         }
     }
 
-    /// Adds a node's containers, except those of the `short_lived` tasks, and returns their names.
-    fn add_containers(&mut self, cluster: &dyn Cluster, node: &str, short_lived: &dyn Fn(&str) -> bool) -> Vec<String> {
-        let mut names = Vec::new();
-        let Ok(socket) = cluster.socket(node) else { return names };
-        let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
-
-        for container in list(&containers) {
-            if container["Labels"]["com.docker.swarm.task.id"].as_str().is_some_and(short_lived) {
-                continue;
+    fn add_containers(&mut self, node: &str, containers: &[Container]) {
+        for container in containers {
+            let name = container.name();
+            self.0.insert(format!("/{name} on {node} is {}", container.state));
+            if container.status.contains("(healthy)") {
+                self.0.insert(format!("/{name} is healthy"));
             }
-
-            let name = text(container, "/Names/0");
-            self.0.insert(format!("{name} on {node} is {}", text(container, "/State")));
-            if text(container, "/Status").contains("(healthy)") {
-                self.0.insert(format!("{name} is healthy"));
-            }
-            names.push(name.to_owned());
         }
-        names
     }
 }
 
 /// Returns the published TCP ports that accept a connection on this node, one per line. No data is sent, so the
 /// services log nothing.
-fn open_ports(cluster: &dyn Cluster, node: &str, services: &Value) -> String {
-    let ports = list(services).flat_map(|service| list(&service["Endpoint"]["Ports"]));
-    let ports = ports.filter(|port| port["Protocol"] == "tcp").filter_map(|port| port["PublishedPort"].as_u64());
+fn open_ports(cluster: &dyn Cluster, node: &str, services: &[Service]) -> String {
+    let ports = services.iter().flat_map(|service| &service.endpoint.ports);
+    let ports = ports.filter(|port| port.protocol == "tcp" && port.published_port > 0).map(|port| port.published_port);
     let connect = |port| format!("timeout 1 bash -c '</dev/tcp/127.0.0.1/{port}' && echo {port} &\n");
     let script: String = ports.map(connect).collect();
     if script.is_empty() {

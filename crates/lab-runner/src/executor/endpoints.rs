@@ -2,13 +2,11 @@
 //! boot, a service can be unreachable although all of its tasks are running.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::Value;
-
-use crate::json::{list, text};
-use lab_cluster::engine::{Cluster, api};
+use lab_cluster::engine::Cluster;
+use lab_cluster::inspect::objects::Container;
+use lab_cluster::inspect::{Daemon, query};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -20,45 +18,35 @@ pub(super) struct Endpoint {
 }
 
 /// Returns the endpoints that a node knows in a network, or `None` if the node isn't part of that overlay network.
-pub(super) fn known_to(socket: &Path, network: &str) -> Option<BTreeSet<Endpoint>> {
-    let network = api::call(socket, "GET", &format!("/networks/{network}?verbose=true"), None, TIMEOUT).ok()?;
-    network["Peers"].as_array()?;
-
-    let services = network["Services"].as_object().into_iter().flatten();
-    let tasks = services.flat_map(|(_, service)| list(&service["Tasks"]));
-    Some(
-        tasks
-            .map(|task| Endpoint { name: text(task, "/Name").into(), address: text(task, "/EndpointIP").into() })
-            .collect(),
-    )
+pub(super) fn known_to(daemon: &Daemon, network: &str) -> Option<BTreeSet<Endpoint>> {
+    let network = daemon.network(network).ok().filter(|network| network.peers.is_some())?;
+    let tasks = network.services.into_values().flat_map(|service| service.tasks);
+    Some(tasks.map(|task| Endpoint { name: task.name, address: task.address }).collect())
 }
 
 /// Returns whether every node can route traffic to the tasks that are ready for it, in each of the node's networks.
 pub(super) fn have_spread(cluster: &dyn Cluster) -> bool {
-    let sockets: Vec<PathBuf> = cluster.nodes().iter().filter_map(|node| cluster.socket(&node.name).ok()).collect();
-    let containers =
-        sockets.iter().filter_map(|socket| api::call(socket, "GET", "/containers/json", None, TIMEOUT).ok());
-    let containers: Vec<Value> = containers.collect();
+    let daemons = Daemon::all(cluster, TIMEOUT);
+    let containers = daemons.iter().flat_map(|daemon| daemon.read(query::RUNNING_CONTAINERS).unwrap_or_default());
+    let containers: Vec<Container> = containers.collect();
 
-    ready_tasks(containers.iter().flat_map(list)).into_iter().all(|(network, tasks)| {
-        let views = Vec::from_iter(sockets.iter().filter_map(|socket| known_to(socket, network)));
+    ready_tasks(&containers).into_iter().all(|(network, tasks)| {
+        let views = Vec::from_iter(daemons.iter().filter_map(|daemon| known_to(daemon, network)));
         agree(&views, &tasks)
     })
 }
 
 /// Returns the names of the tasks' containers that should get traffic, by network ID.
-fn ready_tasks<'c>(containers: impl Iterator<Item = &'c Value>) -> BTreeMap<&'c str, Vec<&'c str>> {
+fn ready_tasks(containers: &[Container]) -> BTreeMap<&str, Vec<&str>> {
     let mut by_network = BTreeMap::<&str, Vec<&str>>::new();
     for container in containers {
-        let status = text(container, "/Status");
-        let is_task = !text(container, "/Labels/com.docker.swarm.task.id").is_empty();
-        if !is_task || status.contains("unhealthy") || status.contains("health: starting") {
+        let status = &container.status;
+        if container.task().is_none() || status.contains("unhealthy") || status.contains("health: starting") {
             continue;
         }
 
-        let name = text(container, "/Names/0").trim_start_matches('/');
-        for (_, network) in container["NetworkSettings"]["Networks"].as_object().into_iter().flatten() {
-            by_network.entry(text(network, "/NetworkID")).or_default().push(name);
+        for endpoint in container.network_settings.networks.values() {
+            by_network.entry(&endpoint.network).or_default().push(container.name());
         }
     }
     by_network
@@ -74,6 +62,7 @@ fn agree(views: &[BTreeSet<Endpoint>], tasks: &[&str]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use serde_json::json;
 
     use super::*;
@@ -99,6 +88,7 @@ mod tests {
     #[test]
     fn only_tasks_without_a_failing_health_check_are_awaited() {
         let container = |name: &str, task: &str, status: &str| {
+            let task = Some(task).filter(|task| !task.is_empty());
             json!({ "Names": [name], "Status": status, "Labels": { "com.docker.swarm.task.id": task },
                 "NetworkSettings": { "Networks": { "shop": { "NetworkID": "n1" } } } })
         };
@@ -109,7 +99,8 @@ mod tests {
             container("/sick", "t4", "Up 1 second (unhealthy)"),
             container("/standalone", "", "Up 1 second"),
         ];
+        let containers = query::CONTAINERS.parse(&containers.into()).unwrap();
 
-        assert_eq!(ready_tasks(containers.iter()), BTreeMap::from([("n1", vec!["plain", "healthy"])]));
+        assert_eq!(ready_tasks(&containers), BTreeMap::from([("n1", vec!["plain", "healthy"])]));
     }
 }

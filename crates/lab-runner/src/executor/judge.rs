@@ -241,7 +241,7 @@ impl Executor<'_> {
         let is_exercise = step.kind == StepKind::Exercise;
         let mut specs_are_final = false;
         if is_exercise && let Some(view) = survey() {
-            specs_are_final = haste != Haste::None && !outlook::specs_may_change(&view);
+            specs_are_final = haste != Haste::None && !outlook::specs_may_change(&view.services);
             observer.adopt(view);
         }
 

@@ -7,12 +7,13 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use lab::{Command, LAB_NODE};
-use serde_json::Value;
 
 use super::Executor;
-use super::convergence::{self, text};
+use super::convergence;
 use lab_cluster::engine::FaultState;
 use lab_cluster::engine::api::{self, ApiError};
+use lab_cluster::inspect::Manager;
+use lab_cluster::inspect::objects::Member;
 
 /// How long to wait for the swarm to have a leader before giving up on reporting powered-off nodes.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,21 +45,21 @@ impl Executor<'_> {
             }
 
             // Wait for a leader.
-            let Some((manager, nodes)) = convergence::nodes(self.cluster) else {
+            let Some(manager) = Manager::of(self.cluster, convergence::TIMEOUT) else {
                 if !convergence::can_elect(self.cluster) {
                     return;
                 }
                 std::thread::sleep(POLL_INTERVAL);
                 continue;
             };
-            let Ok(socket) = self.cluster.socket(&manager) else { return };
 
-            let unnoticed = unnoticed_losses(&nodes, &broken);
+            let members = manager.members();
+            let unnoticed = unnoticed_losses(&members, &broken);
             if unnoticed.is_empty() {
                 return;
             }
 
-            match unnoticed.iter().try_for_each(|id| report_lost(&socket, id)) {
+            match unnoticed.iter().try_for_each(|id| report_lost(&manager.daemon.socket, id)) {
                 // The next round confirms that no node is left unnoticed.
                 Ok(()) => {}
                 // The engine doesn't support the request.
@@ -71,11 +72,9 @@ impl Executor<'_> {
 }
 
 /// Returns the IDs of the powered-off nodes that the managers don't list as down yet.
-fn unnoticed_losses<'n>(nodes: &'n Value, broken: &FaultState) -> Vec<&'n str> {
-    convergence::list(nodes)
-        .filter(|node| broken.is_silent(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
-        .map(|node| text(node, "/ID"))
-        .collect()
+fn unnoticed_losses<'n>(members: &'n [Member], broken: &FaultState) -> Vec<&'n str> {
+    let unnoticed = members.iter().filter(|node| broken.is_silent(node.name()) && node.status.state != "down");
+    unnoticed.map(|node| node.id.as_str()).collect()
 }
 
 fn report_lost(socket: &Path, node_id: &str) -> Result<(), ApiError> {

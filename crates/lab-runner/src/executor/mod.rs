@@ -10,6 +10,7 @@ mod chapter;
 mod cluster_snapshot;
 pub mod convergence;
 mod endpoints;
+mod history;
 mod judge;
 mod loss;
 mod names;

@@ -2,41 +2,36 @@
 //! `7h8sbovyjcujj83exq3k4q9ze`.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use lab::CheckResult;
-use serde_json::Value;
 
-use lab_cluster::engine::{Cluster, Role, view};
+use lab_cluster::engine::Cluster;
+use lab_cluster::inspect::{Manager, query};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The length of a swarm object's id.
 const ID_LENGTH: usize = 25;
-/// The API paths that list objects, each with the JSON pointer to an object's name.
-const LISTS: [(&str, &str); 5] = [
-    ("/nodes", "/Description/Hostname"),
-    ("/services", "/Spec/Name"),
-    ("/networks", "/Name"),
-    ("/secrets", "/Spec/Name"),
-    ("/configs", "/Spec/Name"),
-];
 
 /// The names of a swarm's objects, by id.
 #[derive(Debug, Default)]
 pub struct Names(BTreeMap<String, String>);
 
 impl Names {
-    /// Fetches the names from the first manager that responds.
+    /// Fetches the names from a manager. A failed request adds none.
     pub fn of(cluster: &dyn Cluster) -> Self {
-        for manager in cluster.nodes().iter().filter(|node| node.role != Role::Worker) {
-            let Ok(socket) = cluster.socket(&manager.name) else { continue };
-            let names = fetch_names(&socket);
-            if !names.is_empty() {
-                return Self(names);
-            }
-        }
-        Self::default()
+        let Some(manager) = Manager::of(cluster, TIMEOUT) else { return Self::default() };
+        let daemon = &manager.daemon;
+        let services = daemon.read(query::SERVICES).unwrap_or_default();
+        let networks = daemon.read(query::NETWORKS).unwrap_or_default();
+        let stored = [query::SECRETS, query::CONFIGS].map(|query| daemon.read(query).unwrap_or_default());
+
+        let mut names =
+            BTreeMap::from_iter(manager.members().into_iter().map(|node| (node.id, node.description.hostname)));
+        names.extend(services.into_iter().map(|service| (service.id, service.spec.name)));
+        names.extend(networks.into_iter().map(|network| (network.id, network.name)));
+        names.extend(stored.into_iter().flatten().map(|object| (object.id, object.spec.name)));
+        Self(names)
     }
 
     /// Replaces every known id in `text` with its name.
@@ -57,22 +52,6 @@ impl Names {
         }
         out
     }
-}
-
-/// Returns the names that one manager knows, by id. A failed request adds none.
-fn fetch_names(socket: &Path) -> BTreeMap<String, String> {
-    let mut names = BTreeMap::new();
-    for (path, name_pointer) in LISTS {
-        let response = view::read(socket, path, TIMEOUT).unwrap_or_default();
-        for object in response.as_array().into_iter().flatten() {
-            let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
-            if let (Some(id), Some(name)) = (id, object.pointer(name_pointer).and_then(Value::as_str)) {
-                names.insert(id.to_owned(), name.to_owned());
-            }
-        }
-    }
-
-    names
 }
 
 /// Replaces the ids in a check result with names. `names` is only called if the result contains an id.

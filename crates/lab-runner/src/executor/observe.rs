@@ -9,15 +9,14 @@ use lab::{ANY_MANAGER, Check, HealthCheck, Location, Object, Observation, Probe,
 use serde_json::Value;
 
 use lab_cluster::engine::api::ApiError;
-use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult, view};
+use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult};
 use lab_cluster::host_command::describe_down_node;
 use lab_cluster::host_http;
+use lab_cluster::inspect::{Daemon, Manager, Swarm, query};
 use lab_cluster::probe::{Answer, ask};
 use lab_sandbox::HOST_FILES;
 
-use super::convergence::View;
 use super::stretched;
-use crate::json::list;
 
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,11 +49,15 @@ impl<'c> Observer<'c> {
         Self { cluster, responses: RefCell::default(), followed: RefCell::default() }
     }
 
-    /// Takes over the responses in `view`, so that the checks see the state whose convergence was judged.
-    pub(super) fn adopt(&self, view: View) {
-        for (path, body) in [("/nodes", view.nodes), ("/services", view.services), ("/tasks", view.tasks)] {
-            self.responses.borrow_mut().insert((view.manager.clone(), path.to_owned()), Ok(body));
+    /// Takes over the responses behind `swarm`, so that the checks see the state whose convergence was judged.
+    pub(super) fn adopt(&self, swarm: Swarm) {
+        for (path, body) in swarm.responses {
+            self.remember(&swarm.source, path, Ok(body));
         }
+    }
+
+    fn remember(&self, node: &str, path: &str, response: Response) {
+        self.responses.borrow_mut().insert((node.to_owned(), path.to_owned()), response);
     }
 
     /// Collects the data that `check` needs. If the infrastructure fails, the returned observation describes the error.
@@ -117,10 +120,29 @@ impl<'c> Observer<'c> {
     /// Returns a node that can answer for the swarm, because `preferred` may be demoted, switched off or cut off. If
     /// none can, returns the first choice, so that the check reports that node's error.
     fn manager<'n>(&'n self, preferred: &'n str) -> &'n str {
-        let all = self.cluster.nodes().iter().map(|node| node.name.as_str());
-        let mut candidates = std::iter::once(preferred).filter(|node| *node != ANY_MANAGER).chain(all);
-        let first = candidates.clone().next().unwrap_or(preferred);
-        candidates.find(|node| self.get(node, "/nodes").is_ok()).unwrap_or(first)
+        let names = || self.cluster.nodes().iter().map(|node| node.name.as_str());
+        let first = if preferred == ANY_MANAGER { names().next().unwrap_or(preferred) } else { preferred };
+        let key = |node: &str| (node.to_owned(), query::NODES.path.to_owned());
+        let has_answered = |node: &&str| self.responses.borrow().get(&key(node)).is_some_and(Result::is_ok);
+        if self.get(first, query::NODES.path).is_ok() {
+            return first;
+        }
+
+        if !names().any(|node| has_answered(&node)) {
+            let mut unasked = Daemon::all(self.cluster, API_TIMEOUT);
+            unasked.retain(|daemon| !self.responses.borrow().contains_key(&key(&daemon.name)));
+            match Manager::find(&unasked, None) {
+                Ok(manager) => self.remember(&manager.daemon.name, query::NODES.path, Ok(manager.nodes)),
+                Err(errors) => errors.into_iter().for_each(|(node, error)| {
+                    self.remember(
+                        &node,
+                        query::NODES.path,
+                        Err(failure(self.cluster, &node, query::NODES.path, error)),
+                    );
+                }),
+            }
+        }
+        names().find(has_answered).unwrap_or(first)
     }
 
     fn get(&self, node: &str, path: &str) -> Response {
@@ -158,7 +180,12 @@ fn try_health_check(cluster: &dyn Cluster, node: &str, task: &Value) -> Result<H
 
 fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Response {
     let socket = cluster.socket(node).map_err(|error| Observation::Trouble(error.to_string()))?;
-    view::read(&socket, path, API_TIMEOUT).map_err(|error| match error {
+    Daemon::at(node, socket, API_TIMEOUT).response(path).map_err(|error| failure(cluster, node, path, error))
+}
+
+/// Returns what a check observes of a request that has failed.
+fn failure(cluster: &dyn Cluster, node: &str, path: &str, error: ApiError) -> Observation {
+    match error {
         ApiError::Refused { status, message } => {
             Observation::Response { status, body: serde_json::json!({ "message": message }).to_string() }
         }
@@ -168,7 +195,7 @@ fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Response {
                 down.map_or_else(|| format!("{node}: GET {path}: {why}"), |down| describe_down_node(&down)),
             )
         }
-    })
+    }
 }
 
 fn shell(cluster: &dyn Cluster, node: &str, line: &str, timeout: Duration) -> Result<ExecResult, EngineError> {
@@ -269,20 +296,14 @@ fn container_exited(node: &str) -> Observation {
 
 /// Returns the id of the first container that is running on `node` and has a name that starts with `name`.
 fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<String>, EngineError> {
-    let path = "/containers/json";
-    let response = view::read(&cluster.socket(node)?, path, API_TIMEOUT);
+    let response = Daemon::at(node, cluster.socket(node)?, API_TIMEOUT).read(query::RUNNING_CONTAINERS);
     let all = response.map_err(|error| EngineError::Api {
         node: node.to_owned(),
-        what: format!("GET {path}"),
+        what: format!("GET {}", query::RUNNING_CONTAINERS.path),
         why: error.to_string(),
     })?;
 
-    let container = list(&all).find(|container| has_name_prefix(container, name));
-    Ok(container.and_then(|container| container["Id"].as_str()).map(str::to_owned))
-}
-
-fn has_name_prefix(container: &Value, prefix: &str) -> bool {
-    list(&container["Names"]).filter_map(Value::as_str).any(|name| name.trim_start_matches('/').starts_with(prefix))
+    Ok(all.into_iter().find(|container| container.name().starts_with(name)).map(|container| container.id))
 }
 
 fn missing(node: &str, container: &str) -> Observation {

@@ -7,9 +7,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::convergence::View;
-use crate::json::{list, text};
+use super::history;
 use lab_cluster::engine::{Cluster, events};
+use lab_cluster::inspect::Swarm;
+use lab_cluster::inspect::objects::{Mount, Service, Task};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How far back changes are looked for. This is longer than any grace period.
@@ -20,8 +21,8 @@ const DOCKER_SOCKETS: [&str; 2] = ["/var/run/docker.sock", "/run/docker.sock"];
 pub(super) fn last_change(cluster: &dyn Cluster, now: Timestamp) -> Option<Timestamp> {
     let last_action = Timestamp::try_from(cluster.actions()?.latest()?).ok()?;
     let mut latest = last_action.max(now.checked_sub(HORIZON).ok()?);
-    if let Some(view) = View::of_any(cluster) {
-        latest = task_changes(&view, latest).fold(latest, Timestamp::max);
+    if let Some(swarm) = Swarm::of(cluster, TIMEOUT) {
+        latest = task_changes(&swarm.tasks, latest).fold(latest, Timestamp::max);
     }
 
     let broken = cluster.broken().ok()?;
@@ -35,17 +36,16 @@ pub(super) fn last_change(cluster: &dyn Cluster, now: Timestamp) -> Option<Times
 }
 
 /// Returns the times after `since` at which tasks last changed. In a crash loop, only a task that runs is news.
-fn task_changes(view: &View, since: Timestamp) -> impl Iterator<Item = Timestamp> {
+fn task_changes(tasks: &[Task], since: Timestamp) -> impl Iterator<Item = Timestamp> {
     // This comes last, because it reads all other tasks.
-    let is_news = |task: &Value| text(task, "/Status/State") == "running" || !view.is_crash_looping(task);
-    list(&view.tasks)
-        .filter_map(move |task| text(task, "/Status/Timestamp").parse().ok().filter(|at| *at > since && is_news(task)))
+    let is_news = |task: &Task| task.is_running() || !history::is_crash_looping(tasks, task);
+    tasks.iter().filter_map(move |task| task.status.since().filter(|at| *at > since && is_news(task)))
 }
 
 /// Returns whether a crash loop produces this event. If it matters, its task or another event shows that.
 fn accompanies_restart(event: &Value) -> bool {
     let is_of_task = event["Actor"]["Attributes"]["com.docker.swarm.task.id"].is_string();
-    match (text(event, "/Type"), text(event, "/Action")) {
+    match (event["Type"].as_str().unwrap_or_default(), event["Action"].as_str().unwrap_or_default()) {
         ("container", "create" | "start" | "die" | "destroy") => is_of_task,
         ("network", "connect" | "disconnect") | ("volume", "mount" | "unmount") => true,
         _ => false,
@@ -53,28 +53,29 @@ fn accompanies_restart(event: &Value) -> bool {
 }
 
 /// Returns whether a specification may change with nobody at the keyboard: by a rollback, or through a service that controls Docker.
-pub(super) fn specs_may_change(view: &View) -> bool {
-    list(&view.services).any(|service| {
-        let may_roll_back =
-            text(service, "/Spec/UpdateConfig/FailureAction") == "rollback" && service["PreviousSpec"].is_object();
-        may_roll_back || list(&service["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"]).any(has_docker_socket)
+pub(super) fn specs_may_change(services: &[Service]) -> bool {
+    services.iter().any(|Service { spec, previous_spec, .. }| {
+        let may_roll_back = spec.update_config.failure_action == "rollback" && previous_spec.is_some();
+        may_roll_back || spec.task_template.container_spec.mounts.iter().any(has_docker_socket)
     })
 }
 
-pub(super) fn has_docker_socket(mount: &Value) -> bool {
-    let source = Path::new(text(mount, "/Source"));
+pub(super) fn has_docker_socket(mount: &Mount) -> bool {
+    let source = Path::new(&mount.source);
     source.is_absolute() && DOCKER_SOCKETS.iter().any(|socket| Path::new(socket).starts_with(source))
 }
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
+    use lab_cluster::inspect::query::{SERVICES, TASKS};
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn a_rollback_or_a_service_with_the_socket_may_change_a_spec() {
-        let may_change = |service| specs_may_change(&View { services: json!([service]).into(), ..View::default() });
+        let may_change = |service| specs_may_change(&SERVICES.parse(&json!([service])).unwrap());
         let mounting =
             |source| json!({ "Spec": { "TaskTemplate": { "ContainerSpec": { "Mounts": [{ "Source": source }] } } } });
         assert_eq!(
@@ -91,11 +92,7 @@ mod tests {
     fn a_crash_loop_is_no_change_until_a_task_runs() {
         let changes = |states: &[&str]| {
             let task = |state| json!({ "Slot": 1, "Status": { "State": state, "Timestamp": "2026-01-01T00:00:00Z" } });
-            task_changes(
-                &View { tasks: Value::from_iter(states.iter().map(task)).into(), ..View::default() },
-                Timestamp::MIN,
-            )
-            .count()
+            task_changes(&TASKS.parse(&states.iter().map(task).collect()).unwrap(), Timestamp::MIN).count()
         };
         assert_eq!(changes(&["failed", "ready"]), 2);
         assert_eq!(changes(&["failed", "failed", "ready"]), 0);

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lab_cluster::engine::{Cluster, view};
-
-use super::convergence::{View, list, text};
+use lab_cluster::engine::Cluster;
+use lab_cluster::inspect::Swarm;
 
 /// A manager without a quorum takes seconds to refuse a request, and a display isn't worth delaying the next step.
 const TIMEOUT: Duration = Duration::from_millis(400);
@@ -26,20 +25,11 @@ pub struct Placement {
 impl Placement {
     /// Returns the placement, or `None` if no manager answers promptly.
     pub(super) fn observe(cluster: &dyn Cluster) -> Option<Self> {
-        cluster.nodes().iter().find_map(|node| {
-            let socket = cluster.socket(&node.name).ok()?;
-            let get = |path: &str| view::read(&socket, path, TIMEOUT).ok();
-            let view =
-                View { nodes: get("/nodes")?, services: get("/services")?, tasks: get("/tasks")?, ..View::default() };
-            Some(Self::of(&view))
-        })
+        Swarm::of(cluster, TIMEOUT).map(|swarm| Self::of(&swarm))
     }
 
-    fn of(view: &View) -> Self {
-        let host_names: BTreeMap<&str, &str> =
-            list(&view.nodes).map(|node| (text(node, "/ID"), text(node, "/Description/Hostname"))).collect();
-        let service_names: BTreeMap<&str, &str> =
-            list(&view.services).map(|service| (text(service, "/ID"), text(service, "/Spec/Name"))).collect();
+    fn of(swarm: &Swarm) -> Self {
+        let host_names: BTreeMap<&str, &str> = swarm.members.iter().map(|node| (&*node.id, node.name())).collect();
 
         let mut placement = Self::default();
         placement.nodes.extend(host_names.values().map(|name| (*name).to_owned()));
@@ -47,15 +37,20 @@ impl Placement {
         // A node that left and joined again is listed twice.
         placement.nodes.dedup();
 
-        for task in list(&view.tasks) {
+        for task in &swarm.tasks {
             // A task on a lost node keeps its last reported state, so the desired state matters too.
-            let is_wanted = matches!(text(task, "/DesiredState"), "ready" | "running" | "complete");
+            let is_wanted = matches!(&*task.desired_state, "ready" | "running" | "complete");
             if is_wanted
-                && ON_A_NODE.contains(&text(task, "/Status/State"))
-                && let Some(&service) = service_names.get(text(task, "/ServiceID"))
-                && let Some(&node) = host_names.get(text(task, "/NodeID"))
+                && ON_A_NODE.contains(&&*task.status.state)
+                && let Some(service) = swarm.service_of(task)
+                && let Some(&node) = host_names.get(&*task.node)
             {
-                *placement.services.entry(service.to_owned()).or_default().entry(node.to_owned()).or_default() += 1;
+                *placement
+                    .services
+                    .entry(service.spec.name.clone())
+                    .or_default()
+                    .entry(node.to_owned())
+                    .or_default() += 1;
             }
         }
         placement

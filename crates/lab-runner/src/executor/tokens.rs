@@ -8,7 +8,8 @@ use std::time::Duration;
 use lab::{Lab, Step, recording};
 
 use super::Executor;
-use lab_cluster::engine::api;
+use lab_cluster::inspect::objects::JoinTokens;
+use lab_cluster::inspect::{Manager, query};
 
 /// Returns the join tokens in the chapter's recorded output that are still valid when `step` starts. The `bool` is true
 /// for a manager token.
@@ -33,14 +34,12 @@ impl Executor<'_> {
     /// Maps the join tokens shown in the chapter to the swarm's real tokens. A token that was rotated before `step`
     /// isn't mapped, because the step may be meant to show that the old token is rejected.
     pub fn bind_join_tokens(&mut self, lab: &Lab, step: &Step) {
-        let responses = self.cluster.nodes().iter().filter_map(|node| {
-            let socket = self.cluster.socket(&node.name).ok()?;
-            api::call(&socket, "GET", "/swarm", None, TIMEOUT).ok()
-        });
-        let Some(swarm) = responses.into_iter().next() else { return };
+        let swarm = Manager::of(self.cluster, TIMEOUT).and_then(|manager| manager.daemon.read(query::SWARM).ok());
+        let Some(JoinTokens { worker, manager }) = swarm.map(|swarm| swarm.join_tokens) else { return };
+        if worker.is_empty() {
+            return;
+        }
 
-        let token = |role: &str| Some(swarm.pointer(&format!("/JoinTokens/{role}"))?.as_str()?.to_owned());
-        let (Some(worker), Some(manager)) = (token("Worker"), token("Manager")) else { return };
         for (recorded, for_managers) in tokens_at(lab, step) {
             self.bindings.insert(recorded, if for_managers { manager.clone() } else { worker.clone() });
         }

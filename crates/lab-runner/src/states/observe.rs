@@ -2,38 +2,16 @@
 //! placement and the states of tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
-
-use serde_json::Value;
 
 use super::fact::{EXISTS, Facts, Key, STOPPED};
 use crate::executor::convergence;
-use crate::json::{list, text};
-use lab_cluster::engine::{Cluster, view};
+use lab_cluster::engine::Cluster;
 use lab_cluster::home;
+use lab_cluster::inspect::objects::{Membership, Network, Reference, ServicePort, ServiceSpec};
+use lab_cluster::inspect::{Daemon, Manager, query};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The settings of a service: a name, a place in its spec, and the place of the value in each item if that is a list.
-const SETTINGS: [(&str, &str, &str); 14] = [
-    ("replicas", "/Mode/Replicated/Replicas", ""),
-    ("published ports", "/EndpointSpec/Ports", "/PublishedPort"),
-    ("target ports", "/EndpointSpec/Ports", "/TargetPort"),
-    ("arguments", "/TaskTemplate/ContainerSpec/Args", ""),
-    ("environment", "/TaskTemplate/ContainerSpec/Env", ""),
-    ("mounts", "/TaskTemplate/ContainerSpec/Mounts", "/Source"),
-    ("secrets", "/TaskTemplate/ContainerSpec/Secrets", "/SecretName"),
-    ("configs", "/TaskTemplate/ContainerSpec/Configs", "/ConfigName"),
-    ("health check", "/TaskTemplate/ContainerSpec/Healthcheck/Test", ""),
-    ("constraints", "/TaskTemplate/Placement/Constraints", ""),
-    ("replicas per node", "/TaskTemplate/Placement/MaxReplicas", ""),
-    ("memory reservation", "/TaskTemplate/Resources/Reservations/MemoryBytes", ""),
-    ("update order", "/UpdateConfig/Order", ""),
-    ("update failure action", "/UpdateConfig/FailureAction", ""),
-];
-/// Docker's defaults for those settings, which one client spells out and another leaves out.
-const DEFAULTS: [&str; 2] = ["stop-first", "pause"];
 
 /// The files to look at, by node.
 pub(super) type Paths = BTreeMap<String, Vec<String>>;
@@ -56,20 +34,21 @@ impl Observation {
         }
 
         let mut managers = Vec::new();
-        for node in cluster.nodes().iter().map(|node| node.name.as_str()) {
+        for daemon in Daemon::all(cluster, TIMEOUT) {
+            let node = daemon.name.as_str();
             if broken.has_stopped_daemon(node) {
                 seen.add(format!("engine {node}"), STOPPED);
             }
 
             let is_up = !broken.is_silent(node);
-            match is_up.then(|| seen.add_node(cluster, node, paths)).flatten() {
-                Some(info) if info["Swarm"]["ControlAvailable"] == true => managers.push(node),
+            match is_up.then(|| seen.add_node(cluster, &daemon, paths)).flatten() {
+                Some(membership) if membership.control_available => managers.push(daemon),
                 Some(_) => {}
                 None => seen.unknown.extend([node, "container", "volume", "image"].map(str::to_owned)),
             }
         }
 
-        if !managers.iter().any(|manager| seen.add_swarm(cluster, manager).is_some()) {
+        if Manager::find(&managers, None).ok().and_then(|manager| seen.add_swarm(&manager)).is_none() {
             seen.unknown.extend(["autolock", "node", "service", "network", "secret", "config"].map(str::to_owned));
             seen.unknown.extend(convergence::can_elect(cluster).then(|| "leader".to_owned()));
         }
@@ -94,36 +73,31 @@ impl Observation {
         }
     }
 
-    /// Adds what is on one node, and returns its response to `GET /info`.
-    fn add_node(&mut self, cluster: &dyn Cluster, node: &str, paths: Option<&Paths>) -> Option<Arc<Value>> {
-        let info = get(cluster, node, "/info")?;
-        let membership = match text(&info, "/Swarm/LocalNodeState") {
+    /// Adds what is on one node, and returns its place in the swarm.
+    fn add_node(&mut self, cluster: &dyn Cluster, daemon: &Daemon, paths: Option<&Paths>) -> Option<Membership> {
+        let node = daemon.name.as_str();
+        let membership = daemon.read(query::INFO).ok()?.swarm;
+        let state = match &*membership.local_node_state {
             "inactive" => "not in a swarm",
             "locked" => "locked",
             _ => "in a swarm",
         };
-        self.add(format!("engine {node}"), membership);
+        self.add(format!("engine {node}"), state);
 
-        let containers = get(cluster, node, "/containers/json?all=1")?;
-        for container in list(&containers).filter(|container| container["Labels"]["com.docker.swarm.task.id"].is_null())
-        {
-            self.add(
-                format!("container {}", text(container, "/Names/0").trim_start_matches('/')),
-                text(container, "/State"),
-            );
+        for container in daemon.read(query::CONTAINERS).ok()?.iter().filter(|container| container.task().is_none()) {
+            self.add(format!("container {}", container.name()), &container.state);
         }
-        for volume in list(&get(cluster, node, "/volumes")?["Volumes"]) {
-            self.add(format!("volume {}", text(volume, "/Name")), EXISTS);
+        for volume in daemon.read(query::VOLUMES).ok()?.volumes {
+            self.add(format!("volume {}", volume.name), EXISTS);
         }
-        let images = get(cluster, node, "/images/json")?;
-        let tags = list(&images).flat_map(|image| list(&image["RepoTags"])).filter_map(Value::as_str);
+        let tags = daemon.read(query::IMAGES).ok()?.into_iter().flat_map(|image| image.repo_tags);
         tags.filter(|tag| !tag.starts_with("swarmlab/")).for_each(|tag| self.add(format!("image {tag}"), EXISTS));
 
         let wanted = paths.map(|paths| paths.get(node).cloned().unwrap_or_default());
         if wanted.as_ref().is_none_or(|wanted| !wanted.is_empty()) {
             self.add_files(cluster, node, wanted);
         }
-        Some(info)
+        Some(membership)
     }
 
     fn add_files(&mut self, cluster: &dyn Cluster, node: &str, paths: Option<Vec<String>>) {
@@ -140,74 +114,75 @@ impl Observation {
         }
     }
 
-    fn add_swarm(&mut self, cluster: &dyn Cluster, manager: &str) -> Option<()> {
-        let nodes = get(cluster, manager, "/nodes")?;
-        let is_locking = get(cluster, manager, "/swarm")?["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true;
+    fn add_swarm(&mut self, manager: &Manager) -> Option<()> {
+        let daemon = &manager.daemon;
+        let is_locking = daemon.read(query::SWARM).ok()?.spec.encryption_config.auto_lock_managers;
         self.add("leader".into(), EXISTS);
         self.add("autolock".into(), if is_locking { "on" } else { "off" });
 
         // A machine that has joined again is listed twice.
-        let mut members = Vec::from_iter(list(&nodes));
-        members.sort_by_key(|node| text(node, "/CreatedAt"));
-        for (name, node) in
-            BTreeMap::from_iter(members.into_iter().map(|node| (text(node, "/Description/Hostname"), node)))
-        {
-            let labels = node["Spec"]["Labels"].as_object().into_iter().flatten();
+        let mut members = manager.members();
+        members.sort_by(|a, b| a.created_at.cmp(&b.created_at));
+        for (name, node) in BTreeMap::from_iter(members.iter().map(|node| (node.name(), node))) {
+            let labels = node.spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
             self.add(format!("node {name}"), EXISTS);
-            self.add(format!("node {name}: role"), text(node, "/Spec/Role"));
-            self.add(format!("node {name}: availability"), text(node, "/Spec/Availability"));
-            self.add(
-                format!("node {name}: labels"),
-                &sorted(labels.map(|(key, value)| format!("{key}={}", plain(value)))),
-            );
+            self.add(format!("node {name}: role"), &node.spec.role);
+            self.add(format!("node {name}: availability"), &node.spec.availability);
+            self.add(format!("node {name}: labels"), &sorted(labels));
         }
 
-        for kind in ["secret", "config"] {
-            for object in list(&*get(cluster, manager, &format!("/{kind}s"))?) {
-                self.add(format!("{kind} {}", text(object, "/Spec/Name")), EXISTS);
+        for (kind, query) in [("secret", query::SECRETS), ("config", query::CONFIGS)] {
+            for object in daemon.read(query).ok()? {
+                self.add(format!("{kind} {}", object.spec.name), EXISTS);
             }
         }
 
-        let networks = get(cluster, manager, "/networks")?;
-        for network in list(&networks).filter(|network| network["Driver"] == "overlay") {
-            self.add(format!("network {}", text(network, "/Name")), EXISTS);
+        let networks = daemon.read(query::NETWORKS).ok()?;
+        for network in networks.iter().filter(|network| network.driver == "overlay") {
+            self.add(format!("network {}", network.name), EXISTS);
         }
-        list(&*get(cluster, manager, "/services")?).for_each(|service| self.add_service(&service["Spec"], &networks));
+        for service in daemon.read(query::SERVICES).ok()? {
+            let object = format!("service {}", service.spec.name);
+            for (property, value) in settings(&service.spec, &networks) {
+                self.add(format!("{object}: {property}"), &value);
+            }
+            self.add(object, EXISTS);
+        }
         Some(())
     }
-
-    fn add_service(&mut self, spec: &Value, networks: &Value) {
-        let object = format!("service {}", text(spec, "/Name"));
-        let image = text(spec, "/TaskTemplate/ContainerSpec/Image");
-        self.add(format!("{object}: image"), image.split_once('@').map_or(image, |(tag, _)| tag));
-
-        let is_attached =
-            |network: &&Value| list(&spec["TaskTemplate"]["Networks"]).any(|to| to["Target"] == network["Id"]);
-        let names = list(networks).filter(is_attached).map(|network| plain(&network["Name"]));
-        self.add(format!("{object}: networks"), &sorted(names));
-
-        for (property, place, field) in SETTINGS {
-            let setting = match spec.pointer(place) {
-                Some(Value::Array(items)) => sorted(items.iter().filter_map(|item| item.pointer(field)).map(plain)),
-                Some(Value::Null) | None => continue,
-                Some(other) => plain(other),
-            };
-            if !DEFAULTS.contains(&setting.as_str()) {
-                self.add(format!("{object}: {property}"), &setting);
-            }
-        }
-        self.add(object, EXISTS);
-    }
 }
 
-fn get(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Arc<Value>> {
-    view::read(&cluster.socket(node).ok()?, path, TIMEOUT).ok()
+/// Returns a service's settings by name. Docker's defaults are empty, because one client spells them out and another doesn't.
+fn settings(spec: &ServiceSpec, networks: &[Network]) -> [(&'static str, String); 16] {
+    let task = &spec.task_template;
+    let container = &task.container_spec;
+    let attached = networks.iter().filter(|network| task.networks.iter().any(|to| to.target == network.id));
+
+    let unless = |value: String, default: &str| if value == default { String::new() } else { value };
+    let ports =
+        |number: fn(&ServicePort) -> u16| sorted(spec.endpoint_spec.ports.iter().map(number).filter(|n| *n > 0));
+    let names = |references: &[Reference]| sorted(references.iter().map(|reference| &reference.name));
+
+    [
+        ("image", container.image.split('@').next().unwrap_or_default().to_owned()),
+        ("networks", sorted(attached.map(|network| &network.name))),
+        ("replicas", sorted(spec.mode.replicated.replicas)),
+        ("published ports", ports(|port| port.published_port)),
+        ("target ports", ports(|port| port.target_port)),
+        ("arguments", sorted(&container.args)),
+        ("environment", sorted(&container.env)),
+        ("mounts", sorted(container.mounts.iter().map(|mount| &mount.source).filter(|source| !source.is_empty()))),
+        ("secrets", names(&container.secrets)),
+        ("configs", names(&container.configs)),
+        ("health check", sorted(&container.healthcheck.test)),
+        ("constraints", sorted(&task.placement.constraints)),
+        ("replicas per node", unless(task.placement.max_replicas.to_string(), "0")),
+        ("memory reservation", unless(task.resources.reservations.memory_bytes.to_string(), "0")),
+        ("update order", unless(spec.update_config.order.clone(), "stop-first")),
+        ("update failure action", unless(spec.update_config.failure_action.clone(), "pause")),
+    ]
 }
 
-fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-fn sorted(items: impl Iterator<Item = String>) -> String {
-    Vec::from_iter(BTreeSet::from_iter(items)).join(", ")
+fn sorted(items: impl IntoIterator<Item: ToString>) -> String {
+    Vec::from_iter(BTreeSet::from_iter(items.into_iter().map(|item| item.to_string()))).join(", ")
 }

@@ -17,10 +17,11 @@ use crate::picture_request::PictureRequest;
 use crate::state::AppState;
 use lab_cluster::engine::Cluster;
 use lab_cluster::engine::events::Events;
+use lab_cluster::inspect::Swarm;
 use lab_learner::picture::draw::draw;
 use lab_learner::picture::job::{Job, block_on};
 use lab_learner::picture::model::{Picture, to_json};
-use lab_learner::picture::observe::{self, Observation, Refusals, Socket, Swarm};
+use lab_learner::picture::observe::{self, Observation, Refusals, Socket};
 use lab_learner::picture::riddle;
 use lab_learner::picture::spec::{self, Layer, Spec};
 use lab_learner::progress_file::ProgressFile;
@@ -240,7 +241,7 @@ impl<'a> Follower<'a> {
         local.retain(|node, _| running.iter().any(|(name, socket)| name == node && !stale.contains(socket)));
 
         let missing: Vec<&Socket> = running.iter().filter(|(name, _)| !local.contains_key(name)).collect();
-        let answers = block_on(join_all(missing.iter().map(|(_, socket)| observe::local(socket, &layers))));
+        let answers = block_on(join_all(missing.iter().map(|socket| observe::local(socket, &layers))));
         for ((name, _), answer) in missing.into_iter().zip(answers.unwrap_or_default()) {
             local.extend(answer.ok().map(|found| (name.clone(), found)));
         }

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use lab_cluster::engine::{Cluster, Forward, Protocol};
 use lab_cluster::probe;
-use lab_learner::picture::docker::truncated;
 use lab_learner::picture::job::block_on;
 use lab_learner::picture::spec::Plot;
+use lab_learner::picture::text::truncated;
 
 /// The time between two points, and between updates.
 pub const STEP: Duration = Duration::from_secs(5);

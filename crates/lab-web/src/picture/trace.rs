@@ -10,9 +10,10 @@ use serde::Serialize;
 
 use crate::picture_request::Route;
 use lab_cluster::engine::{Cluster, EngineError};
+use lab_cluster::inspect::objects::Container;
 use lab_cluster::probe::{self, Answer};
-use lab_learner::picture::docker::{Container, short_id, truncated};
 use lab_learner::picture::observe::Observation;
+use lab_learner::picture::text::{short_id, truncated};
 
 /// The board's `picture:request` entry: the latest request.
 #[derive(Serialize)]

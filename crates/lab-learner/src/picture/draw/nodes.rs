@@ -1,10 +1,11 @@
 //! Draws the nodes with their roles and partitions, and the managers' quorum.
 
-use crate::picture::docker::{Member, short_id, truncated};
 use crate::picture::model::{Node, NodeState, Quorum, Role};
 use crate::picture::observe::{Observation, Refusal};
 use crate::picture::spec::Layer;
+use crate::picture::text::{short_id, truncated};
 use lab_cluster::engine::Fault;
+use lab_cluster::inspect::objects::Member;
 
 /// The maximum number of labels shown for a node.
 const MAX_LABELS: usize = 4;

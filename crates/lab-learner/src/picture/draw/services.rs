@@ -4,10 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::picture::docker::{self, Container, short_id};
 use crate::picture::model::{Kind, Port, Service, Task};
-use crate::picture::observe::{Observation, Swarm};
+use crate::picture::observe::Observation;
 use crate::picture::spec::Layer;
+use crate::picture::text::short_id;
+use lab_cluster::inspect::Swarm;
+use lab_cluster::inspect::objects::{self as docker, Container};
 
 /// The maximum number of ports shown for a service.
 const MAX_PORTS: usize = 8;
@@ -168,9 +170,18 @@ fn task(seen: &Observation, swarm: &Swarm, task: &docker::Task, template: &docke
         state: state.to_owned(),
         reason: Some(reason.clone()).filter(|reason| !reason.is_empty()),
         version: (*image != template.container_spec.image).then(|| version(image)),
-        outdated: task.spec != *template,
+        outdated: !is_alike(&task.spec, template),
         container: None,
     })
+}
+
+/// Compares the settings whose change a learner expects to replace a task.
+fn is_alike(a: &docker::TaskSpec, b: &docker::TaskSpec) -> bool {
+    let [first, second] = [a, b].map(|spec| {
+        let docker::ContainerSpec { image, args, env, secrets, configs, .. } = &spec.container_spec;
+        (image, args, env, secrets, configs, spec.force_update, &spec.networks)
+    });
+    first == second
 }
 
 fn unreported_task(node: &str, container: &Container) -> Task {

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::picture::docker::Task;
 use crate::picture::model::{Holder, Store, StoreKind};
-use crate::picture::observe::{Observation, Swarm};
+use crate::picture::observe::Observation;
+use lab_cluster::inspect::Swarm;
+use lab_cluster::inspect::objects::Task;
 
 /// The maximum number of users named for one node.
 const MAX_USERS: usize = 8;
