@@ -57,7 +57,8 @@ fn expect_cp(c: &Cluster, dir: &Path, from: &str, to: &str, code: i32, message: 
 
 #[test]
 fn a_shared_directory_is_writable_on_every_node_and_survives_the_cluster() {
-    needs!(Namespaces);
+    // Root shares a directory through an ID-mapped mount, which overlayfs doesn't have.
+    needs!(Namespaces, LocalDisk);
     for user in users() {
         let c = Cluster { user };
         let is_root = nix::unistd::geteuid().is_root();

@@ -7,12 +7,12 @@ use crate::support::{Account, Cluster, CommandResult, users};
 fn files_outlast_power(c: &Cluster) {
     let kept = "/srv/db/orders /etc/docker/note /etc/own /var/log/own /home/own /mnt/own /own/file";
     expect(c, &format!("docker run --rm -v /srv/db:/db {TOOLS} sh -c 'echo tea >/db/orders'"), 0, &[]);
-    expect(c, &format!("mkdir /own; echo tea | tee {kept} /tmp/own /run/own; rm /etc/services"), 0, &[]);
+    expect(c, &format!("mkdir /own; echo tea | tee {kept} /tmp/own /run/own; rm /etc/os-release"), 0, &[]);
     expect(c, "echo '10.9.8.7 db' >>/etc/hosts", 0, &[]);
 
     let check = || {
         assert_eq!(expect(c, &format!("cat {kept}"), 0, &[]), "tea\n".repeat(7));
-        assert_eq!(expect(c, "ls /tmp/own /run/own /etc/services", 2, &[]).matches("No such file").count(), 3);
+        assert_eq!(expect(c, "ls /tmp/own /run/own /etc/os-release", 2, &[]).matches("No such file").count(), 3);
         expect(c, "cat /etc/hosts", 0, &["manager1", "10.9.8.7 db"]);
     };
     fault(c, "kill manager1");
