@@ -76,7 +76,10 @@ pub fn main() -> ExitCode {
         (_, Some("preprocessor")) if !IN_PAGE => preprocessor::main(rest),
         (_, Some(copy::MODE)) => copy::main(rest, journal::record_copies),
         (_, Some(home::MODE)) => home::main(rest, journal::record_copies),
-        (_, Some("probe")) => probe::main(rest),
+        (_, Some("probe")) => match &strings(rest).collect::<Vec<_>>()[..] {
+            [kind, file, stack] if kind == "stack" => docker_cli::print_stack_drift(file, stack),
+            _ => probe::main(rest),
+        },
         (_, Some(executor::answer_shell::MODE)) => executor::answer_shell::main(rest),
         (_, Some(journal::MODE)) => journal::main(rest),
         (_, Some(lab_learner::text_file::MODE)) => lab_learner::text_file::main(),

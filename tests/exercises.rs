@@ -174,7 +174,9 @@ fn a_log_line_counts_with_any_prefix_that_shows_the_task_and_node() {
         "shop_web.2@worker1    | GET /gift-cards \x1b[01;31m\x1b[K404\x1b[m\x1b[K",
         "12:abcdefghijklmnopqrstuvwxy.2.abcdefghijkl@abcdefghijklmnopqrstuvwxy | GET /gift-cards 404",
     ];
-    assert_verdicts("chapter-13/missing", 1, "missing", &right, &["GET /order/4711 404\nGET /gift-cards 404"]);
+    let both = ["\n", " "].map(|between| format!("GET /order/4711 404{between}GET /gift-cards 404"));
+    let both = both.each_ref().map(String::as_str);
+    assert_verdicts("chapter-13/missing", 1, "missing", &right, &both);
     assert_verdicts("chapter-13/missing", 2, "missing", &right, &["GET /gift-cards 404"]);
 }
 
@@ -232,4 +234,25 @@ fn any_part_of_a_ping_counts_that_shows_the_slow_workers_delay() {
         "--- worker4 ping statistics ---\n3 packets transmitted, 0 received, 100% packet loss, time 2003ms",
     ];
     assert_verdicts("chapter-16/slow", 2, "slow-ping", &right, &wrong);
+}
+
+fn incidents() -> lab_incident::Library {
+    lab_runner::incidents::Incidents::of(&Content::Folder(env!("CARGO_MANIFEST_DIR").into())).unwrap().library
+}
+
+#[test]
+fn the_shop_has_enough_causes_and_all_make_valid_labs() {
+    let library = incidents();
+    assert_eq!([library.validate(), library.easy_recipes()].concat(), []);
+    assert!(library.causes().len() >= 30);
+    assert_eq!(library.areas(), ["scheduling", "releases", "tasks", "networks", "data", "nodes"]);
+}
+
+#[test]
+fn every_cause_names_a_sitting_of_the_book() {
+    let labs = lab_runner::outline::outline(&Content::Folder(env!("CARGO_MANIFEST_DIR").into())).unwrap();
+    let sittings = Vec::from_iter(labs.iter().flat_map(|lab| &lab.sittings));
+    for cause in incidents().causes() {
+        assert!(sittings.iter().any(|sitting| Some(&sitting.number) == cause.sitting.as_ref()), "{}", cause.name);
+    }
 }

@@ -49,6 +49,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("image-reference", &[]),
         ("lab", &[]),
         ("classroom", &["lab", "image-reference"]),
+        ("lab-incident", &["lab", "classroom"]),
         ("swarm-manager", &["swarm-types", "go-template"]),
         ("swarm-agent", &["swarm-types"]),
         ("lab-programs", &["go-template"]),
@@ -160,13 +161,23 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ),
         (
             "lab-runner",
-            &["lab-cluster", "lab-images", "lab-sandbox", "lab", "classroom", "docker-cli", "versioned-file"],
+            &[
+                "lab-cluster",
+                "lab-images",
+                "lab-incident",
+                "lab-sandbox",
+                "lab",
+                "classroom",
+                "docker-cli",
+                "versioned-file",
+            ],
         ),
         (
             "lab-learner",
             &[
                 "lab-runner",
                 "lab-cluster",
+                "lab-incident",
                 "lab-sandbox",
                 "lab",
                 "classroom",
@@ -182,6 +193,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "lab-learner",
                 "lab-runner",
                 "lab-cluster",
+                "lab-incident",
                 "lab",
                 "lab-programs",
                 "classroom",
@@ -192,7 +204,16 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ),
         (
             "lab-teach",
-            &["lab-learner", "lab-runner", "lab-cluster", "lab-sandbox", "lab", "classroom", "versioned-file"],
+            &[
+                "lab-learner",
+                "lab-runner",
+                "lab-cluster",
+                "lab-incident",
+                "lab-sandbox",
+                "lab",
+                "classroom",
+                "versioned-file",
+            ],
         ),
     ]);
 

@@ -30,6 +30,16 @@ labs_at_a_persons_pace() { "$release" verify all "--$1"; }
 # Every exercise's wrong answers and alternatives.
 answers_get_their_verdicts() { "$release" verify --answers "$1"; }
 
+# A few trials of the incidents' proof. The seed is fixed, so that a failure can be repeated.
+incidents() {
+  [ -x "$debug" ] || cargo build --quiet
+  install -m 755 "$debug" "$scratch/swarmlab"
+  runuser --user "$user" -- env --chdir / XDG_RUNTIME_DIR= "$scratch/swarmlab" verify incidents --sample 16 --jobs 8
+}
+
+# Every cause in each of its places, with its repairs and the blind recipes, and every pair of causes.
+incidents_are_proven() { "$release" verify incidents --jobs 16; }
+
 # Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
 labs_on_docker_engine() {
   local chapter=${1#emulated-} part=--emulated

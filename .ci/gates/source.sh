@@ -5,7 +5,7 @@
 : "${cache:?}" "${scratch:?}"
 
 pure_crates=(swarm-types swarm-gossip network-plan swarm-manager swarm-agent swarm-sim docker-api dockerfile go-template
-  image-reference lab classroom)
+  image-reference lab classroom lab-incident)
 
 format() { cargo fmt --all --check; }
 

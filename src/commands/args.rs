@@ -25,7 +25,7 @@ impl LabsDir {
 /// Arguments of `verify`.
 #[derive(Debug, clap::Args)]
 pub struct ChapterArgs {
-    /// Chapter id, number or name (`chapter-3`, `3`), or `all`
+    /// Chapter id, number or name (`chapter-3`, `3`), `all`, or `incidents`
     pub chapter: String,
     /// Engine that runs the cluster: embedded, docker or dockerd
     #[arg(long, default_value = "embedded")]

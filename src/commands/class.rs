@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use classroom::assignment::Provenance;
+use lab_incident::Level;
 
 use crate::commands::args::LabsDir;
 use lab_cluster::{engine, interrupt};
@@ -32,6 +33,9 @@ mod update;
 /// How long `class leave` waits for the class server to respond.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+const TAKE_HOME: &str = "Each student draws their own causes, names and ports, so a copied answer seldom works. But the set-up runs on \
+                         their machine, and a student who digs into the handout can find its cause there.";
+
 /// Arguments of `swarmlab class`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -52,14 +56,20 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Create an assignment from chapters of the book
+    /// Create an assignment from chapters of the book, or from incidents
     New {
         /// Name of the assignment and its folder, such as `week-3`
         #[arg(value_hint = clap::ValueHint::DirPath)]
         name: String,
         /// Comma-separated list of chapters to take the exercises from
-        #[arg(long, required = true, value_delimiter = ',', value_name = "CHAPTER")]
+        #[arg(long, required_unless_present = "incidents", value_delimiter = ',', value_name = "CHAPTER")]
         chapters: Vec<String>,
+        /// Comma-separated list of areas, such as `networks,data`; each student draws one incident from each
+        #[arg(long, value_delimiter = ',', value_name = "AREA")]
+        incidents: Vec<String>,
+        /// The incidents' level: 1, 2 or 3, as in `swarmlab practice`
+        #[arg(long, default_value = "1", value_parser = super::practice::level, requires = "incidents")]
+        level: Level,
         /// Due date [default: one week from now]
         #[arg(long, value_name = "DAY")]
         due: Option<String>,
@@ -177,8 +187,13 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     let assignment_dir = |named: &Option<PathBuf>| folder::assignment(named.as_deref(), &[Path::new(".")]);
     match &args.action {
-        Action::New { name, chapters, due, time_zone } => {
-            print_next_steps(name, &assignment::create(&content, name, chapters, due.as_deref(), time_zone.as_deref())?)
+        Action::New { name, chapters, incidents, level, due, time_zone } => {
+            let drawn = assignment::incidents(&content, incidents, *level)?;
+            let class = assignment::create(&content, name, chapters, &drawn, due.as_deref(), time_zone.as_deref())?;
+            print_next_steps(name, &class, args.labs.path());
+            if !drawn.is_empty() {
+                say!("\n{}", lab_runner::text::wrap_to_terminal(TAKE_HOME));
+            }
         }
         Action::Verify { folder, variants, jobs } => {
             return verify(&assignment_dir(folder)?, &content, usize::from(*variants), Jobs::of(*jobs));
@@ -222,6 +237,7 @@ fn hand_out(
         class.add_roster(worksheet)?;
     }
 
+    prove_draws(class, student, content)?;
     let written = assignment::write_handouts(class, student, &out)?;
     update::print_changes(&revision);
     print_handouts(written.count, &out);
@@ -239,6 +255,30 @@ fn hand_out(
         ));
     }
     Ok(())
+}
+
+/// Fails unless the incidents of everyone who gets a handout work.
+fn prove_draws(class: &Class, student: Option<&str>, content: &Content) -> Result<(), CliError> {
+    if !class.any.exercises.iter().any(|exercise| class.assignment.is_drawn(exercise)) {
+        return Ok(());
+    }
+    let students = assignment::recipients(class, student)?.into_iter().flatten();
+    let ids = Vec::from_iter(students.map(|student| student.id.as_str()));
+
+    interrupt::watch();
+    eprintln!("Verifying the incidents of {}.", count(ids.len(), "student"));
+    let mut problems = 0;
+    proof::prove_draws(class, &ids, &*engine::by_name("embedded")?, content, |proved| {
+        eprintln!("  {}, for {}", proved.exercise, proved.variant);
+        if !proved.works() {
+            problems += print_proved(&proved);
+        }
+    })?;
+
+    match problems {
+        0 => Ok(()),
+        _ => Err(CliError::usage("not every incident works on this machine, so no handout was written")),
+    }
 }
 
 fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str>) -> Result<(), CliError> {
@@ -341,7 +381,7 @@ fn warn_of_own_chapters(class: &Class) {
 fn warn_of_own_exercises(class: &Class) {
     class.assignment.missing_from_handout(&class.any).iter().for_each(|missing| eprintln!("Warning: {missing}."));
 
-    let own = class.any.exercises.iter().filter(|exercise| !exercise.of_book);
+    let own = class.any.exercises.iter().filter(|exercise| !exercise.of_book && !class.assignment.is_drawn(exercise));
     for lab in BTreeSet::from_iter(own.map(|exercise| &exercise.lab.id)) {
         let solved = Vec::from_iter(class.any.solved_for_students(lab)).join("`, `");
         if !solved.is_empty() {
@@ -462,14 +502,18 @@ fn print_proved(result: &proof::Proved) -> usize {
     problems
 }
 
-fn print_next_steps(name: &str, class: &Class) {
+fn print_next_steps(name: &str, class: &Class, book: Option<&Path>) {
     let folder = Path::new(name);
+    let quoted = |path: &Path| lab_learner::journal::command_line(&[path.display().to_string()]);
+    // Once the assignment is frozen, it has its own copy of the chapters.
+    let labs = book.map(|book| format!(" --labs {}", quoted(book))).unwrap_or_default();
+
     say!("{name}: {}", count(class.any.exercises.len(), "exercise"));
     say!("  edit         {} (every key has a comment)", folder.join(folder::ASSIGNMENT).display());
     say!("  add students {} (as exported by your course system)", folder.join("roster.csv").display());
-    say!("  verify it    swarmlab class verify {name}");
-    say!("  hand it out  swarmlab class handout {name}");
-    say!("  grade it     swarmlab grade {name}/submissions");
+    say!("  verify it    swarmlab class verify {}{labs}", quoted(folder));
+    say!("  hand it out  swarmlab class handout {}{labs}", quoted(folder));
+    say!("  grade it     swarmlab grade {}", quoted(&folder.join("submissions")));
 }
 
 fn print_handouts(written: usize, out: &Path) {

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
 use lab_cluster::engine::{Cluster, EngineError};
-use lab_cluster::host_command::{self, FaultAction};
+use lab_cluster::host_command::{self, FaultAction, Format};
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
 use lab_learner::active_lab::{ActiveLab, open_cluster, playground};
 use lab_learner::{journal, own_files};
@@ -24,6 +24,18 @@ pub struct Args {
 pub fn run(args: Args) -> ExitCode {
     let active = || ActiveLab::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
     args.target.act("fault", |cluster| match args.action {
+        FaultAction::Ls { format } if active().is_some_and(|active| active.hides_what_is_broken()) => {
+            Ok(match format {
+                Format::Json => format!(
+                    "{:#}",
+                    serde_json::json!({ "format_version": 1, "faults": [], "nodes": [], "hidden": true })
+                ),
+                Format::Table => {
+                    "The exercise asks you to find out what is broken, so nothing is listed until it's solved."
+                        .to_owned()
+                }
+            })
+        }
         FaultAction::Ls { format } => {
             host_command::list(cluster, format, active().is_some_and(|active| active.hides_down_node()))
         }

@@ -13,14 +13,14 @@ pub(super) const ENTRANCE: &str = "New here? Run `swarmlab serve`, and open the 
 type Group = (&'static str, &'static [&'static str]);
 
 const SHORT_GROUPS: [Group; 2] = [
-    ("To learn", &["serve", "learn", "list", "doctor"]),
+    ("To learn", &["serve", "learn", "practice", "list", "doctor"]),
     ("In an open lab", &["shell", "check", "hint", "status", "stop"]),
 ];
 const SHORT_ENDING: &str = "\n`swarmlab help` lists all commands, including those for teachers and authors.\n\
                             `swarmlab help COMMAND` explains one.";
 
 const GROUPS: [Group; 6] = [
-    ("For learners", &["serve", "learn", "list", "run", "start", "status", "stop", "submit", "work"]),
+    ("For learners", &["serve", "learn", "practice", "list", "run", "start", "status", "stop", "submit", "work"]),
     (
         "In an open lab",
         &["shell", "check", "hint", "solve", "reset", "goto", "hand", "cp", "fault", "backup", "net", "logs"],

@@ -38,6 +38,7 @@ pub mod net;
 mod new;
 pub mod node;
 mod ports;
+mod practice;
 pub mod record;
 #[cfg(test)]
 mod reference;
@@ -76,6 +77,8 @@ enum Command {
     Learn(learn::Args),
     /// Read the book in your browser and run its labs from the page
     Serve(serve::Args),
+    /// Find out what is wrong with a broken shop, from a ticket alone
+    Practice(practice::Args),
     /// Show a swarm's nodes, services, events and logs in your browser
     Console(console::Args),
     /// Start or resume a chapter's lab
@@ -193,6 +196,7 @@ fn dispatch(command: Command) -> ExitCode {
         Command::Run(args) => run::run(args),
         Command::Learn(args) => learn::run(args),
         Command::Serve(args) => serve::run(args),
+        Command::Practice(args) => practice::run(args),
         Command::Console(args) => console::run(args),
         Command::Start(args) => start::run(args),
         Command::Shell(args) => shell::run(args),

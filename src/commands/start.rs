@@ -70,6 +70,9 @@ fn execute(args: &Args) -> Result<(), CliError> {
 
 fn print_overview(active: &ActiveLab, at: Option<&Step>) -> Result<(), CliError> {
     let lab = &active.lab;
+    if active.is_incident() {
+        return super::practice::print_ticket(active);
+    }
     if let Some(homework) = active.homework() {
         return print_assignment(active, homework, at);
     }

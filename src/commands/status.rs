@@ -7,13 +7,14 @@ use serde_json::{Value, json};
 
 use crate::commands::args::LabsDir;
 use crate::commands::ports::{forward_json, forwards};
-use lab_cluster::engine::{FaultState, Forwards};
+use lab_cluster::engine::{Cluster, FaultState, Forwards};
 use lab_cluster::host_command::{Format, HIDDEN_NODE, describe_down_node};
 use lab_cluster::problems::{self, Problem};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::progress_file::StepState;
 use lab_learner::progress_file::student::now;
 use lab_runner::error::CliError;
+use lab_runner::incidents::Counts;
 use lab_runner::report::{Paint, count};
 
 /// Arguments of `swarmlab status`.
@@ -27,10 +28,13 @@ pub struct Args {
 }
 
 /// The state of a running cluster.
+#[derive(Default)]
 struct ClusterState {
     forwards: Forwards,
     broken: FaultState,
     problems: Vec<Problem>,
+    /// The requests since an incident began.
+    orders: Option<Counts>,
 }
 
 /// Runs the command.
@@ -41,10 +45,7 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<(), CliError> {
     let active = ActiveLab::open(args.labs.path())?;
     let state = match active.cluster() {
-        Ok(cluster) => {
-            let broken = cluster.broken()?;
-            Some(ClusterState { forwards: forwards(&*cluster)?, problems: problems::find(&*cluster, &broken), broken })
-        }
+        Ok(cluster) => Some(observe(&active, &*cluster)?),
         Err(_) => None,
     };
     match args.format {
@@ -54,11 +55,24 @@ fn execute(args: &Args) -> Result<(), CliError> {
     Ok(())
 }
 
+fn observe(active: &ActiveLab, cluster: &dyn Cluster) -> Result<ClusterState, CliError> {
+    let orders = active.incident().and_then(|incident| incident.counts(cluster));
+    if active.hides_what_is_broken() {
+        // A port's entry says whether a task answers there.
+        return Ok(ClusterState { orders, ..ClusterState::default() });
+    }
+
+    let broken = cluster.broken()?;
+    Ok(ClusterState { forwards: forwards(cluster)?, problems: problems::find(cluster, &broken), broken, orders })
+}
+
 fn table(active: &ActiveLab, state: Option<&ClusterState>) -> Result<(), CliError> {
     let homework = active.homework();
-    match homework {
-        Some(homework) => say!("{}", Paint::stdout().bold(&homework.class.assignment.title)),
-        None => print_score(active),
+    let incident = active.incident();
+    match (homework, &incident) {
+        (Some(homework), _) => say!("{}", Paint::stdout().bold(&homework.class.assignment.title)),
+        (_, Some(incident)) => say!("{}", Paint::stdout().bold(&super::practice::heading(incident))),
+        (None, None) => print_score(active),
     }
 
     let chapter_argument = if homework.is_some() { String::new() } else { format!(" {}", active.lab.id) };
@@ -73,9 +87,11 @@ fn table(active: &ActiveLab, state: Option<&ClusterState>) -> Result<(), CliErro
         say!("  in the class `{}`, as {}{hand}", student.title, student.name);
     }
 
-    match homework {
-        Some(homework) => super::step::print_exercises(homework, &active.progress_file)?,
-        None => print_steps(active),
+    match (homework, incident.zip(Some(active.ending()))) {
+        (Some(homework), _) => super::step::print_exercises(homework, &active.progress_file)?,
+        (_, Some((_, Some(ending)))) => super::step::print_ending(&ending),
+        (_, Some((incident, None))) => say!("\n{}", lab_runner::text::wrap_to_terminal(&incident.ticket)),
+        (None, None) => print_steps(active),
     }
     Ok(())
 }
@@ -104,6 +120,10 @@ fn print_cluster(active: &ActiveLab, state: &ClusterState) {
     say!("  {}{engine_note}", active.lab.cluster.nodes().join(", "));
     for forward in &state.forwards.ports {
         say!("  {forward}");
+    }
+
+    if let Some(Counts { confirmed, failed }) = state.orders {
+        say!("  orders since the ticket: {confirmed} confirmed, {failed} failed");
     }
 
     for problem in &state.problems {
@@ -197,6 +217,7 @@ fn document(active: &ActiveLab, state: Option<&ClusterState>) -> Value {
         "format_version": 1,
         "chapter": active.source().id,
         "assignment": active.homework().map(|homework| &homework.class.assignment.id),
+        "incident": active.incident().map(|incident| json!({ "code": incident.code(), "orders": state.and_then(|state| state.orders) })),
         "title": active.lab.title,
         "engine": active.engine,
         "running": state.is_some(),

@@ -65,6 +65,10 @@ pub fn print_offer(step: &Step) {
 
 /// Prints the optional steps that the learner is about to pass, and then the next step or the chapter's result.
 pub fn print_next(active: &ActiveLab) {
+    if active.is_incident() && active.current().is_none() && super::practice::print_debrief().is_ok() {
+        return;
+    }
+
     let progress = active.progress();
     let next = progress.upcoming(&active.lab);
 

@@ -1,6 +1,7 @@
 //! `swarmlab verify`: verifies that each check fails before its step and passes after it, and grades the example
 //! answers.
 
+mod incidents;
 mod pace;
 
 use std::process::ExitCode;
@@ -36,7 +37,7 @@ pub struct Args {
     /// Also derive wrong answers from each solution, and list those that pass
     #[arg(long)]
     mutate: bool,
-    /// Only grade the answers of this exercise; may be repeated
+    /// Only grade the answers of this exercise or cause; may be repeated
     #[arg(long, value_name = "STEP")]
     step: Vec<String>,
     /// Only grade the answers whose kind or name contains this text
@@ -47,6 +48,8 @@ pub struct Args {
     repeat: u8,
     #[command(flatten)]
     pace: pace::PaceArgs,
+    #[command(flatten)]
+    incidents: incidents::IncidentArgs,
     /// Number of answers or chapters to work on in parallel [default: based on this machine's CPUs and memory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=96))]
     jobs: Option<u16>,
@@ -63,6 +66,10 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     }
 
     let content = Content::find(args.of.labs.path())?;
+    if args.of.chapter == lab_incident::DIRECTORY && !content.ids()?.contains(&args.of.chapter) {
+        return incidents::run(args, &content, &*engine::by_name(&args.of.engine)?);
+    }
+
     let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
     for (_, lab) in &labs {
         lab_web::check_picture(&content, lab).map_err(CliError::other)?;

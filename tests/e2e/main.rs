@@ -62,6 +62,7 @@ mod persistence;
 mod picture;
 mod platforms;
 mod playground;
+mod practice;
 mod prepared;
 mod private_machine;
 mod reading;

@@ -16,7 +16,7 @@ use crate::support::{User, users};
 
 /// For each command that has a path argument besides `--labs`, or a required one, arguments with which it succeeds. The
 /// positional ones come first.
-const WORKING: [(&str, &str); 31] = [
+const WORKING: [(&str, &str); 32] = [
     ("book build", "--labs course --dest out"),
     ("book check", "--labs course"),
     ("class add", "extra hw --labs course"),
@@ -39,6 +39,7 @@ const WORKING: [(&str, &str); 31] = [
     ("mark give", "1 ada --assignment hw --labs course"),
     ("new", "out"),
     ("node", "--name pine --state-dir out --socket node.sock"),
+    ("practice", "--record --labs course"),
     ("record", "note --labs course"),
     ("run", "note --labs course"),
     ("serve", "--port 0 --labs course"),

@@ -3,6 +3,7 @@
 
 mod conflicts;
 pub mod homework;
+mod practice;
 mod random_walk;
 mod sittings;
 

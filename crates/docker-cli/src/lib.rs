@@ -24,7 +24,7 @@ pub mod spec;
 
 pub use context::client;
 #[cfg(not(target_family = "wasm"))]
-pub use native::{main, main_observed};
+pub use native::{main, main_observed, print_stack_drift};
 
 /// The environment variable that overrides how long tasks must run, in milliseconds, before `docker service create`
 /// considers them stable. Docker has no such variable.

@@ -36,7 +36,22 @@ pub fn main_observed(args: impl Iterator<Item = OsString>, observe: impl FnOnce(
     let args: Vec<String> = args.map(|arg| arg.to_string_lossy().into_owned()).collect();
     let result = run(&args);
     observe(&args, result.as_ref().err().map_or("", |error| &error.message));
+    exit_code(result)
+}
 
+/// Prints the settings that deploying `file` as `stack` would change, one per line, and changes nothing. Docker has no such
+/// command. Fails if the file couldn't be deployed.
+pub fn print_stack_drift(file: &str, stack: &str) -> ExitCode {
+    let file = file.to_owned();
+    let stack = stack.to_owned();
+    let job: Job =
+        Box::new(move |context| Box::pin(async move { commands::stack::drift::print(context, &file, &stack).await }));
+
+    let global = crate::flags::parse_flags::<Global>(&[], false).map_err(|error| CliError::new(error.to_string()));
+    exit_code(global.and_then(|global| run_job(global.flags, job, "docker stack deploy".to_owned())))
+}
+
+fn exit_code(result: Result) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

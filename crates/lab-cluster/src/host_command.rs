@@ -212,16 +212,19 @@ pub struct Riddle {
     /// Like --one, but pick the node at random
     #[arg(long, conflicts_with = "one")]
     any: bool,
+    /// Makes the choice of `--any` repeatable.
+    #[arg(skip)]
+    seed: Option<u64>,
 }
 
 impl Riddle {
     /// Picks the node that gets the fault. Also returns the list of candidates, which is displayed instead of the
     /// chosen node's name to keep the choice secret.
     fn pick(self, nodes: &[String]) -> Result<(String, Vec<String>), EngineError> {
-        let chance =
-            || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.subsec_nanos() as usize / 1000);
+        let clock = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.subsec_micros().into());
+        let chance = || (self.seed.unwrap_or_else(clock) % nodes.len() as u64) as usize;
         match (nodes, self) {
-            (_, Self { any: true, .. }) => Ok((nodes[chance() % nodes.len()].clone(), nodes.to_vec())),
+            (_, Self { any: true, .. }) => Ok((nodes[chance()].clone(), nodes.to_vec())),
             ([node], _) => Ok((node.clone(), Vec::new())),
             (_, Self { one: true, .. }) => Ok((riddle("slow", nodes).unwrap_or_default(), nodes.to_vec())),
             _ => Err(EngineError::Spec(
@@ -315,6 +318,14 @@ fn shorten(error: &clap::Error) -> ParseError {
 }
 
 impl HostCommand {
+    /// Lets `seed` decide the command's random choice, if there is one of each.
+    pub fn seeded(mut self, seed: Option<u64>) -> Self {
+        if let Self::Fault(FaultAction::Kill { riddle, .. } | FaultAction::Delay { riddle, .. }) = &mut self {
+            riddle.seed = seed;
+        }
+        self
+    }
+
     /// Returns the nodes that the command names.
     pub fn nodes(&self) -> Vec<&str> {
         match self {
@@ -538,6 +549,15 @@ mod tests {
         );
         assert_eq!(action("heal"), FaultAction::Heal { node: None });
         assert_eq!(partition.nodes(), ["a", "b", "c"]);
+    }
+
+    #[test]
+    fn a_seed_decides_the_random_choice() {
+        let killed = |seed| match parse("swarmlab fault kill a,b,c --any").unwrap().seeded(Some(seed)) {
+            HostCommand::Fault(FaultAction::Kill { nodes, riddle }) => riddle.pick(&nodes).unwrap().0,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!([3, 4, 5, 3].map(killed), ["a", "b", "c", "a"]);
     }
 
     #[test]

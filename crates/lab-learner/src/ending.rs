@@ -35,6 +35,10 @@ impl Ending {
         if progress.upcoming(lab).is_some() || matches!(content, Content::Assignment(_)) {
             return None;
         }
+        if lab.id == crate::incident::LAB {
+            let summary = "The incident is over. `swarmlab practice --debrief` explains it, and `swarmlab practice` opens the next.";
+            return Some(Self { after: 1, summary: vec![summary.to_owned()], first_open: None, next: None });
+        }
         let mut summary = score(lab, progress);
 
         let is_open = |step: &&Step| progress.step(step).state == StepState::Open && !progress.is_optional(step);

@@ -14,6 +14,7 @@ use crate::active_lab::homework::{
 use crate::active_lab::{ActiveLab, restore, user_objects};
 use crate::class::join::{Join, PendingJoin};
 use crate::consent::Consent;
+use crate::incident::{self, OpenIncident};
 use crate::own_files::{self, OwnFiles};
 use crate::progress_file::student::now;
 use crate::progress_file::{Open, ProgressFile, StepState, cluster_name, lab_name, split_exercise_lab};
@@ -204,8 +205,11 @@ fn lab_to_replace<'p>(target: &Target, previous: &'p ProgressFile) -> Result<Opt
         return Ok(None);
     }
 
-    // Students move between their exercises and the book without running `swarmlab stop`.
-    if target.active.homework().is_some() || split_exercise_lab(&open.chapter).is_some() {
+    // Learners move between the book and an exercise or an incident without running `swarmlab stop`.
+    if target.active.only_step().is_some()
+        || split_exercise_lab(&open.chapter).is_some()
+        || open.chapter == incident::LAB
+    {
         return Ok(Some(open));
     }
     Err(CliError::usage(format!("{} is already open; run `swarmlab stop` to close it first", open.chapter)))
@@ -276,6 +280,12 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
                 content = Content::find(last.labs.as_deref())?;
             }
         }
+    }
+
+    if chapter == Some(incident::LAB)
+        && let Some(incident) = OpenIncident::current()?
+    {
+        content = incident.content();
     }
 
     match Homework::of(&content)? {
@@ -424,6 +434,16 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
         eprintln!("Warning: {error}. `swarmlab disk` shows what you can remove.");
     }
     Ok((progress_file, message))
+}
+
+/// Deletes a lab's cluster and its progress, whether or not it's open. A copy of the learner's files is kept.
+pub(crate) fn discard(chapter: &str) -> Result<(), CliError> {
+    let _lock = restore::lock_lab()?;
+    delete_cluster(chapter)?;
+    Ok(ProgressFile::edit(|progress_file| {
+        progress_file.replace_chapter(chapter, Default::default(), None);
+        progress_file.forget(chapter);
+    })?)
 }
 
 /// Powers a lab off, and returns whether it was running.

@@ -24,6 +24,11 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
         ));
     }
 
+    // The watcher may see the checks pass before this command does.
+    if active.is_incident() {
+        active.report(ProgressEvent::SolutionOpened(step))?;
+    }
+
     restore::start_down_nodes(active, step)?;
     if let Some(missing) = missing_after_convergence(active, step)? {
         say!("{} isn't set up. It needs this starting state:\n  {}", heading(step), missing.words);
@@ -55,7 +60,8 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
 /// applying the previous step's changes, and waiting is faster than rebuilding the lab.
 fn missing_after_convergence(active: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
     let cluster = active.cluster()?;
-    if active.failing_precondition(&*cluster, step).is_none() {
+    // Whether a secret start is still there shows only when the solution is tried.
+    if step.has_secret_start() || active.failing_precondition(&*cluster, step).is_none() {
         return Ok(None);
     }
     let busy = active.in_progress(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));

@@ -460,7 +460,7 @@ fn read_text(path: PathBuf) -> Result<String, ContentError> {
 }
 
 /// Returns the embedded files under `prefix`, with their paths relative to it.
-fn embedded_files(prefix: &str) -> io::Result<Vec<(PathBuf, Cow<'static, [u8]>)>> {
+pub(crate) fn embedded_files(prefix: &str) -> io::Result<Vec<(PathBuf, Cow<'static, [u8]>)>> {
     let mut files = Vec::new();
     for (path, from, to) in embedded::index() {
         files.extend(path.strip_prefix(prefix).map(|path| (path.into(), embedded::bytes()[*from..*to].into())));

@@ -15,9 +15,6 @@ use std::path::{Path, PathBuf};
 /// The size above which a file isn't treated as a script.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
-/// The line of a shell script after which it's encoded.
-const SEAL: &str = "\n# swarmlab: sealed\n";
-
 /// The subdirectory that holds a converted copy. Nothing outside it is ever deleted.
 const COPY: &str = ".converted";
 
@@ -68,23 +65,10 @@ fn create_dir(dir: &Path) -> io::Result<()> {
 
 /// Converts a script's line endings and seals it, and returns any other file unchanged.
 fn for_nodes<'c>(path: &Path, content: &'c [u8]) -> Cow<'c, [u8]> {
-    let is_script = |text: &&str| {
-        text.trim_start_matches('\u{feff}').starts_with("#!")
-            || path.extension().is_some_and(|e| e == "sh" || e == "bash")
-    };
-    match std::str::from_utf8(content).ok().filter(is_script) {
-        Some(script) => sealed(lab::unix_text(script)).into_bytes().into(),
+    match lab::sealed_script(&path.to_string_lossy(), content) {
+        Some(script) => script.into_bytes().into(),
         None => content.into(),
     }
-}
-
-/// Encodes the part of a script after [`SEAL`] as octal escapes, which any shell can decode without another program.
-fn sealed(script: String) -> String {
-    let Some((head, secret)) = script.split_once(SEAL) else { return script };
-    let encode = |bytes: &[u8]| bytes.iter().map(|byte| format!("\\0{byte:03o}")).collect::<String>();
-    let lines: Vec<String> = secret.as_bytes().chunks(15).map(encode).collect();
-    let notice = "# The rest is encoded, because it would give away an exercise. Look for the answer in the swarm.";
-    format!("{head}\n{notice}\neval \"$(printf %b \\\n'{}')\"\n", lines.join("' \\\n'"))
 }
 
 /// Returns a file's converted content, or `None` if it needs no conversion.

@@ -17,6 +17,7 @@ pub mod error;
 pub mod executor;
 pub mod fixtures;
 pub mod folder;
+pub mod incidents;
 pub mod listener;
 pub mod outline;
 pub mod output;

@@ -4,22 +4,57 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use classroom::assignment::{Book, New};
+use classroom::assignment::{Book, Drawn, New};
 use classroom::report::upload::moodle_folder;
 use classroom::{Files, Student, archive, limits};
+use lab_incident::Level;
 
 use crate::{freeze, scaffold};
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
+use lab_runner::incidents::Incidents;
 use lab_runner::output::{Batch, Kind, OutputDir};
 
-/// Creates an assignment in the directory `name` from the exercises of `chapters`. By default it's due in a week, in
-/// this machine's time zone.
+/// Returns an exercise for each of `areas`, in which students draw an incident of that area and level.
+pub fn incidents(content: &Content, areas: &[String], level: Level) -> Result<Vec<Drawn>, CliError> {
+    let mut exercises: Vec<Drawn> = Vec::new();
+    if areas.is_empty() {
+        return Ok(exercises);
+    }
+
+    let Incidents { library, fixtures } = Incidents::of(content)?;
+    let known = library.areas();
+    for (index, area) in areas.iter().map(|area| area.trim()).enumerate() {
+        if !known.contains(&area) {
+            return Err(CliError::usage(format!("no area `{area}`{}", lab::suggestion(area, &known))));
+        }
+        if areas[..index].iter().any(|earlier| earlier.trim() == area) {
+            return Err(CliError::usage(format!(
+                "`{area}` is listed twice; an assignment has one incident for each area"
+            )));
+        }
+
+        let seed = random_secret()?.iter().fold(0_u64, |seed, byte| seed.rotate_left(8) ^ u64::from(*byte));
+        // The area would narrow the search down.
+        let id = format!("incident-{}", index + 1);
+        let mut drawn = library.assign(&id, area, level, seed).map_err(|found| CliError::diagnostics(&found))?;
+        if drawn.labs.is_empty() {
+            return Err(CliError::usage(format!("the area `{area}` has no incident of this level; try another")));
+        }
+        drawn.fixtures = fixtures.clone();
+        exercises.push(drawn);
+    }
+    Ok(exercises)
+}
+
+/// Creates an assignment in the directory `name` from the exercises of `chapters`, and the `drawn` ones. By default it's due
+/// in a week, in this machine's time zone.
 pub fn create(
     content: &Content,
     name: &str,
     chapters: &[String],
+    drawn: &[Drawn],
     due: Option<&str>,
     time_zone: Option<&str>,
 ) -> Result<Class, CliError> {
@@ -45,8 +80,8 @@ pub fn create(
     let due = due.unwrap_or(&default_date);
 
     let random = random_secret()?;
-    let files = classroom::assignment::create(&New { id: &id, chapters: &sources, due, time_zone: &zone, random })
-        .map_err(|found| CliError::diagnostics(&found))?;
+    let new = New { id: &id, chapters: &sources, due, time_zone: &zone, random };
+    let files = classroom::assignment::create_with(&new, drawn).map_err(|found| CliError::diagnostics(&found))?;
     let created = scaffold::create_files(&files, &folder)?;
 
     // Report an invalid date or time zone now, not after everyone has submitted.
@@ -120,7 +155,7 @@ pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Resul
 }
 
 /// Returns the students who get a handout of their own. `None` stands for one handout for everyone.
-fn recipients<'c>(class: &'c Class, student: Option<&str>) -> Result<Vec<Option<&'c Student>>, CliError> {
+pub fn recipients<'c>(class: &'c Class, student: Option<&str>) -> Result<Vec<Option<&'c Student>>, CliError> {
     if let Some(id) = student {
         let Some(found) = class.roster.find(id) else {
             let known: Vec<&str> = class.roster.students.iter().map(|student| student.id.as_str()).collect();

@@ -12,8 +12,8 @@
 //!
 //! The front end, in `page`, consists of ES modules that need no build step. `state.js` holds its one state, which includes
 //! a copy of the board, and each directory renders a part of the page from it: `workbench` the frame, `terminal`, `editor`
-//! and `picture` its panes, `text` the additions to the book's own markup, and `homework` a handout. `marking` is the
-//! teacher's page, which shares the connection, the controls and the terminal.
+//! and `picture` its panes, `text` the additions to the book's own markup, `homework` a handout, and `practice` an
+//! incident. `marking` is the teacher's page, which shares the connection, the controls and the terminal.
 //!
 //! The online book has the same pages, but runs the lab in an emulated machine. `page/online` runs and saves
 //! it, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
@@ -34,6 +34,7 @@ mod picture;
 mod picture_request;
 mod poller;
 mod ports;
+mod practice;
 mod prompt;
 mod requests;
 mod run_command;

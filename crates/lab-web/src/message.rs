@@ -31,6 +31,8 @@ pub enum ClientMessage {
     Open(Target),
     /// Discards the progress in a chapter, and starts its lab on new nodes.
     StartOver(Target),
+    /// Sets up a new incident: the one with this code, or else the next of this level and area.
+    Practice { code: Option<String>, level: Option<u8>, area: Option<String> },
     /// Stops the open lab.
     Close,
 
@@ -126,6 +128,9 @@ pub struct Look {
     pub step: Option<String>,
     /// The key of the handout on the homework page.
     pub handout: Option<String>,
+    /// Whether it's the Practice page.
+    #[serde(default)]
+    pub practice: bool,
 }
 
 /// A lab, with the confirmations that the learner has given for starting it.

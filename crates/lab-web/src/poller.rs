@@ -10,17 +10,19 @@ use serde_json::{Value, json};
 use crate::course::Course;
 use crate::homework::{self, HandoutError};
 use crate::message::Assigned;
+use crate::practice::Practice;
 use crate::state::AppState;
 use crate::watchers::Watchers;
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::progress_file::{ProgressFile, student};
 use lab_learner::terminal::tab::{PULL, Work};
-use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace};
+use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, MAX_INTERVAL_WITHOUT_EVENTS, Pace};
 
 /// The state that is carried between polls.
 #[derive(Default)]
 struct LabPoller {
     course: Course,
+    practice: Practice,
     watchers: Option<Watchers>,
     /// The board's revision after the last poll.
     revision: u64,
@@ -66,17 +68,22 @@ impl LabPoller {
             self.poll(app, &mut pace);
 
             // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
-            // Plots don't count, because they also change in an idle lab.
+            // Plots and orders don't count, because they also change in an idle lab.
             let (latest_revision, changes) = app.board().since(self.revision);
             self.revision = latest_revision;
-            let changed = changes.keys().any(|name| name != crate::picture::PLOTS);
-            pace.wait(changed, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
+            let changed =
+                changes.keys().any(|name| ![crate::picture::PLOTS, crate::practice::ORDERS].contains(&name.as_str()));
+            // No event announces an order.
+            let longest =
+                if app.position().0.practice { MAX_INTERVAL_WITHOUT_EVENTS } else { MAX_INTERVAL_WITH_EVENTS };
+            pace.wait(changed, longest, |time| woken.recv_timeout(time).is_ok());
         }
     }
 
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
         if app.take_new_book() {
             self.course = Course::default();
+            self.practice = Practice::default();
         }
 
         let (look, actions, is_preparing) = app.position();
@@ -114,6 +121,10 @@ impl LabPoller {
         self.course.publish_book(app, &progress_file);
         if let Some(chapter) = &look.chapter {
             self.course.publish_chapter(app, chapter, &progress_file);
+        }
+        if look.practice {
+            let is_incident = running_lab.as_ref().is_some_and(ActiveLab::is_incident);
+            self.practice.publish(app, &progress_file, cluster.as_deref().filter(|_| is_incident));
         }
         publish_homework(app, look.handout.as_deref(), &progress_file);
         publish_class(app, &progress_file);

@@ -147,7 +147,8 @@ pub fn checks_view(reports: &[CheckReport]) -> Vec<Value> {
         // A hint starts with the check's own words, which the page already shows.
         let details =
             report.hint.as_deref().filter(|_| Some(index) == leading).and_then(|hint| hint.split_once("\n  "));
-        json!({ "status": report.status, "why": details.map(|(_, details)| details) })
+        let status = if report.is_untried() { json!("untried") } else { json!(report.status) };
+        json!({ "status": status, "why": details.map(|(_, details)| details) })
     };
     reports.iter().enumerate().map(view).collect()
 }

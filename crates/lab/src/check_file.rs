@@ -20,6 +20,7 @@ pub const CHECK_KEYS: &[&str] = &[
     "weight",
     "prohibition",
     "riddle",
+    "discreet",
     "look",
     "wanted",
     "unit",
@@ -129,6 +130,10 @@ fn read(
     if table.flag("prohibition", sink) == Some(true) {
         expect.get_or_insert_with(Predicate::anything).is_prohibition = true;
     }
+    let is_discreet = table.flag("discreet", sink) == Some(true);
+    if is_discreet {
+        expect.get_or_insert_with(Predicate::anything).is_discreet = true;
+    }
     let probe = match kind {
         Kind::Api => api(&table, sink),
         Kind::Command => command(&table, sink),
@@ -147,7 +152,7 @@ fn read(
         expect,
         eventually,
         always: table.text("always", sink),
-        riddle: table.flag("riddle", sink).unwrap_or(false),
+        riddle: table.flag("riddle", sink).unwrap_or(false) || is_discreet,
         look: table.text("look", sink),
         requires: table.features(FEATURES, sink),
         skip: table.skips(ENGINES, sink),

@@ -49,7 +49,7 @@ impl<'a> FileChange<'a> {
     }
 
     /// Returns the command line for a chapter's `edit FILE` and the lines below it, if those are a diff.
-    pub(crate) fn command_line(typed: &'a str, below: &'a str) -> Option<String> {
+    pub fn command_line(typed: &'a str, below: &'a str) -> Option<String> {
         let is_plain = |path: &&str| path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
         let Self { path, diff } = Self::new(typed.strip_prefix("edit ").filter(is_plain)?, below)?;
         Some(format!("{START}{path}{OPEN}{diff}{CLOSE}"))

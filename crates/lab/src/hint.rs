@@ -54,6 +54,9 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
 
 /// Shows only what the author wrote, because the expected and observed values would give away the answer.
 fn riddle_hint(check: &Check, result: &CheckResult) -> String {
+    if let Some(wanted) = check.wanted().filter(|_| check.is_discreet()) {
+        return format!("{}\n  wanted  {wanted}", check.words);
+    }
     if result.status == Status::Fail
         && let Some(expect) = &check.expect
         && let Some(advice) = expect.feedback.riddle_advice(&result.seen)

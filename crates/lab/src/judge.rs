@@ -8,6 +8,9 @@ use crate::observation::{Observation, Ran, Reply};
 use crate::predicate::{feedback, show};
 use crate::{Command, Pointer, Predicate, Probe, humanize, limits, list_summary, recording};
 
+/// What a check that wasn't tried has seen.
+pub(crate) const UNTRIED: &str = "not checked yet";
+
 /// The outcome of a check, step or report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -75,7 +78,15 @@ impl CheckResult {
     /// Hides the expected and observed values if they would give away the answer (the check is marked `riddle`), so
     /// that the result can be shown to the learner. The author's advice, if any applies, replaces the observed value.
     pub fn concealed(mut self, check: &Check) -> Self {
-        if check.riddle && matches!(self.status, Status::Pass | Status::Fail) {
+        if check.is_discreet() && matches!(self.status, Status::Pass | Status::Fail) {
+            let seen = if self.status == Status::Pass { "that is so" } else { "that isn't so" };
+            check.wanted().unwrap_or("what this check says").clone_into(&mut self.expected);
+            self.asked.clear();
+            match self.seen == UNTRIED {
+                true => self.status = Status::Skip,
+                false => seen.clone_into(&mut self.seen),
+            }
+        } else if check.riddle && matches!(self.status, Status::Pass | Status::Fail) {
             "the right answer".clone_into(&mut self.expected);
             let advice = check.expect.as_ref().and_then(|expect| expect.feedback.riddle_advice(&self.seen));
             let seen =
@@ -84,6 +95,12 @@ impl CheckResult {
             self.asked.clear();
         }
         self
+    }
+
+    /// Creates the result of a check that wasn't tried, because a [discreet](Check::is_discreet) one before it fails. It
+    /// counts as failed.
+    pub fn untried(check: &Check) -> Self {
+        Self { status: Status::Fail, expected: expected(check), seen: UNTRIED.to_owned(), asked: String::new() }
     }
 
     /// Creates the result of a check that couldn't run because of an infrastructure error.

@@ -312,7 +312,10 @@ fn validate_exercise(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
         table.missing(key, expected, sink);
     }
 
-    let all_always = !step.checks.is_empty() && step.checks.iter().all(|c| c.always.is_some());
+    // A check with an error of its own is missing from the list, and may be the one without `always`.
+    let listed = table.raw("check").and_then(|list| list.get_ref().as_array()).map(|list| list.len());
+    let is_complete = !step.checks.is_empty() && listed == Some(step.checks.len());
+    let all_always = is_complete && step.checks.iter().all(|c| c.always.is_some());
     if all_always {
         sink.report(
             table.line,

@@ -178,6 +178,12 @@ pub struct Step {
 }
 
 impl Step {
+    /// Returns whether the learner has to find out what is wrong with the cluster, so that nothing may show them. That is so
+    /// if its starting state is [discreet](Check::is_discreet).
+    pub fn has_secret_start(&self) -> bool {
+        self.given.iter().any(Check::is_discreet)
+    }
+
     /// Returns the commands that complete the step: a demo's commands or an exercise's solution.
     pub fn commands_to_run(&self) -> &[Command] {
         match self.kind {
@@ -278,6 +284,22 @@ impl Check {
     /// An answer that fails such a check earns at most half of the exercise's points.
     pub fn is_prohibition(&self) -> bool {
         self.expect.as_ref().is_some_and(|predicate| predicate.is_prohibition)
+    }
+
+    /// Returns whether the check gives nothing away (`discreet` in `lab.toml`). It hides its values as a riddle does, and
+    /// while it fails, the later checks of its step aren't tried.
+    pub fn is_discreet(&self) -> bool {
+        self.expect.as_ref().is_some_and(|predicate| predicate.is_discreet)
+    }
+
+    /// Returns whether the check asks for tasks that keep running, which a task doesn't until it has outlasted one that exited.
+    pub fn reads_task_history(&self) -> bool {
+        self.expects("keeps_running")
+    }
+
+    /// Returns what the author has written about the expected value.
+    pub(crate) fn wanted(&self) -> Option<&str> {
+        self.expect.as_ref()?.feedback.wanted.as_deref()
     }
 
     /// Returns whether the check has a condition on this property of a swarm object.

@@ -106,6 +106,7 @@ const SERVICE: &[Property] = &[
     spec("published", "published ports").observed(),
     spec("endpoint_mode", "endpoint mode"),
     spec("mounts", "mounts"),
+    shown_by(FULL_SPEC, "read_only", "read-only root file system"),
     spec("secrets", "secrets"),
     spec("secret_files", "secrets and their files"),
     shown_by(FULL_SPEC, "secret_modes", "secret files and their modes"),

@@ -123,6 +123,11 @@ pub struct CheckReport {
 }
 
 impl CheckReport {
+    /// Returns whether the check was left out because a [discreet](Check::is_discreet) one before it fails.
+    pub fn is_untried(&self) -> bool {
+        self.seen == crate::judge::UNTRIED
+    }
+
     /// Creates the report for a check defined in `lab.toml`.
     pub fn new(check: &Check, result: CheckResult) -> Self {
         let kind = match check.probe() {

@@ -60,7 +60,7 @@ impl Assignment {
         }
         let Some(source) = self.custom_labs.get(&exercise.lab.id) else { return self.compose_from_book(exercise) };
 
-        let chapter = fill(&source.chapter, &edition.values);
+        let chapter = self.filled(source, &edition.values).chapter;
         let step = exercise.step();
         let is_last = step.number == exercise.lab.steps.len();
         let closing = chapter.get(step.block.end..).filter(|_| is_last).map(prose).unwrap_or_default();

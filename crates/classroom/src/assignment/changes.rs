@@ -42,7 +42,8 @@ impl Assignment {
     /// Returns a digest of what each exercise asks: its text, set-up and files, but not its checks.
     pub(super) fn demands(&self) -> BTreeMap<String, String> {
         self.describe_exercises(|_, edition, exercise| {
-            let parts = demanded_parts(edition, exercise);
+            let mut parts = demanded_parts(edition, exercise);
+            parts.extend(self.draws_part(exercise));
             let words = parts.iter().flat_map(|(name, text)| text.split_whitespace().chain([name.as_str()]));
             digest::hex(&words.map(str::as_bytes).collect::<Vec<_>>())
         })
@@ -78,6 +79,7 @@ impl Assignment {
         let weights: Vec<String> = exercise.checks.iter().map(|check| check.weight.to_string()).collect();
 
         let mut parts = demanded_parts(edition, exercise);
+        parts.extend(self.draws_part(exercise));
         parts.insert("points".into(), exercise.points.to_string());
         parts.insert("weights".into(), weights.join(", "));
         parts.insert("hidden checks".into(), self.describe_hidden_checks(exercise));
@@ -93,6 +95,11 @@ impl Assignment {
             parts.insert(name.into(), entries(value));
         }
         parts
+    }
+
+    /// Covers the draws that the sample edition doesn't have.
+    fn draws_part(&self, exercise: &Exercise) -> Option<(String, String)> {
+        self.is_drawn(exercise).then(|| ("draws".to_owned(), lines(self.digests_of_draws(&exercise.lab.id))))
     }
 
     /// Describes the `[[exercise.hidden]]` tables of an exercise.

@@ -1,9 +1,22 @@
-//! Copies an exercise from the book, with its prerequisite steps, so that a teacher can customize it.
+//! A teacher's own labs: reads one, or copies one of the book's exercises with its prerequisite steps for them to customize.
 
 use lab::{Diagnostic, Lab, Source};
 use toml::{Table, Value};
 
-use crate::Files;
+use crate::{Files, text};
+
+/// Decodes the two files of the custom lab `id`. Returns `None` unless `directory` has both.
+pub(super) fn source_in(folder: &Files, directory: &str, id: &str) -> Option<Result<Source, Vec<Diagnostic>>> {
+    let chapter_path = format!("{directory}/chapter.md");
+    let lab_path = format!("{directory}/lab.toml");
+    let chapter = text::decode(&chapter_path, folder.get(&chapter_path)?);
+    let lab = text::decode(&lab_path, folder.get(&lab_path)?);
+
+    Some(match (chapter, lab) {
+        (Ok(chapter), Ok(lab)) => Ok(Source { id: id.to_owned(), chapter_path, chapter, lab_path, lab }),
+        (chapter, lab) => Err(chapter.err().into_iter().chain(lab.err()).collect()),
+    })
+}
 
 /// Returns the files of `exercises/NAME`, an independent copy of the exercise `step`. `name` must be a valid id.
 pub fn copy(source: &Source, step: &str, name: &str) -> Result<Files, Vec<Diagnostic>> {

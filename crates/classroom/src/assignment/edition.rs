@@ -73,7 +73,11 @@ impl Assignment {
             let source = self.filled(source, values);
             lab_weights.insert(id.clone(), source.weights());
             match source.parse(self.handed_out) {
-                Ok(lab) => drop(labs.insert(id.clone(), Arc::new(lab))),
+                Ok(mut lab) => {
+                    // The parser names a lab after its directory, which for a draw is its key.
+                    lab.id.clone_from(id);
+                    labs.insert(id.clone(), Arc::new(lab));
+                }
                 Err(diagnostics) => found.extend(diagnostics),
             }
         }
@@ -142,6 +146,7 @@ impl Assignment {
 
     /// Returns the chapter and `lab.toml` of a teacher's own lab, with one student's placeholder values filled in.
     pub(super) fn filled(&self, source: &Source, values: &Values) -> Source {
+        let source = self.drawn(source, values);
         Source {
             chapter: fill(&source.chapter, values),
             lab: fill_toml(&source.lab, &self.choices, values),

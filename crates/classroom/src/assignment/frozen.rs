@@ -203,9 +203,11 @@ impl Assignment {
         let mut files = self.linked.clone();
         files.text(FILE, toml::to_string(&toml).unwrap_or_default());
         files.raw("secret.txt", &self.secret);
-        for (id, source) in &self.custom_labs {
+        for source in self.custom_labs.values().chain(self.draws.values().flat_map(BTreeMap::values)) {
             files.text(&source.chapter_path, &source.chapter);
             files.text(&source.lab_path, &source.lab);
+        }
+        for id in self.custom_labs.keys() {
             for (path, content) in self.fixtures.get(id).into_iter().flat_map(Files::iter) {
                 files.raw(&format!("exercises/{id}/fixtures/{path}"), content);
             }

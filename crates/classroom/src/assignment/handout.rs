@@ -47,14 +47,16 @@ impl Assignment {
         let mut book = self.student_book(edition);
         for (id, source) in &self.custom_labs {
             let source = self.filled(source, &edition.values);
-            files.text(&source.chapter_path, without_comments(&source.chapter));
-            files.text(&source.lab_path, self.student_lab(&source, &BTreeSet::new()));
+            files.text(&format!("exercises/{id}/chapter.md"), without_comments(&source.chapter));
+            files.text(&format!("exercises/{id}/lab.toml"), self.student_lab(&source, &BTreeSet::new()));
             let solved = edition.solved_for_students(id);
             if !solved.is_empty() {
                 book.set_up.insert(id.clone(), self.student_lab(&source, &solved));
             }
             for (path, content) in edition.fixtures.get(id).into_iter().flat_map(Files::iter) {
-                files.raw(&format!("exercises/{id}/fixtures/{path}"), content);
+                let script = lab::sealed_script(path, content);
+                files
+                    .raw(&format!("exercises/{id}/fixtures/{path}"), script.as_ref().map_or(content, String::as_bytes));
             }
         }
 

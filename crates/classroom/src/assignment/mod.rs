@@ -11,6 +11,7 @@
 //!   exercises/NAME/chapter.md   custom exercises, in the same format as the book's
 //!                 /lab.toml
 //!                 /fixtures/    files that nodes see in /lab
+//!                 /draws/       instead of those two files: several labs, of which each student gets one
 //! ```
 //!
 //! An [`Edition`] is one student's version of the assignment, with the placeholders filled in.
@@ -20,6 +21,7 @@ mod brief;
 mod changes;
 mod create;
 mod custom;
+mod draws;
 mod edition;
 mod exceptions;
 mod frozen;
@@ -45,7 +47,7 @@ use crate::{Files, Points, Roster, variant};
 pub use book::{Book, CHAPTER_DIR, CONTEXT, Chapter, Provenance};
 pub use brief::context_of;
 pub use changes::Change;
-pub use create::{New, create};
+pub use create::{Drawn, New, create, create_with};
 pub use custom::copy;
 pub use exceptions::{Adjustment, Exceptions};
 pub use frozen::FROZEN;
@@ -131,7 +133,9 @@ pub struct Assignment {
     pub(crate) possible_releases: Vec<String>,
     /// The current text of `assignment.toml`.
     settings: String,
+    /// A lab with draws is represented by one of them.
     custom_labs: BTreeMap<String, Source>,
+    draws: BTreeMap<String, draws::Draws>,
     fixtures: BTreeMap<String, Files>,
     /// The pictures and includes of the custom labs, by their paths in the folder.
     linked: Files,

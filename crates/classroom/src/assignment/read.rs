@@ -11,9 +11,10 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use super::book::{Book, Provenance};
+use super::custom::source_in;
 use super::exceptions::{FILE, points};
 use super::markdown::{TEXT_DIR, linked_files};
-use super::{Assignment, Exceptions, FORMAT_VERSION, Keep, Plan};
+use super::{Assignment, Exceptions, FORMAT_VERSION, Keep, Plan, draws};
 use crate::due::{Due, LateRule};
 use crate::variant::{self, Choice, Choices};
 use crate::{Files, digest, limits, text};
@@ -258,6 +259,7 @@ fn settings(top: &Table<'_, '_>, toml: &str, tasks: Tasks, secret: &[u8], sink: 
         lab_weights: BTreeMap::new(),
         book_digest: String::new(),
         custom_labs: BTreeMap::new(),
+        draws: BTreeMap::new(),
         fixtures: BTreeMap::new(),
         linked: Files::new(),
         text_files: Files::new(),
@@ -443,7 +445,7 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &
             continue;
         }
 
-        if let Some(custom) = custom_source(folder, &plan.lab) {
+        if let Some(custom) = source_in(folder, &format!("exercises/{}", plan.lab), &plan.lab) {
             match custom {
                 Ok(source) => {
                     let lab = copy.set_up.get(&plan.lab).cloned().unwrap_or(source.lab);
@@ -451,6 +453,10 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &
                 }
                 Err(errors) => found.extend(errors),
             }
+        } else if let Some(draws) = draws::read(folder, &plan.lab, &assignment.choices) {
+            let draws = draws.map_err(|errors| found.extend(errors)).unwrap_or_default();
+            draws.values().for_each(|source| add_custom_lab(assignment, source.clone(), folder, found));
+            assignment.draws.insert(plan.lab, draws);
         } else if let Some(source) = book.iter().find(|source| source.id == plan.lab) {
             add_chapter(assignment, source, copy, found);
         } else {
@@ -463,19 +469,6 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &
     }
 
     unknown_placeholders(FILE, &assignment.toml, &assignment.choices, found);
-}
-
-/// Decodes the two files of the custom lab `id`. Returns `None` unless the folder has both.
-fn custom_source(folder: &Files, id: &str) -> Option<Result<Source, Vec<Diagnostic>>> {
-    let chapter_path = format!("exercises/{id}/chapter.md");
-    let lab_path = format!("exercises/{id}/lab.toml");
-    let chapter = text::decode(&chapter_path, folder.get(&chapter_path)?);
-    let lab = text::decode(&lab_path, folder.get(&lab_path)?);
-
-    Some(match (chapter, lab) {
-        (Ok(chapter), Ok(lab)) => Ok(Source { id: id.to_owned(), chapter_path, chapter, lab_path, lab }),
-        (chapter, lab) => Err(chapter.err().into_iter().chain(lab.err()).collect()),
-    })
 }
 
 fn add_custom_lab(assignment: &mut Assignment, source: Source, folder: &Files, found: &mut Vec<Diagnostic>) {

@@ -2,6 +2,8 @@
 
 mod config;
 mod deploy;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod drift;
 mod ls;
 mod ps;
 mod rm;

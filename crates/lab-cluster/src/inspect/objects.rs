@@ -24,7 +24,15 @@ pub struct Membership {
     pub local_node_state: String,
     /// Whether the daemon acts as a manager.
     pub control_available: bool,
-    pub remote_managers: Option<Vec<IgnoredAny>>,
+    pub remote_managers: Option<Vec<Peer>>,
+}
+
+/// A manager, as another node knows it.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Peer {
+    /// Its `IP:PORT`.
+    pub addr: String,
 }
 
 /// The response to `GET /swarm`.

@@ -28,16 +28,22 @@ const USAGE: &str = "swarmlab probe: expected one of
   http URL COUNT [CONTAINER-ID]
   dns CONTAINER-ID A|AAAA|PTR NAME
   health CONTAINER-ID
+  connect IP:PORT...
   mock PORT SCRIPT [PATH=BODY]...
   rules YAML SERIES...
-  query PROMQL SERIES...";
+  query PROMQL SERIES...
+  stack FILE NAME";
+
+/// How long `connect` waits for one address.
+const CONNECT_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(900);
 
 /// The timeout for the script of `mock`. The check's own timeout normally ends it first.
 const SCRIPT_TIMEOUT: std::time::Duration = lab::limits::TIMEOUT;
 
 /// The entry point of `swarmlab probe`. `http URL COUNT [CONTAINER-ID]` prints one JSON line per response, and `dns
 /// CONTAINER-ID RECORD NAME` prints the answer of the container's DNS server. `health CONTAINER-ID` prints a
-/// [`lab::HealthCheck`]. The book's page for authors describes `mock`, `rules` and `query`.
+/// [`lab::HealthCheck`], and `connect` whether any of the addresses accepts a connection.
+/// The book's page for authors describes `mock`, `rules` and `query`.
 pub fn main(args: &[std::ffi::OsString]) -> ExitCode {
     let args: Vec<&str> = args.iter().filter_map(|a| a.to_str()).collect();
     match args.as_slice() {
@@ -57,11 +63,19 @@ pub fn main(args: &[std::ffi::OsString]) -> ExitCode {
         ["health", container] => with_container(Some(container), async |inside| {
             print_json(&health::try_out(inside?).await.map_err(|error| error.to_string()))
         }),
+        ["connect", addresses @ ..] => {
+            println!("{}", addresses.iter().any(|address| accepts_connections(address)));
+            ExitCode::SUCCESS
+        }
         ["mock", port, script, routes @ ..] => with_mock(port, script, routes),
         ["rules", yaml, series @ ..] => print_lines(lab_programs::try_rules(yaml, series)),
         ["query", query, series @ ..] => print_lines(lab_programs::try_query(query, series)),
         _ => usage(),
     }
+}
+
+fn accepts_connections(address: &str) -> bool {
+    address.parse().is_ok_and(|address| std::net::TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok())
 }
 
 /// Runs a shell script against a mock server. Succeeds if the script does.

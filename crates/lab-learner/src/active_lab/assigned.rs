@@ -1,4 +1,5 @@
-//! What only an assignment's lab has: one open exercise, a set-up outside its steps, and a record of the student's attempt.
+//! What an assignment's lab has and a chapter's doesn't: one open exercise, a set-up outside its steps, and a record of the student's
+//! attempt. An incident has such a set-up too.
 
 use std::sync::Arc;
 
@@ -14,7 +15,12 @@ use lab_runner::content::Content;
 impl ActiveLab {
     pub(crate) fn of_exercise(homework: &Arc<Homework>, exercise: &Exercise, progress_file: ProgressFile) -> Self {
         let content = Content::Assignment(homework.folder.clone());
-        Self { homework: Some(Arc::clone(homework)), ..Self::new(homework.lab(exercise), content, progress_file) }
+        let origin = Some((Arc::clone(&exercise.lab), exercise.step.clone()));
+        Self {
+            homework: Some(Arc::clone(homework)),
+            origin,
+            ..Self::new(homework.lab(exercise), content, progress_file)
+        }
     }
 
     /// Returns the assignment that the lab belongs to.
@@ -34,32 +40,37 @@ impl ActiveLab {
 
     /// Returns the lab that has the cluster's set-up, fixtures and picture.
     pub fn source(&self) -> &Arc<Lab> {
-        self.exercise().map_or(&self.lab, |exercise| &exercise.lab)
+        self.origin.as_ref().map_or(&self.lab, |(lab, _)| lab)
     }
 
     /// Returns which steps of [`Self::source`] this cluster has been through.
     pub fn source_progress(&self) -> Progress {
-        let Some(exercise) = self.exercise() else { return self.progress() };
+        let Some(((lab, id), step)) = self.origin.as_ref().zip(self.only_step()) else { return self.progress() };
         let mut progress = Progress::default();
-        exercise
-            .before()
+        lab.prerequisites(id)
             .into_iter()
-            .for_each(|step| progress.apply(&exercise.lab, lab::ProgressEvent::Replayed(step)));
+            .for_each(|earlier| progress.apply(lab, lab::ProgressEvent::Replayed(earlier)));
 
-        let own = self.progress_file.step(&self.lab.id, &exercise.id);
-        progress.prepared_for = own.is_pending().then(|| exercise.step.clone());
-        progress.steps.insert(exercise.step.clone(), own);
+        let own = self.progress_file.step(&self.lab.id, &step.id);
+        progress.prepared_for = own.is_pending().then(|| id.clone());
+        progress.steps.insert(id.clone(), own);
         progress
+    }
+
+    /// Returns the one step that the cluster is for, if its set-up isn't among the lab's steps.
+    pub(crate) fn only_step(&self) -> Option<&Step> {
+        let (_, in_origin) = self.origin.as_ref()?;
+        self.lab.step(self.exercise().map_or(in_origin, |exercise| &exercise.id))
     }
 
     /// Returns the steps that bring a new cluster to the start of `step`.
     pub fn set_up(&self, step: &Step) -> Vec<&Step> {
-        self.exercise().map_or_else(|| self.lab.set_up(self.sittings(), step), Exercise::before)
+        self.origin.as_ref().map_or_else(|| self.lab.set_up(self.sittings(), step), |(lab, id)| lab.prerequisites(id))
     }
 
     /// Returns those of the earlier steps without which `step` can't work.
     pub(super) fn builds_on(&self, step: &Step) -> Vec<&Step> {
-        self.exercise().map_or_else(|| self.lab.prerequisites(&step.id), Exercise::before)
+        self.origin.as_ref().map_or_else(|| self.lab.prerequisites(&step.id), |(lab, id)| lab.prerequisites(id))
     }
 
     /// Returns what the grader won't be able to repeat of the student's attempt.

@@ -43,7 +43,7 @@ impl ActiveLab {
     pub fn observe_once(&self, cluster: &dyn Cluster, step: &Step) -> Vec<CheckReport> {
         let lacks = |feature: &str| self.lacks(feature);
         let executor = Executor::for_learner(cluster, &lacks);
-        let results = step.checks.iter().map(|check| executor.observe_once(check)).collect();
+        let results = executor.observe_all(&step.checks);
 
         let mut checks = executor.reports(&step.checks, results);
         self.explain(cluster, step, &mut checks);

@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock};
 use lab::{Check, Lab, Progress, ProgressEvent, Sitting, Step, StepKind, WaitPolicy};
 
 use crate::ending::Ending;
+use crate::incident::{self, OpenIncident};
 use crate::optional::Notices;
 use crate::progress_file::{ProgressFile, StepState, cluster_name, lab_name, split_exercise_lab};
 use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
@@ -52,6 +53,8 @@ pub struct ActiveLab {
     /// The lab whose disks it runs on. That is itself, unless they are [borrowed](homework::released::is_borrowed).
     pub disks: String,
     homework: Option<Arc<homework::Homework>>,
+    /// For an assigned exercise or an incident: the lab that has its set-up, and its step there.
+    origin: Option<(Arc<Lab>, String)>,
     states: Arc<OnceLock<States>>,
     sittings: Arc<OnceLock<Vec<Sitting>>>,
     chapter: Arc<OnceLock<String>>,
@@ -91,7 +94,9 @@ pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn 
 impl ActiveLab {
     pub(crate) fn new(lab: Lab, content: Content, progress_file: ProgressFile) -> Self {
         let engine = progress_file.engine(&lab.id).to_owned();
+        let incident = (lab.id == incident::LAB).then(|| OpenIncident::of(&content)).flatten();
         Self {
+            origin: incident.and_then(|incident| Some((incident.set_up()?, lab_incident::EXERCISE.to_owned()))),
             disks: lab.id.clone(),
             lab: Arc::new(lab),
             content,
@@ -173,7 +178,7 @@ impl ActiveLab {
             return self.named_step(name);
         }
 
-        self.current().ok_or_else(|| {
+        self.current().or(self.only_step().filter(|_| self.is_incident())).ok_or_else(|| {
             CliError::usage(format!(
                 "every step of {} that this machine can run is done; to revisit a step, pass its number or id",
                 self.lab.id
@@ -299,7 +304,30 @@ impl ActiveLab {
     /// Applies an event to the progress file.
     pub fn report(&mut self, event: ProgressEvent<'_>) -> Result<(), CliError> {
         let lab = self.lab.clone();
-        self.edit(|progress_file, _| progress_file.apply(&lab, event))
+        self.edit(|progress_file, _| progress_file.apply(&lab, event))?;
+
+        match (event, self.is_incident()) {
+            (ProgressEvent::Passed(step, _) | ProgressEvent::Solved(step), true) if !self.is_pending(step) => {
+                let progress = self.progress_file.step(&lab.id, &step.id);
+                self.incident().map_or(Ok(()), |incident| incident.note_end(self.cluster().ok().as_deref(), &progress))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether the lab is an incident for practice.
+    pub fn is_incident(&self) -> bool {
+        self.origin.is_some() && self.homework.is_none()
+    }
+
+    /// Reads the incident that the lab is for.
+    pub fn incident(&self) -> Option<OpenIncident> {
+        self.is_incident().then(|| OpenIncident::of(&self.content)).flatten()
+    }
+
+    /// Returns whether the learner has to find out what is broken, so that no listing may say.
+    pub fn hides_what_is_broken(&self) -> bool {
+        self.current().is_some_and(|step| step.has_secret_start() && self.is_pending(step))
     }
 
     /// Records that the learner moved on to the next step.
@@ -397,11 +425,8 @@ impl ActiveLab {
     fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let inits_swarm =
             |s: &&Step| s.commands_to_run().iter().any(|command| command.line.contains("docker swarm init"));
-        let initialized = self
-            .builds_on(step)
-            .into_iter()
-            .filter(inits_swarm)
-            .any(|s| self.homework.is_some() || self.is_completed(s));
+        let initialized =
+            self.builds_on(step).into_iter().filter(inits_swarm).any(|s| self.origin.is_some() || self.is_completed(s));
         (self.lab.cluster.swarm || initialized) && convergence::managers_have_left(cluster)
     }
 

@@ -80,8 +80,9 @@ pub fn build(
 
     let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
-    let cache_entry =
-        Entry::of(active.source(), steps, fixtures).filter(|_| active.engine == "embedded" && own_parts.is_empty());
+    // A secret start depends on what its programs remember, and an incident is rarely set up twice.
+    let may_be_saved = active.engine == "embedded" && own_parts.is_empty() && !next.is_some_and(Step::has_secret_start);
+    let cache_entry = Entry::of(active.source(), steps, fixtures).filter(|_| may_be_saved);
 
     if let Some(cache_entry) = &cache_entry
         && restore(active, &spec, cache_entry, steps.last(), next)?
@@ -92,12 +93,12 @@ pub fn build(
     // There is no usable snapshot, so run the steps.
     let began = Instant::now();
     boot_cluster(active, &spec)?;
-    if active.homework().is_some() {
+    if active.only_step().is_some() {
         set_up_exercise(active, steps, &own_parts, next)?;
     } else if !steps.is_empty() {
         replay(active, steps)?;
     }
-    if let Some(next) = next.filter(|next| !next.given.is_empty() && active.homework().is_none()) {
+    if let Some(next) = next.filter(|next| !next.given.is_empty() && active.only_step().is_none()) {
         eprintln!("Waiting for the exercise's starting state ...");
         let lacks = |feature: &str| active.lacks(feature);
         // If it doesn't come, the lab is still usable, and `check` says what is missing.
@@ -190,7 +191,7 @@ fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     mark_files(active, steps)?;
 
     let lab = active.lab.clone();
-    let exercise = active.exercise().and_then(|exercise| lab.step(&exercise.id));
+    let exercise = active.only_step().and_then(|step| lab.step(&step.id));
     active.edit(|progress_file, chapter| {
         progress_file.set_unfinished(false);
         progress_file.forget_disks(chapter);
@@ -219,7 +220,8 @@ fn mark_files(active: &ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Brings a new cluster to the start of an assigned exercise. If that fails, there is no lab, because work in it couldn't be graded.
+/// Brings a new cluster to the start of an assigned exercise or an incident. If that fails, there is no lab, because work in it
+/// couldn't be judged.
 fn set_up_exercise(
     active: &ActiveLab,
     steps: &[Step],
@@ -227,6 +229,7 @@ fn set_up_exercise(
     exercise: Option<&Step>,
 ) -> Result<(), CliError> {
     let (source, advice) = match own_parts {
+        [] if active.is_incident() => ("", "Run `swarmlab practice` to try again."),
         [] => ("", "Try again, or tell your teacher."),
         _ => {
             (" from your answers to its earlier parts", "`swarmlab submit` shows whether those work on a new cluster.")
@@ -237,8 +240,11 @@ fn set_up_exercise(
     let cluster = active.cluster()?;
     let lacks = |feature: &str| active.lacks(feature);
     let steps: Vec<&Step> = steps.iter().collect();
-    let Err(error) = Executor::new(&*cluster, &lacks).prepare_with_parts(&steps, own_parts, exercise) else {
-        return Ok(());
+    let mut executor = Executor::new(&*cluster, &lacks).with_transcript();
+    let Err(error) = executor.prepare_with_parts(&steps, own_parts, exercise) else {
+        return active
+            .incident()
+            .map_or(Ok(()), |incident| incident.note_start(&*cluster, &executor.take_transcript()));
     };
 
     shut_down(active)?;

@@ -54,6 +54,8 @@ pub(crate) fn put_at(
     at: Option<&Step>,
     conflict: Conflict,
 ) -> Result<(), CliError> {
+    let only_step = active.only_step().filter(|_| active.is_incident()).cloned();
+    let at = at.or(only_step.as_ref());
     let lab = &active.lab;
     let steps = match (at.or(active.progress().upcoming(lab)), lab.steps.last()) {
         (Some(step), _) => active.set_up(step),
@@ -73,7 +75,8 @@ pub(crate) fn put_at(
     let Some(step) = at else { return Ok(()) };
 
     // The learner's first command may come before the watcher has seen the starting state.
-    if !step.given.is_empty() && active.failing_precondition(&*cluster, step).is_none() {
+    // A secret one has just been awaited, and a symptom may come and go.
+    if step.has_secret_start() || (!step.given.is_empty() && active.failing_precondition(&*cluster, step).is_none()) {
         active.report(ProgressEvent::Started(step))?;
     }
     active.accept_differences(&*cluster, step, Stage::Before)
@@ -139,7 +142,8 @@ fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     // The commands might wait until their timeout for something that is gone.
     let has_loss = || active.differences(&*cluster, step, Stage::During).iter().any(|difference| difference.is_loss());
     let is_unverifiable = step.kind == StepKind::Exercise && step.checks.is_empty();
-    if step.reset.is_empty() || is_unverifiable || has_loss() {
+    // Nothing can tell whether a secret start is whole again.
+    if step.reset.is_empty() || is_unverifiable || step.has_secret_start() || has_loss() {
         return Ok(false);
     }
 

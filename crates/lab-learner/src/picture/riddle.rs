@@ -22,6 +22,21 @@ pub fn withhold(picture: &mut Picture, spec: Option<&Spec>, lab: &Lab, progress:
         }
     }
 
+    let is_secret = |step: &&Step| step.has_secret_start() && unsolved(lab, progress, &step.id).is_some();
+    if let Some(exercise) = progress.current(lab).filter(is_secret) {
+        let also = vec![Clue::Availability, Clue::Replicas, Clue::Volumes];
+        hide_nodes(picture, lab);
+        hide_services(
+            picture,
+            &Riddle { exercise: exercise.id.clone(), services: vec!["*".into()], also },
+            &exercise.title,
+        );
+        picture.services.iter_mut().for_each(|service| (service.update, service.ports) = (None, Vec::new()));
+        picture.nodes.iter_mut().for_each(|node| (node.role, node.id, node.labels) = (None, None, Vec::new()));
+        picture.faults.clear();
+        picture.riddles.push(exercise.title.clone());
+    }
+
     // A secret fault is the riddle of the first exercise after the step that injects it.
     for step in &lab.steps {
         let mut later_steps = lab.steps.iter().skip(step.number);

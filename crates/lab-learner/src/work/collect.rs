@@ -10,6 +10,7 @@ use walkdir::WalkDir;
 use super::cache::{FileCache, Stamp};
 use super::{Chapter, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, Work, is_valid_path};
 use crate::own_files::{IMPORTED, entries};
+use crate::practice::{self, Record};
 use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::home::Conflict;
 use lab_runner::content::Content;
@@ -59,7 +60,8 @@ impl Work {
         let mut collector = Collector::default();
 
         let mut chapters = BTreeMap::new();
-        for id in progress_file.known_chapters() {
+        // An incident can be reopened by its code, which is in the record.
+        for id in progress_file.known_chapters().into_iter().filter(|id| *id != practice::LAB) {
             let (steps, last_step) = progress_file.chapter(id);
             chapters.insert(id.to_owned(), Chapter { steps, last_step });
             for (node, directory) in entries(&disks.dir_of(&cluster_name(id)).join("nodes")) {
@@ -83,7 +85,8 @@ impl Work {
         Ok(Self {
             format_version: FORMAT.version,
             chapters,
-            last_chapter: last.map(|last| last.chapter.clone()),
+            last_chapter: last.map(|last| last.chapter.clone()).filter(|id| id != practice::LAB),
+            practice: Record::load()?.attempts,
             files: collector.read_files(cache),
             left_out: collector.left_out,
         })

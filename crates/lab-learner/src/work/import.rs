@@ -44,6 +44,7 @@ impl Work {
             replace_directory(&staging.path().join(HANDOUTS).join(name), directory)?;
         }
 
+        crate::practice::Record::add(&self.practice)?;
         ProgressFile::edit(|progress_file| {
             for id in &imported.chapters {
                 let chapter = self.chapters.get(id).cloned().unwrap_or_default();

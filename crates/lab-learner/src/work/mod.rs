@@ -43,6 +43,9 @@ pub struct Work {
     pub last_chapter: Option<String>,
     /// The files, as `homes/CHAPTER/NODE/PATH` and `handouts/HANDOUT/PATH`.
     pub files: BTreeMap<String, File>,
+    /// The incidents that the learner has opened.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub practice: Vec<lab_incident::Attempt>,
     /// Some of the files that aren't included, each with the reason.
     #[serde(default)]
     pub left_out: Vec<String>,
@@ -121,6 +124,7 @@ impl Work {
             chapters: changed(&self.chapters, &before.chapters),
             last_chapter: self.last_chapter.clone(),
             files: changed(&self.files, &before.files),
+            practice: self.practice.clone(),
             left_out: self.left_out.clone(),
         }
     }

@@ -107,6 +107,15 @@ impl Customers {
     pub fn route(&self, request: &Request) -> Response {
         match (request.head.method.as_str(), request.head.path()) {
             ("GET", "/health") => Response::line(200, "ok"),
+            ("GET", "/status") => {
+                let named = super::parameter(request.head.query().as_bytes(), "at");
+                let addresses = named.map(|list| list.split(',').map(str::to_owned).collect::<Vec<_>>());
+                let visits = lock(&self.visits);
+                Response::json(
+                    200,
+                    &visits.status(addresses.as_ref().unwrap_or(&self.settings.addresses), super::now()),
+                )
+            }
             ("GET", "/") => {
                 let since = super::parameter(request.head.query().as_bytes(), "since");
                 let Ok(since) = since.map_or(Ok(0), |text| text.parse()) else {
@@ -120,7 +129,7 @@ impl Customers {
                     Format::Text => Response::line(200, report),
                 }
             }
-            _ => Response::line(404, "not found; try / or /?since=SECONDS"),
+            _ => Response::line(404, "not found; try /, /?since=SECONDS or /status"),
         }
     }
 

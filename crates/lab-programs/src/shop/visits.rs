@@ -13,6 +13,10 @@ use super::order::{Order, OrderId};
 pub(super) const MAX_VISITS: usize = 50_000;
 /// How many failures and missing orders a report lists.
 const LISTED: usize = 20;
+/// How many of an address's latest visits decide its status. The routing mesh takes turns, so they reach up to four replicas.
+const RECENT_VISITS: usize = 4;
+/// Older visits don't count towards the status, in seconds.
+const RECENT_SECONDS: i64 = 60;
 
 /// One attempt to order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +93,24 @@ impl Visits {
         self.latest.iter().filter_map(order).collect()
     }
 
+    /// Returns how checkouts go at `addresses` at the time `now`, without asking the shop anything.
+    pub fn status(&self, addresses: &[String], now: i64) -> Status {
+        let has_failed = |visit: &&Visit| matches!(visit.outcome, Outcome::Failed { .. });
+        let recent = self.latest.iter().rev().take_while(|visit| visit.time > now - RECENT_SECONDS);
+        let at_address = |address: &String| {
+            let mut visits = recent.clone().filter(|visit| visit.address == *address).take(RECENT_VISITS);
+            match visits.clone().count() {
+                _ if visits.any(|visit| has_failed(&visit)) => Checkouts::Fail,
+                RECENT_VISITS => Checkouts::Succeed,
+                _ => Checkouts::Unknown,
+            }
+        };
+
+        let failed = self.latest.iter().filter(has_failed).count();
+        let checkouts = addresses.iter().map(at_address).max().unwrap_or(Checkouts::Unknown);
+        Status { total: Counts { confirmed: self.latest.len() - failed, failed }, checkouts }
+    }
+
     /// Counts the visits from `since` on, in seconds since the Unix epoch. Every one of `addresses` is listed.
     pub fn tally(&self, addresses: &[String], since: i64) -> Tally {
         let mut tally = Tally::default();
@@ -127,6 +149,23 @@ fn remember(latest: &mut VecDeque<Visit>, limit: usize, visit: Visit) {
 pub(super) struct Counts {
     pub confirmed: usize,
     pub failed: usize,
+}
+
+/// How the latest checkouts went, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Checkouts {
+    Succeed,
+    /// There have been too few.
+    Unknown,
+    Fail,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Status {
+    #[serde(flatten)]
+    pub total: Counts,
+    pub checkouts: Checkouts,
 }
 
 #[derive(Debug, Serialize)]

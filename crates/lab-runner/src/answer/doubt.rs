@@ -136,7 +136,7 @@ pub fn verdict<'c>(checks: impl IntoIterator<Item = &'c CheckReport>) -> Claim {
     let mut claim = Claim::new(0, 0);
     for check in checks {
         claim.passed += u32::from(check.status == Status::Pass);
-        claim.failed += u32::from(matches!(check.status, Status::Fail | Status::Error));
+        claim.failed += u32::from(matches!(check.status, Status::Fail | Status::Error) || check.is_untried());
     }
     claim
 }

@@ -10,6 +10,7 @@ use super::{endpoints, history};
 use lab_cluster::engine::{Cluster, FaultState};
 use lab_cluster::inspect::objects::{Member, Membership, Service, Task};
 use lab_cluster::inspect::{Daemon, Manager, Swarm, query};
+use lab_cluster::probe::{self, Answer};
 
 /// The timeout for one API request. A manager responds slowly during an election, so a timeout also counts as a sign
 /// that the swarm is still converging.
@@ -38,9 +39,17 @@ pub(super) fn survey(cluster: &dyn Cluster, step: &Step) -> (Option<String>, Opt
     }
 }
 
-/// Describes a failing task of `step` that the swarm is going to try again, and hasn't tried after `since`.
-pub fn pending_retry(cluster: &dyn Cluster, step: &Step, since: Timestamp) -> Option<String> {
-    retry_in(&Swarm::of(cluster, TIMEOUT)?, &step.checks, since)
+/// The swarm's next attempt at a task that has failed.
+pub(super) struct Retry {
+    /// What to tell someone who waits for it.
+    pub activity: String,
+    /// How long the new task has to run before it counts.
+    pub probation: Duration,
+}
+
+/// Finds a task of `step` that last failed before `since`, and whose next attempt has no result yet.
+pub(super) fn pending_retry(cluster: &dyn Cluster, step: &Step, since: Timestamp) -> Option<Retry> {
+    retry_in(&Swarm::of(cluster, TIMEOUT)?, &step.checks, since, Timestamp::now())
 }
 
 /// Returns whether no change is in progress, including changes to services that `step` doesn't mention.
@@ -171,17 +180,30 @@ fn changing_node(cluster: &dyn Cluster, members: &[Member]) -> Option<String> {
     members.iter().find_map(|member| node_transition(cluster, &broken, member))
 }
 
-fn retry_in(swarm: &Swarm, checks: &[Check], since: Timestamp) -> Option<String> {
+fn retry_in(swarm: &Swarm, checks: &[Check], since: Timestamp, now: Timestamp) -> Option<Retry> {
     let services = relevant(&swarm.services, checks);
     let service_of = |task: &Task| services.iter().find(|service| service.id == task.service);
     let is_wanted = |task: &&Task| matches!(&*task.desired_state, "running" | "ready");
-    let is_waiting = |task: &&Task| !task.is_running() && !is_stuck(task);
+    let reads_history = checks.iter().any(Check::reads_task_history);
+    let is_waiting = |task: &&Task| match task.is_running() {
+        true => reads_history && history::unproven(&swarm.tasks, task, now).is_some(),
+        false => !is_stuck(task),
+    };
     let is_recent = |task: &Task| task.status.since().is_some_and(|at| at >= since);
 
     let failures = |task| history::failures_like(&swarm.tasks, task);
     let mut waiting = swarm.tasks.iter().filter(is_wanted).filter(is_waiting).filter(|task| service_of(task).is_some());
     let task = waiting.find(|task| failures(task).next().is_some() && !failures(task).any(is_recent))?;
-    Some(format!("the swarm is about to try a task of `{}` again", service_of(task)?.spec.name))
+
+    let name = &service_of(task)?.spec.name;
+    let activity = match task.is_running() {
+        true => format!("a task of `{name}` hasn't yet run for longer than the one that exited"),
+        false => format!("the swarm is about to try a task of `{name}` again"),
+    };
+    Some(Retry {
+        activity,
+        probation: history::last_life(&swarm.tasks, task).map(history::probation).unwrap_or_default(),
+    })
 }
 
 /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
@@ -229,12 +251,19 @@ fn node_transition(cluster: &dyn Cluster, broken: &FaultState, node: &Member) ->
     }
 }
 
-/// Returns whether a node isn't ready, but will come back on its own. One that a network fault cuts off won't.
+/// Returns whether a node isn't ready, but will come back on its own. One that a network fault or a firewall cuts off won't.
 fn is_reconnecting(cluster: &dyn Cluster, broken: &FaultState, node: &Member) -> bool {
     let can_connect = broken.faults.is_empty() && !broken.is_silent(node.name());
     // A node that leaves and rejoins gets a new ID.
-    let is_member = || membership(cluster, node.name()).is_some_and(|own| own.node_id == node.id);
-    !node.is_ready() && can_connect && is_member()
+    let as_member = || membership(cluster, node.name()).filter(|own| own.node_id == node.id);
+    !node.is_ready() && can_connect && as_member().is_some_and(|own| !is_cut_off(cluster, node.name(), &own))
+}
+
+/// Returns whether a node can connect to none of the managers that it knows.
+fn is_cut_off(cluster: &dyn Cluster, node: &str, own: &Membership) -> bool {
+    let addresses = own.remote_managers.iter().flatten().map(|manager| manager.addr.as_str());
+    let args = Vec::from_iter(["connect"].into_iter().chain(addresses));
+    args.len() > 1 && matches!(probe::ask::<bool>(cluster, node, &args), Ok(Answer::Lines(lines)) if lines == [false])
 }
 
 /// Returns whether the task is pending because no node is suitable.
@@ -321,7 +350,7 @@ mod tests {
             let status = json!({ "State": "rejected", "Timestamp": format!("2026-01-01T00:00:{failed_at}Z") });
             let service = json!({ "ID": "s", "Spec": { "Name": "bell" } });
             let task = json!({ "ServiceID": "s", "Slot": 1, "DesiredState": desired, "Status": status });
-            retry_in(&swarm(service, task), &[], "2026-01-01T00:00:10Z".parse().unwrap()).is_some()
+            retry_in(&swarm(service, task), &[], "2026-01-01T00:00:10Z".parse().unwrap(), Timestamp::MAX).is_some()
         };
 
         assert!(is_pending("ready", "09"));

@@ -1,5 +1,8 @@
 //! Reads what a slot's earlier tasks say about its current one. This module does no I/O.
 
+use std::time::Duration;
+
+use jiff::Timestamp;
 use lab_cluster::inspect::objects::Task;
 
 /// The number of exited tasks in one slot that counts as a crash loop.
@@ -8,6 +11,36 @@ const CRASH_LOOP_FAILURES: usize = 2;
 /// The error messages that swarmlab and Docker report for a task whose container disappeared because its node lost
 /// power or lost its disk. The replacement task is likely to succeed.
 const NODE_LOSS_ERRORS: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
+
+/// A task that exits after a longer life than this says nothing about its successor. A verdict can't wait for ever.
+const SHORT_LIFE: Duration = Duration::from_secs(30);
+/// Docker's default.
+const RESTART_DELAY: Duration = Duration::from_secs(5);
+
+/// Returns how long the previous task in this one's slot lived, if this one hasn't clearly outlasted it yet.
+pub(super) fn unproven(all: &[Task], task: &Task, now: Timestamp) -> Option<Duration> {
+    let uptime = now.duration_since(task.status.since()?).unsigned_abs();
+    last_life(all, task).filter(|life| uptime < probation(*life))
+}
+
+/// Returns how long a task has to run after one with this short life. No two crashes take exactly as long.
+pub(super) fn probation(life: Duration) -> Duration {
+    life + life / 4 + Duration::from_secs(1)
+}
+
+/// Returns the short life of the latest task with this one's slot and spec that has exited by itself.
+pub(super) fn last_life(all: &[Task], task: &Task) -> Option<Duration> {
+    let failures = failures_like(all, task);
+    let last =
+        failures.clone().max_by_key(|failed| failed.status.since()).filter(|last| last.status.state != "rejected")?;
+    let age = last.status.since()?.duration_since(last.created_at.parse().ok()?).unsigned_abs();
+
+    // A replacement is created at once, but started only after the restart delay.
+    let delay =
+        last.spec.restart_policy.delay.map_or(RESTART_DELAY, |nanos| Duration::from_nanos(nanos.unsigned_abs()));
+    let life = if failures.count() > 1 { age.saturating_sub(delay) } else { age };
+    (life <= SHORT_LIFE).then_some(life)
+}
 
 /// Returns whether this task's slot is in a crash loop, in which case a replacement task is expected to fail too.
 pub(super) fn is_crash_looping(all: &[Task], task: &Task) -> bool {
@@ -42,6 +75,26 @@ mod tests {
         assert!(is_crash_loop(["task: non-zero exit (1)", "task: non-zero exit (137)"]));
         assert!(!is_crash_loop(["task: non-zero exit (1)", "No such container: 7765cf51"]));
         assert!(!is_crash_loop(["task: non-zero exit (137): the container's shim was killed"; 2]));
+    }
+
+    #[test]
+    fn a_task_is_unproven_until_it_has_outlasted_a_short_lived_predecessor() {
+        let at = |second: i64| Timestamp::from_second(second).unwrap();
+        let task = |state: &str, created, changed| json!({ "Slot": 1, "CreatedAt": at(created).to_string(), "Status": { "State": state, "Timestamp": at(changed).to_string() } });
+        let life_at = |now, history: &[(&str, i64, i64)]| {
+            let mut tasks = vec![task("running", 95, 100)];
+            tasks.extend(history.iter().map(|&(state, created, ended)| task(state, created, ended)));
+            let tasks = TASKS.parse(&tasks.into()).unwrap();
+            unproven(&tasks, &tasks[0], at(now)).map(|life| life.as_secs())
+        };
+
+        let every_six_seconds = [("failed", 78, 84), ("complete", 84, 95)];
+        assert_eq!(life_at(106, &every_six_seconds), Some(6));
+        assert_eq!(life_at(109, &every_six_seconds), None);
+        assert_eq!(life_at(100, &[]), None);
+        assert_eq!(life_at(100, &[("failed", 0, 95)]), None, "one exit after a long life is no crash loop");
+        assert_eq!(life_at(100, &[("rejected", 90, 95)]), None, "it never ran");
+        assert_eq!(life_at(100, &[("shutdown", 90, 95)]), None, "the swarm stopped it");
     }
 
     #[test]

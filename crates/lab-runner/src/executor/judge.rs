@@ -25,6 +25,9 @@ const GIVEN_WAIT: Eventually =
 /// idle machine responds in tens of milliseconds.
 const OVERLOADED: Duration = Duration::from_secs(1);
 
+/// What a learner is told of the swarm's activity, if naming a task or a node could give the exercise away.
+const SECRET_ACTIVITY: &str = "tasks or nodes are changing";
+
 /// How long a verdict waits for the swarm's next attempt at a task. Docker's default restart delay is 5 s.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -115,15 +118,16 @@ impl Executor<'_> {
         judged
     }
 
-    /// Waits until the swarm has tried each failing task again after `since`. Returns whether there was any to wait for.
+    /// Waits until the swarm has tried each failing task again after `since`, and the new task has failed too or has outlasted
+    /// the old one. Returns whether there was any to wait for.
     fn await_retry(&self, step: &Step, since: jiff::Timestamp, listen: &mut Listener<'_>) -> bool {
         let clock = Stopwatch::start();
         let mut has_waited = false;
-        while clock.elapsed() < RETRY_TIMEOUT
-            && let Some(activity) = convergence::pending_retry(self.cluster, step, since)
+        while let Some(retry) = convergence::pending_retry(self.cluster, step, since)
+            && clock.elapsed() < RETRY_TIMEOUT + retry.probation
         {
             has_waited = true;
-            listen(Event::Converging(&activity));
+            listen(Event::Converging(if step.has_secret_start() { SECRET_ACTIVITY } else { &retry.activity }));
             std::thread::sleep(RETRY_INTERVAL);
         }
         has_waited
@@ -246,9 +250,18 @@ impl Executor<'_> {
         }
 
         let mut results = Vec::new();
+        let mut is_blocked = false;
         for index in 0..judge.checks().len() {
             let check = &judge.checks()[index];
+            if is_blocked {
+                results.push(CheckResult::untried(check));
+                judge.rule_out(index, false);
+                listen(Event::Observed(index, Status::Skip));
+                continue;
+            }
+
             let (result, failure) = self.observe_with(&observer, check);
+            is_blocked = blocks_later_checks(check, &result);
             let is_ruled_out = specs_are_final && failure.is_some_and(|seen| lab::has_wrong_spec(check, &seen));
             if let Some(tasks) = observer.followed_tasks(check) {
                 judge.follow_tasks(index, tasks);
@@ -261,7 +274,21 @@ impl Executor<'_> {
         if !is_exercise && judge.needs_activity(&results) {
             survey();
         }
+        if self.purpose == Purpose::Learning && step.has_secret_start() {
+            activity = activity.map(|_| SECRET_ACTIVITY.to_owned());
+        }
         Round { at: self.began.elapsed(), results, activity, latency }
+    }
+
+    /// Observes checks once, without judging their step.
+    pub fn observe_all(&self, checks: &[Check]) -> Vec<CheckResult> {
+        let mut is_blocked = false;
+        let observe = |check: &Check| {
+            let result = if is_blocked { CheckResult::untried(check) } else { self.observe_once(check) };
+            is_blocked |= blocks_later_checks(check, &result);
+            result
+        };
+        checks.iter().map(observe).collect()
     }
 
     /// Builds reports from these results. In failed checks, ids are replaced with names.
@@ -279,6 +306,10 @@ impl Executor<'_> {
         }
         reports
     }
+}
+
+fn blocks_later_checks(check: &Check, result: &CheckResult) -> bool {
+    check.is_discreet() && !matches!(result.status, Status::Pass | Status::Skip)
 }
 
 /// Reports what a step is waiting for: the swarm's `activity`, or else the first check that doesn't pass.

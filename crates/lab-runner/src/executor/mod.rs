@@ -138,6 +138,10 @@ pub struct Executor<'a> {
     retries: Vec<CheckResult>,
     /// Why an external swarm forbade a request of the last command, if it did.
     refusal: Option<String>,
+    /// Decides a fault's random choice. Without it, the choice differs from run to run.
+    seed: Option<u64>,
+    /// The commands that have run, if they are kept.
+    transcript: Option<Vec<CommandReport>>,
     began: Stopwatch,
 }
 
@@ -154,6 +158,8 @@ impl<'a> Executor<'a> {
             fails_fast: false,
             retries: Vec::new(),
             refusal: None,
+            seed: None,
+            transcript: None,
             began: Stopwatch::start(),
         }
     }
@@ -173,6 +179,16 @@ impl<'a> Executor<'a> {
     /// waiting.
     pub fn fail_fast(self) -> Self {
         Self { fails_fast: true, ..self }
+    }
+
+    /// Keeps the commands that run from now on, with their output, for [`take_transcript`](Self::take_transcript).
+    pub fn with_transcript(self) -> Self {
+        Self { transcript: Some(Vec::new()), ..self }
+    }
+
+    /// Returns the commands that have been kept, in order. One that was repeated appears each time.
+    pub fn take_transcript(&mut self) -> Vec<CommandReport> {
+        self.transcript.take().unwrap_or_default()
     }
 
     fn is_grading(&self) -> bool {
@@ -428,7 +444,7 @@ impl<'a> Executor<'a> {
         let line = self.line_to_run(command);
         let result = if command.node == LAB_NODE {
             let invalid = |why| EngineError::Spec(format!("`lab$ {line}`: {why}"));
-            host_command::parse(&line).map_err(invalid).and_then(|known| known.run(self.cluster))
+            host_command::parse(&line).map_err(invalid).and_then(|known| known.seeded(self.seed).run(self.cluster))
         } else {
             self.exec_with_retries(&command.node, &line, timeout)
         };
@@ -451,6 +467,9 @@ impl<'a> Executor<'a> {
             output,
             duration_ms: millis(result.duration),
         };
+        if let Some(transcript) = &mut self.transcript {
+            transcript.push(report.clone());
+        }
         Ok((report, result.timed_out))
     }
 
@@ -504,6 +523,12 @@ impl<'a> Executor<'a> {
         lab_cluster::interrupt::hold_if_stopping();
 
         let result = lab::judge(check, &observed);
+        if result.status == Status::Pass
+            && let Some(seen) = observer.doubt_about_tasks(check)
+        {
+            return (CheckResult { status: Status::Fail, seen, ..result }, None);
+        }
+
         match self.cluster.take_refusal() {
             Some(refusal) if result.status != Status::Pass => (CheckResult::skipped(check, &refusal), None),
             _ if result.status == Status::Fail => (result, Some(observed)),

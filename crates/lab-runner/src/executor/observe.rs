@@ -16,7 +16,7 @@ use lab_cluster::inspect::{Daemon, Manager, Swarm, query};
 use lab_cluster::probe::{Answer, ask};
 use lab_sandbox::HOST_FILES;
 
-use super::stretched;
+use super::{history, stretched};
 
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
@@ -96,6 +96,20 @@ impl<'c> Observer<'c> {
     /// Returns the IDs of the tasks that `check` has seen in this round, if it expects them to keep running.
     pub(super) fn followed_tasks(&self, check: &Check) -> Option<Vec<String>> {
         self.followed.borrow_mut().remove(&check.id)
+    }
+
+    /// Says why the tasks that `check` has seen in this round don't count yet as keeping running, if one of them doesn't.
+    pub(super) fn doubt_about_tasks(&self, check: &Check) -> Option<String> {
+        let followed = self.followed.borrow().get(&check.id)?.clone();
+        let tasks = query::TASKS.parse(&*self.get(self.manager(&check.node), query::TASKS.path).ok()?).ok()?;
+
+        let now = jiff::Timestamp::now();
+        let mut running = tasks.iter().filter(|task| followed.contains(&task.id));
+        let life = running.find_map(|task| history::unproven(&tasks, task, now))?;
+        Some(format!(
+            "tasks that keep running: the previous one exited after {} s, and its replacement hasn't outlasted it",
+            life.as_secs()
+        ))
     }
 
     fn object(&self, check: &Check, object: Object<'_>) -> Result<Observation, Observation> {

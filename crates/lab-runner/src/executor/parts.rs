@@ -31,6 +31,7 @@ impl Executor<'_> {
         parts: &[Command],
         step: Option<&Step>,
     ) -> Result<(), StartError> {
+        self.seed_faults(before);
         let mut remaining = before;
         for part in parts.split_inclusive(ends_part) {
             let id = part.last().and_then(|end| annotation::part_of(&end.line));

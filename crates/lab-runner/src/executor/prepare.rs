@@ -97,6 +97,9 @@ impl Executor<'_> {
             return Err(StartError::Unsupported(reason));
         }
 
+        if self.is_grading() {
+            self.seed_faults(before);
+        }
         self.saved.extend([answer::monitor_env()]);
         // Shorten the heartbeat only when grading, because a learner would see the change in `docker info`.
         let mut must_shorten_heartbeat = self.is_grading()
@@ -121,6 +124,15 @@ impl Executor<'_> {
         }
 
         step.map_or(Ok(()), |step| self.await_start(step))
+    }
+
+    /// Derives the faults' random choices from the demos of a set-up, which have the student's own values. The student's lab
+    /// and every replay then make the same choices. The first call counts.
+    pub(super) fn seed_faults(&mut self, set_up: &[&Step]) {
+        let lines =
+            Vec::from_iter(set_up.iter().flat_map(|step| &step.commands).map(|command| command.line.as_bytes()));
+        let digest = crate::digest::key(&lines);
+        self.seed = self.seed.or(digest.get(..12).and_then(|digits| u64::from_str_radix(digits, 16).ok()));
     }
 
     /// Waits until a cluster that was restored from a snapshot is ready, by the checks of `last` (the step before the

@@ -181,6 +181,7 @@ impl Live {
                 let seen = check.seen.replace('\n', "\\n");
                 self.line(&format!("    {mark} {}  expected {}; seen {seen}", check.words, check.expected));
             }
+            Status::Skip if check.is_untried() => self.line(&format!("    later {}", check.words)),
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
             Status::Fail | Status::Error => self.failed_check(check),
         }

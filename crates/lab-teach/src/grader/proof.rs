@@ -58,9 +58,7 @@ pub fn prove(
     });
 
     // A solution that doesn't work would only fail again, or hang.
-    let all_work = results
-        .iter()
-        .all(|proved| proved.proofs.as_ref().is_ok_and(|all| all.iter().all(|proof| proof.wrong.is_none())));
+    let all_work = results.iter().all(Proved::works);
     if let Some(first) = editions.first().filter(|_| all_work) {
         let mut findings = dry_run::run(class, first, &replayer, jobs);
         results.iter_mut().for_each(|proved| proved.as_student = findings.remove(&proved.exercise));
@@ -69,6 +67,32 @@ pub fn prove(
     let position = |proved: &Proved| class.assignment.exercises().position(|id| id == proved.exercise);
     results.sort_by_key(|proved| (position(proved), proved.variant.clone()));
     Ok((results, leaks))
+}
+
+/// Verifies the drawn exercises of these students, and no others.
+pub fn prove_draws(
+    class: &Class,
+    students: &[&str],
+    engine: &dyn Engine,
+    content: &Content,
+    mut done: impl FnMut(Proved),
+) -> Result<(), CliError> {
+    let editions: Result<Vec<_>, _> = students.iter().map(|id| class.assignment.edition_of(id)).collect();
+    let editions = editions.map_err(|found| CliError::diagnostics(&found))?;
+    let mut drawn = distinct_exercises(&editions);
+    drawn.retain(|(_, exercise)| class.assignment.is_drawn(exercise));
+
+    let replayer = Replayer::new(engine, content, &class.assignment.images)?;
+    let work = |&(edition, exercise): &(&Edition, &Exercise)| prove_one(class, &replayer, edition, exercise);
+    worker_pool::run_parallel(worker_pool::Jobs::of(None), &drawn, work, |_, proved| done(proved));
+    Ok(())
+}
+
+impl Proved {
+    /// Returns whether the exercise could be set up, and its checks fail until the solution has run.
+    pub fn works(&self) -> bool {
+        self.proofs.as_ref().is_ok_and(|all| all.iter().all(|proof| proof.wrong.is_none()))
+    }
 }
 
 /// Returns the exercises of all editions. One that is the same in several variants appears only once.

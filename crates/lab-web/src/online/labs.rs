@@ -38,7 +38,9 @@ pub fn select(source: &Path) -> io::Result<Tree> {
                 selected.insert(chapter, assembled.chapter.into_bytes());
                 selected.insert(name.to_owned(), assembled.lab.into_bytes());
             }
-            ["labs", _, "picture.toml" | "states.toml"] | ["labs", _, "fixtures", ..] => {
+            ["labs", _, "picture.toml" | "states.toml"]
+            | ["labs", _, "fixtures", ..]
+            | ["labs", lab_incident::DIRECTORY, ..] => {
                 count(&mut total, entry.metadata()?.len())?;
                 selected.insert(name.to_owned(), fs::read(entry.path())?);
             }

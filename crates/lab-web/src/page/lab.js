@@ -6,6 +6,8 @@ import { ask, state, update } from "./state.js";
 /** @import { Exercise, Handout, Target } from "./protocol.js" */
 
 export const IS_HOMEWORK = new URLSearchParams(location.search).has("homework");
+/** Where the Practice page shows the incident. Null on other pages. */
+export const PRACTICE = IS_HOMEWORK ? null : document.querySelector("main .lab-practice");
 /** The lab whose steps are on this page, if any. */
 export const CHAPTER = IS_HOMEWORK ? null : (document.querySelector(".lab-step")?.getAttribute("data-chapter") ?? null);
 
@@ -94,7 +96,7 @@ export function reportPosition(again = false) {
 
 /** @returns {import("./connection.js").Message} */
 function position() {
-  return { do: "look", chapter: CHAPTER, step: state.reading, handout: handoutKey() };
+  return { do: "look", chapter: CHAPTER, step: state.reading, handout: handoutKey(), practice: PRACTICE !== null };
 }
 
 /** Keeps the entries of the board that are about this page. */

@@ -5,6 +5,7 @@ import { mountEditor } from "./editor/view.js";
 import { mountHomework } from "./homework/view.js";
 import { keepOwnEntries, reportPosition } from "./lab.js";
 import { mountOnlineBook } from "./online/book.js";
+import { mountPractice } from "./practice/view.js";
 import { IS_ONLINE } from "./site.js";
 import { onUpdate, update } from "./state.js";
 import { mountSync } from "./sync.js";
@@ -21,6 +22,7 @@ onUpdate(reportPosition);
 window.addEventListener("focus", () => reportPosition(true));
 
 mountHomework();
+mountPractice();
 mountWorkbench();
 mountTerminals();
 mountEditor();

@@ -45,7 +45,7 @@
  * @property {boolean} isTooEarly Whether waiting may help.
  * @property {Check[]} checks
  *
- * @typedef {{ status: "pass" | "fail" | "skip" | "error", why: string | null }} Check
+ * @typedef {{ status: "pass" | "fail" | "skip" | "error" | "untried", why: string | null }} Check
  * @typedef {{ checks: Check[], busy: string | null }} Checks
  * @typedef {{ is: "solved" | "unsolved" | "needs-set-up", text: string, checks: Check[] }} Verdict
  * @typedef {{ number: number, name: string, ended: boolean }} TerminalInfo
@@ -81,12 +81,30 @@
  * @property {Exercise[]} exercises
  * @property {{ id: string, prompt: Markup, answer: string }[]} [questions] The written questions, and any message to the teacher.
  *
+ * @typedef {object} Incident The latest incident (practice.rs).
+ * @property {string} chapter
+ * @property {string} step
+ * @property {string} code
+ * @property {number} level
+ * @property {Markup} ticket
+ * @property {Markup} brief
+ * @property {Markup[]} checks
+ * @property {Markup[]} hints The ones that the learner has taken.
+ * @property {number} hintsLeft
+ * @property {Markup | null} debrief Null until it's over.
+ * @property {string[]} sittings The numbers of those that teach its causes, once it's over.
+ *
+ * @typedef {object} Practice
+ * @property {Incident | null} incident
+ * @property {string} headline
+ * @property {{ name: string, causes: number, met: { title: string, alone: boolean, due: string | null, code: string }[] }[]} areas
+ *
  * @typedef {object} Answer What `swarmlab submit` packed for one exercise (`lab_learner::submit::report`).
  * @property {string} exercise
  * @property {number | null} attempt
  * @property {number} attempts
  * @property {{ node: string, line: string, output: string }[]} commands
- * @property {{ words: string, status: Check["status"], seen: string | null }[]} checks
+ * @property {{ words: string, status: Exclude<Check["status"], "untried">, seen: string | null }[]} checks
  * @property {string[]} warnings
  *
  * @typedef {{ file: string, answers: Answer[], warnings: string[] }} Report
@@ -98,6 +116,7 @@
  *   lab?: Lab, activity?: string, progress?: Progress, course?: Course, terminals?: TerminalInfo[], trouble?: string,
  *   picture?: import("./picture/view.js").Picture,
  *   handouts?: { key: string, title: string }[], handout?: Handout | { key: string, error: string }, handIn?: HandIn,
+ *   practice?: Practice | { error: string }, orders?: { confirmed: number, failed: number },
  *   class?: { title: string, name: string, handUp: boolean },
  *   [run: `run:${string}`]: Run | undefined,
  *   [latest: `latest:${string}`]: Latest | undefined,

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use lab::Lab;
+use lab_incident::Code;
 
 use super::error::{RequestError, Result};
 use super::subcommand::{self, swarmlab};
@@ -13,6 +14,7 @@ use crate::state::{AppState, lock};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::consent::AGREED;
 use lab_learner::own_files::NOTE;
+use lab_learner::practice::{self, OpenIncident};
 use lab_runner::error::CliError;
 use lab_runner::steps::find_step;
 
@@ -27,6 +29,9 @@ pub fn definition(app: &AppState, target: &Target) -> Result<Arc<Lab>> {
         Some(assigned) => {
             let homework = app.library.open(&assigned.handout)?;
             homework.lab(homework.named(&assigned.exercise)?).into()
+        }
+        None if target.chapter == practice::LAB => {
+            OpenIncident::current()?.ok_or(RequestError::Outdated)?.content().lab(practice::LAB)?.1.into()
         }
         None => app.source.content.lab(&target.chapter)?.1.into(),
     })
@@ -63,6 +68,18 @@ pub fn start_over(app: &Arc<AppState>, target: &Target) -> Result {
     app.forget(&format!("run:{}/", target.chapter));
     app.forget("notes:");
     Ok(())
+}
+
+/// Sets up a new incident. Another lab is stopped, and can be resumed.
+pub fn practise(app: &Arc<AppState>, code: Option<&str>, level: Option<u8>, area: Option<&str>) -> Result {
+    let code = code.map(str::parse::<Code>).transpose().map_err(CliError::other)?;
+    let mut command = swarmlab("practice");
+    name_book(app, &mut command)?;
+    command.args(level.map(|level| format!("--level={level}"))).args(area.map(|area| format!("--area={area}")));
+    command.arg(code.map_or_else(|| "--new".to_owned(), String::from));
+
+    let _lifecycle = lock(&app.lifecycle);
+    change(app, "Setting up the incident…", &mut command).map(drop)
 }
 
 /// Stops the open lab.
@@ -125,9 +142,7 @@ fn start_command(app: &AppState, target: &Target, options: &[String]) -> Result<
     command.args(options);
 
     let Some(assigned) = &target.homework else {
-        if let Some(folder) = app.source.content.folder() {
-            command.arg("--labs").arg(folder.canonicalize().map_err(CliError::io("cannot find the labs"))?);
-        }
+        name_book(app, &mut command)?;
         command.args(["--", &definition(app, target)?.id]);
         return Ok(command);
     };
@@ -136,6 +151,13 @@ fn start_command(app: &AppState, target: &Target, options: &[String]) -> Result<
     let exercise = homework.named(&assigned.exercise)?;
     command.arg("--labs").arg(&homework.folder).args(["--", &exercise.id]);
     Ok(command)
+}
+
+fn name_book(app: &AppState, command: &mut Command) -> Result {
+    if let Some(folder) = app.source.content.folder() {
+        command.arg("--labs").arg(folder.canonicalize().map_err(CliError::io("cannot find the labs"))?);
+    }
+    Ok(())
 }
 
 /// Runs a subcommand that changes the lab, and returns its messages about the learner's files.

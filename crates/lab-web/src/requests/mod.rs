@@ -66,6 +66,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::Look(look) => app.look_at(look),
         ClientMessage::Open(target) => labs::open(app, &target)?,
         ClientMessage::StartOver(target) => labs::start_over(app, &target)?,
+        ClientMessage::Practice { code, level, area } => labs::practise(app, code.as_deref(), level, area.as_deref())?,
         ClientMessage::Close => labs::stop(app)?,
         ClientMessage::Run(address) => commands::run(app, &address)?,
         ClientMessage::Halt(address) => commands::halt(app, &address),

@@ -85,6 +85,7 @@ fn container(template: &Value) -> Value {
         "env": sorted(texts(template, "/ContainerSpec/Env")),
         "sysctls": pairs(template, "/ContainerSpec/Sysctls"),
         "mounts": sorted(list(template, "/ContainerSpec/Mounts").map(mount)),
+        "read_only": template["ContainerSpec"]["ReadOnly"] == true,
         "restart": text_or(template, "/RestartPolicy/Condition", "any"),
         "stop_grace_period": scaled(template, "/ContainerSpec/StopGracePeriod", NANO).unwrap_or(json!(10)),
         "reserved_cpus": resource("/Reservations/NanoCPUs", NANO),

@@ -33,6 +33,8 @@ pub struct Predicate {
     pub(crate) feedback: Feedback,
     /// The check's `prohibition` key. It's stored here because the fields of [`crate::Check`] are public and released.
     pub(crate) is_prohibition: bool,
+    /// The check's `discreet` key, likewise.
+    pub(crate) is_discreet: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -71,7 +73,7 @@ impl Predicate {
     }
 
     fn from_conditions(conditions: Vec<Condition>) -> Self {
-        Self { conditions, feedback: Feedback::default(), is_prohibition: false }
+        Self { conditions, feedback: Feedback::default(), is_prohibition: false, is_discreet: false }
     }
 
     /// Creates a predicate that accepts any value. A check without `expect` uses it to hold the settings for its

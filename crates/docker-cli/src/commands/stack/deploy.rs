@@ -54,7 +54,7 @@ impl ResolveImage {
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let stack = args[0].as_str();
     check_name(stack)?;
-    let file = load(context, &flags).await?;
+    let file = load(context, &flags.compose_file).await?;
     let resolve = ResolveImage::parse(&flags.resolve_image)?;
     if flags.detach.is_none() {
         context.warn(IN_BACKGROUND);
@@ -88,8 +88,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 }
 
 /// Reads the Compose files, prints their warnings and checks their image references.
-async fn load(context: &Context, flags: &Flags) -> Result<File> {
-    let file = super::files(context, &flags.compose_file, false).await?.map_err(|error| match error {
+pub(super) async fn load(context: &Context, names: &[String]) -> Result<File> {
+    let file = super::files(context, names, false).await?.map_err(|error| match error {
         LoadError::Said(text) => CliError::new(text),
         LoadError::Forbidden(details) => {
             CliError::new(format!("Compose file contains unsupported options:\n\n{details}\n"))
@@ -223,7 +223,7 @@ async fn deploy_services(
 }
 
 /// Builds the spec of one service, looking up the IDs of its secrets and configs.
-async fn service_spec(context: &Context, stack: &str, name: &str, file: &File) -> Result<Value> {
+pub(super) async fn service_spec(context: &Context, stack: &str, name: &str, file: &File) -> Result<Value> {
     let definition = &file.services[name];
     let secrets =
         service::file_references(stack, definition, "secrets", &file.secrets).map_err(CliError::from_error)?;

@@ -66,7 +66,7 @@ export class Autosave {
     };
 
     const parts = [changed.chapters, changed.files, removed.chapters, removed.files];
-    const details = [before, changed].map((work) => JSON.stringify([work?.last_chapter, work?.left_out]));
+    const details = [before, changed].map((work) => JSON.stringify([work?.last_chapter, work?.left_out, work?.practice]));
     if (details[0] !== details[1] || parts.some((part) => Object.keys(part).length)) {
       this.#isWorkStored = false;
       this.#schedule();

@@ -1,7 +1,7 @@
 // What a page of the online book does with the saved lab: show it, resume it, or discard it.
 
 import { machine, open } from "../connection.js";
-import { CHAPTER, IS_HOMEWORK } from "../lab.js";
+import { CHAPTER, IS_HOMEWORK, PRACTICE } from "../lab.js";
 import { state, update } from "../state.js";
 import { WIDE_COLUMNS } from "../terminal/screen.js";
 import { keepPage } from "./edition.js";
@@ -31,7 +31,7 @@ async function resume() {
   if (CHAPTER && usesStandby) {
     const name = document.querySelector(".lab-step .lab-cmd:not([data-node=lab])")?.getAttribute("data-node") ?? "lab";
     startStandby(CHAPTER, { name, rows: 24, columns: WIDE_COLUMNS }, saved);
-  } else if (hasLab && (CHAPTER || IS_HOMEWORK)) {
+  } else if (hasLab && (CHAPTER || IS_HOMEWORK || PRACTICE)) {
     open();
   }
 }

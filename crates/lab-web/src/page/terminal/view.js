@@ -1,7 +1,7 @@
 // The terminals' tabs and settings. shells.js puts the screens into their holders.
 
 import { html, nothing } from "lit-html";
-import { IS_HOMEWORK } from "../lab.js";
+import { IS_HOMEWORK, PRACTICE } from "../lab.js";
 import { state } from "../state.js";
 import { button, tabs } from "../widgets.js";
 import { labStatus } from "../workbench/bar.js";
@@ -15,7 +15,8 @@ export function terminalsView() {
   const shown = shownNames();
   if (!shown.length) {
     const { kind, text } = labStatus();
-    const advice = IS_HOMEWORK ? "Start an exercise" : "Run a command from the text, or press Start lab";
+    const elsewhere = PRACTICE ? "Open an incident" : "Run a command from the text, or press Start lab";
+    const advice = IS_HOMEWORK ? "Start an exercise" : elsewhere;
     return html`<div class="wb-pane wb-terminal">
       <div class="wb-head"><span class="wb-tabs">Terminal</span>${maximizeButton("terminal")}</div>
       <p class="wb-empty">${kind === "off" ? `${advice}, and you get a shell on each node here.` : text}</p>

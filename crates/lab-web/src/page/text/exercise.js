@@ -116,6 +116,9 @@ function markOf(check, wasAsked, isFinished) {
   if (check?.status === "skip") {
     return "skipped";
   }
+  if (check?.status === "untried") {
+    return "open";
+  }
   if (wasAsked && check?.status !== "pass") {
     return "fails";
   }

@@ -2,6 +2,7 @@
 
 import { html, nothing, render } from "lit-html";
 import { CHAPTER } from "../lab.js";
+import { schedule, textOf } from "../practice/missed.js";
 import { onUpdate, state, update } from "../state.js";
 import { remember } from "../storage.js";
 import { button, findAll, slot } from "../widgets.js";
@@ -63,7 +64,7 @@ function questionOf(choice) {
  * @returns {string}
  */
 function nameOf(choice) {
-  return `${questionOf(choice)} ${choice.querySelector("summary")?.textContent.trim().replace(/\s+/g, " ")}`;
+  return `${questionOf(choice)} ${textOf(choice)}`;
 }
 
 /** @returns {HTMLDetailsElement[]} */
@@ -77,8 +78,8 @@ function answers() {
  * @returns {HTMLDetailsElement | undefined} The choice, also if its question has moved since the reader answered it.
  */
 function choiceCalled(name) {
-  const textOf = (/** @type {string} */ full) => full.slice(full.indexOf(" "));
-  const alike = choices.filter((choice) => textOf(nameOf(choice)) === textOf(name));
+  const withoutQuestion = (/** @type {string} */ full) => full.slice(full.indexOf(" "));
+  const alike = choices.filter((choice) => withoutQuestion(nameOf(choice)) === withoutQuestion(name));
   return alike.find((choice) => nameOf(choice) === name) ?? alike[0];
 }
 
@@ -99,6 +100,9 @@ function resultOf(given, all = choices) {
 function answer(choice) {
   if (!answers().map(questionOf).includes(questionOf(choice))) {
     store(resultOf([...answers(), choice]));
+    if (CHAPTER && !choice.matches(".lab-right")) {
+      schedule(CHAPTER, textOf(choices.find((other) => other.matches(".lab-right") && questionOf(other) === questionOf(choice))), 0);
+    }
   }
 }
 

@@ -3,7 +3,8 @@
 import { html, nothing } from "lit-html";
 import { handButton } from "../class.js";
 import { NOT_CONNECTED } from "../connection.js";
-import { CHAPTER, isOpen, openHandout, pageTarget, resumeLab, startLab, startOver, stopLab } from "../lab.js";
+import { CHAPTER, PRACTICE, isOpen, openHandout, pageTarget, resumeLab, startLab, startOver, stopLab } from "../lab.js";
+import { resumeOrOpenIncident } from "../practice/view.js";
 import { IS_ONLINE } from "../site.js";
 import { state } from "../state.js";
 import { button, findAll, iconButton } from "../widgets.js";
@@ -46,7 +47,12 @@ function powerButton(kind) {
   if (state.pausedBecause) {
     return button("Continue here", resumeLab, { primary: true });
   }
-  return kind === "on" ? button("Stop lab", stopLab) : button("Start lab", () => startLab(pageTarget()), { primary: true, busy: kind !== "off" });
+  return kind === "on" ? button("Stop lab", stopLab) : button("Start lab", start, { primary: true, busy: kind !== "off" });
+}
+
+/** @returns {Promise<unknown>} */
+function start() {
+  return PRACTICE ? resumeOrOpenIncident() : startLab(pageTarget());
 }
 
 /** @returns {View} */

@@ -1,7 +1,7 @@
 // Which panes are visible and how large they are.
 
 import { html } from "lit-html";
-import { CHAPTER, IS_HOMEWORK } from "../lab.js";
+import { CHAPTER, IS_HOMEWORK, PRACTICE } from "../lab.js";
 import { DEFAULT_LAYOUT, state, update } from "../state.js";
 import { remember } from "../storage.js";
 import { iconButton } from "../widgets.js";
@@ -12,7 +12,7 @@ import { iconButton } from "../widgets.js";
 
 /** A screen that has room for the text or for one pane. workbench.css has the same width. */
 export const NARROW = matchMedia("(max-width: 899px)");
-const OPEN_SETTING = CHAPTER || IS_HOMEWORK ? "openBesideLabs" : "openElsewhere";
+const OPEN_SETTING = CHAPTER || IS_HOMEWORK || PRACTICE ? "openBesideLabs" : "openElsewhere";
 /** @type {Record<Size, [number, number]>} */
 const RANGES = { width: [30, 75], clusterHeight: [4, 80], editorHeight: [4, 80] };
 const KEYBOARD_STEP = 3;
