@@ -205,3 +205,72 @@ fn solve_as(account: &mut Account, student: &str, drops_port: bool) -> String {
     account.cwd = account.home.clone();
     sheet
 }
+
+/// Returns a teacher whose assignment has one exercise, which is set up by `demo`.
+fn teacher_with(demo: &str, cluster: &str, step: &str) -> Account {
+    let account = Account::new(users().pop().unwrap());
+    account.write("hw/assignment.toml", "format_version = 1\nid = 'hw'\ntitle = 'A'\nexercise = [{ from = 'x/fix' }]");
+    account.write(
+        "hw/exercises/x/chapter.md",
+        format!("# X\n\n```console {{step=night}}\n{demo}\n```\n\n```exercise {{step=fix}}\nFix it.\n```\n"),
+    );
+    account.write(
+        "hw/exercises/x/lab.toml",
+        format!(
+            "format_version = 1\ntitle = 'X'\ncluster = {{ {cluster} }}\n[[step]]\nid = 'night'\n[[step]]\nid = 'fix'\n\
+             kind = 'exercise'\nhints = ['Look.']\nsolution = ['manager1$ touch /root/fixed']\nreset = ['manager1$ true']\n{step}"
+        ),
+    );
+    account
+}
+
+#[test]
+fn a_random_fault_strikes_the_same_node_every_time_and_a_sealed_script_stays_sealed() {
+    needs!(Namespaces);
+    let demo = "manager1$ sh /lab/night.sh\nlab$ swarmlab fault kill worker1,worker2,worker3,worker4 --any";
+    let check = "check = [{ kind = 'command', run = 'ls /root/fixed', words = 'It is fixed.' }]";
+    let mut account = teacher_with(demo, "managers = 1, workers = 4", check);
+    account.write("hw/exercises/x/fixtures/night.sh", "#!/bin/sh\n# swarmlab: sealed\necho rooibos >/root/cause\n");
+    account.expect("class handout hw", 0, &[]);
+
+    account.cwd = account.home.join("hw/handout/hw");
+    assert!(!fs::read_to_string(account.cwd.join("exercises/x/fixtures/night.sh")).unwrap().contains("rooibos"));
+    let is_off = |node: &&str| !account.command(&["shell", node, "--", "true"]).output().unwrap().status.success();
+    let struck = BTreeSet::from_iter((0..5).map(|_| {
+        account.expect("start --fresh --yes", 0, &[]);
+        account.expect_on_manager("cat cause", "rooibos");
+        ["worker1", "worker2", "worker3", "worker4"].into_iter().find(is_off).unwrap()
+    }));
+    assert_eq!(struck.len(), 1);
+    account.expect("stop --discard", 0, &[]);
+}
+
+#[test]
+fn a_task_that_dies_every_few_seconds_doesnt_keep_running() {
+    needs!(Namespaces);
+    let demo = "manager1$ docker service create -d --name till --restart-delay 0s swarmlab/tools:1.0 sleep 5 >/dev/null";
+    let check = "check = [{ kind = 'service', name = 'till', expect = { keeps_running = 1 }, words = 'It keeps running.', \
+                 eventually = { timeout = '20s', stable_for = '1s' } }]";
+    let mut account = teacher_with(demo, "managers = 1, workers = 0", check);
+    account.expect("class handout hw", 0, &[]);
+
+    account.cwd = account.home.join("hw/handout/hw");
+    account.expect("start", 0, &[]);
+    account.expect_on_manager("docker service ps till | grep -q Complete && echo died", "died");
+    for _ in 0..2 {
+        account.expect("check", 1, &["not yet: It keeps running."]);
+    }
+
+    account.expect_on_manager("docker service update -d --args 'sleep infinity' till", "till");
+    account.expect("check --wait", 0, &[]);
+    account.expect("stop --discard", 0, &[]);
+}
+
+#[test]
+fn the_commands_that_class_new_prints_name_the_authors_book() {
+    let account = Account::new(users().pop().unwrap());
+    account.expect("new pack", 0, &[]);
+    let printed = account.expect("class new exam --labs pack --chapters first-lab", 0, &[]);
+    let next = printed.lines().find_map(|line| line.split_once("hand it out  swarmlab ")).unwrap().1;
+    account.expect(next, 0, &[]);
+}

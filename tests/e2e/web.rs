@@ -516,3 +516,32 @@ fn a_file_that_does_not_fit_into_the_cache_is_left_out() {
     })()";
     assert_eq!(browser.value(keep_image), serde_json::json!([false, true]));
 }
+
+#[test]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
+fn an_incident_is_solved_and_its_record_outlasts_the_machine() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("practice.html");
+    let began = std::time::Instant::now();
+    let log = |what: &str| eprintln!("{what} after {:.0?}", began.elapsed());
+
+    browser.click(".wb-next-incident input");
+    browser.types(crate::practice::LABEL_REMOVED);
+    browser.click_text(".wb-next-incident button", "Open an incident");
+    browser.until_text(".wb-status", "Setting up");
+    log("booted");
+    browser.until_text(".wb-incident blockquote", "Nobody can check out");
+    log("ready");
+
+    shell(&mut browser, "docker node update --label-add backup=true worker1 | tr w W", "Worker1");
+    log("repaired");
+    browser.until("/[1-9]\\d* confirmed/.test(document.querySelector('.wb-orders')?.innerText)");
+    browser.until_text(".wb-debrief", "without help");
+    log("solved");
+
+    std::thread::sleep(CRASH_WINDOW);
+    publisher.publish_new_machine();
+    browser.reload();
+    browser.expect_error("Your progress and files are back");
+    browser.until_text(".wb-record", "A label that a constraint needs was removed");
+}
