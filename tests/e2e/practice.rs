@@ -163,7 +163,7 @@ fn each_student_gets_a_proven_draw_and_a_copied_answer_fails() {
     account.expect("grade hw/in --trusted", 1, &["1 solved"]);
 
     let grades: Value = serde_json::from_slice(&fs::read(account.home.join("hw/grades/grades.json")).unwrap()).unwrap();
-    let points = [0, 1, 2].map(|index| grades["students"][index]["points"].as_f64());
+    let points = [0, 1, 2].map(|index| grades["grades"][index]["points"].as_f64());
     assert_eq!(points, [Some(5.0), Some(0.0), Some(2.5)], "{grades:#}");
 }
 
@@ -193,7 +193,7 @@ fn solve_as(account: &mut Account, student: &str, drops_port: bool) -> String {
     let (name, replicas) = listed.trim().split_once(':').unwrap();
     let update =
         |options: &str| account.expect(&format!("shell manager1 -- docker service update -q {options} {name}"), 0, &[]);
-    update(if replicas == "0/0" { "--replicas 1" } else { "--constraint-rm node.id==none" });
+    update(if replicas.ends_with("/0") { "--replicas 1" } else { "--constraint-rm node.id==none" });
     account.expect("check --wait", 0, &[]);
     if drops_port {
         update("--publish-rm 80");
@@ -248,7 +248,8 @@ fn a_random_fault_strikes_the_same_node_every_time_and_a_sealed_script_stays_sea
 #[test]
 fn a_task_that_dies_every_few_seconds_doesnt_keep_running() {
     needs!(Namespaces);
-    let demo = "manager1$ docker service create -d --name till --restart-delay 0s swarmlab/tools:1.0 sleep 5 >/dev/null";
+    let demo =
+        "manager1$ docker service create -d --name till --restart-delay 0s swarmlab/tools:1.0 sleep 5 >/dev/null";
     let check = "check = [{ kind = 'service', name = 'till', expect = { keeps_running = 1 }, words = 'It keeps running.', \
                  eventually = { timeout = '20s', stable_for = '1s' } }]";
     let mut account = teacher_with(demo, "managers = 1, workers = 0", check);
