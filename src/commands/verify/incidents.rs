@@ -65,6 +65,9 @@ pub fn run(args: &Args, content: &Content, engine: &dyn Engine) -> Result<ExitCo
     set_ups.sort();
     let median = set_ups.get(set_ups.len() / 2).map_or(0.0, Duration::as_secs_f32);
     say!("{passed} of {} went as they must; the median set-up took {median:.1} s", count(trials.len(), "trial"));
+    if passed == 0 && problems.is_empty() {
+        return Err(CliError::usage("this engine or machine can run none of these trials, so nothing was proven"));
+    }
     Ok(if problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
