@@ -26,7 +26,7 @@ fn main() -> BenchResult<()> {
     let boots = (0..BOOTS).map(|_| as_new_user(|home| swarmlab(home, &["start", "3.1"])));
     let boot = Figure::new("five nodes booted", "s", boots.collect::<BenchResult<_>>()?);
 
-    let library = Incidents::of(&Content::Embedded)?.library;
+    let library = Incidents::of(&Content::Folder(env!("CARGO_MANIFEST_DIR").into()))?.library;
     let mut trials = library.proof(1);
     trials.retain(|trial| trial.expectation == Expectation::Lasts && trial.code.level() == Level::Plain);
     trials.dedup_by_key(|trial| trial.incident.split(' ').next().map(str::to_owned));

@@ -1,6 +1,7 @@
 // Runs a chapter in the machine that readers of the online book download. It uses their emulator and its clock, but no browser.
 //
 //   node tests/online/run.mjs SITE CHAPTER     # SITE is the output of `book build --online`
+//   node tests/online/run.mjs SITE incidents OPTION...     # runs `verify incidents` instead
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -11,7 +12,8 @@ import { Line, serialPort } from "../../crates/lab-web/src/page/online/line.js";
 import { clock, giveTurns } from "../../crates/lab-web/src/page/turns.js";
 
 const TIMEOUT_MINUTES = 30;
-const [site, chapter] = process.argv.slice(2);
+const [site, chapter, ...options] = process.argv.slice(2);
+const command = chapter === "incidents" ? `verify incidents --jobs 1 ${options.join(" ")}` : `run ${chapter} --format plain`;
 let output = "";
 
 function fail(reason) {
@@ -25,7 +27,8 @@ function finish(exitCode) {
   const allowed = new RegExp(patterns.trim().replaceAll("\n", "|"));
   if (exitCode !== "0") fail(`exit code ${exitCode}`);
   if (lines.some((line) => /^ +skip /.test(line) && !allowed.test(line))) fail("a core step was skipped");
-  console.log(lines.find((line) => line.includes("steps passed")) ?? fail("the report has no summary"));
+  if (chapter === "incidents") console.log(output);
+  else console.log(lines.find((line) => line.includes("steps passed")) ?? fail("the report has no summary"));
   process.exit(0);
 }
 
@@ -63,7 +66,7 @@ emulator.add_listener("emulator-loaded", () => {
   const line = new Line(serialPort(emulator, stir), [], (message) => {
     const { reply } = JSON.parse(message);
     if (reply?.error) fail(reply.error);
-    if (reply) emulator.serial0_send(`swarmlab run ${chapter} --format plain </dev/null; echo FINISHED $?\n`);
+    if (reply) emulator.serial0_send(`swarmlab ${command} </dev/null; echo FINISHED $?\n`);
   });
   line.send(JSON.stringify({ do: "load-labs", id: 1, base64: readFileSync(resolve(site, labs), "base64") }));
 });
