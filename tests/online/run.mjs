@@ -1,7 +1,7 @@
 // Runs a chapter in the machine that readers of the online book download. It uses their emulator and its clock, but no browser.
 //
 //   node tests/online/run.mjs SITE CHAPTER     # SITE is the output of `book build --online`
-//   node tests/online/run.mjs SITE incidents OPTION...     # runs `verify incidents` instead
+//   node tests/online/run.mjs SITE incidents CODE...     # opens each incident instead, and runs its repair
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -12,8 +12,12 @@ import { Line, serialPort } from "../../crates/lab-web/src/page/online/line.js";
 import { clock, giveTurns } from "../../crates/lab-web/src/page/turns.js";
 
 const TIMEOUT_MINUTES = 30;
-const [site, chapter, ...options] = process.argv.slice(2);
-const command = chapter === "incidents" ? `verify incidents --jobs 1 ${options.join(" ")}` : `run ${chapter} --format plain`;
+const [site, chapter, ...codes] = process.argv.slice(2);
+// The online book's program has no `verify`.
+const incidents = `(bad=0; for code in ${codes.join(" ")}; do began=$(date +%s);
+  { swarmlab practice $code && ready=$(date +%s) && swarmlab solve; } >/tmp/log 2>&1 &&
+  echo $code ready after $((ready - began)) s, solved after $(($(date +%s) - ready)) s more || { bad=1; echo $code; tail /tmp/log; }; done; exit $bad)`;
+const command = chapter === "incidents" ? incidents : `swarmlab run ${chapter} --format plain`;
 let output = "";
 
 function fail(reason) {
@@ -66,7 +70,7 @@ emulator.add_listener("emulator-loaded", () => {
   const line = new Line(serialPort(emulator, stir), [], (message) => {
     const { reply } = JSON.parse(message);
     if (reply?.error) fail(reply.error);
-    if (reply) emulator.serial0_send(`swarmlab ${command} </dev/null; echo FINISHED $?\n`);
+    if (reply) emulator.serial0_send(`${command} </dev/null; echo FINISHED $?\n`);
   });
   line.send(JSON.stringify({ do: "load-labs", id: 1, base64: readFileSync(resolve(site, labs), "base64") }));
 });

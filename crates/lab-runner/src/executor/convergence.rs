@@ -193,7 +193,13 @@ fn retry_in(swarm: &Swarm, checks: &[Check], since: Timestamp, now: Timestamp) -
 
     let failures = |task| history::failures_like(&swarm.tasks, task);
     let mut waiting = swarm.tasks.iter().filter(is_wanted).filter(is_waiting).filter(|task| service_of(task).is_some());
-    let task = waiting.find(|task| failures(task).next().is_some() && !failures(task).any(is_recent))?;
+    // A node reports an exit only once it's back, so a task's first exit may be older than it looks.
+    let is_open = |task| match failures(task).count() {
+        0 => false,
+        1 if task.is_running() => true,
+        _ => !failures(task).any(is_recent),
+    };
+    let task = waiting.find(|task| is_open(*task))?;
 
     let name = &service_of(task)?.spec.name;
     let activity = match task.is_running() {
@@ -356,6 +362,28 @@ mod tests {
         assert!(is_pending("ready", "09"));
         assert!(!is_pending("ready", "11"));
         assert!(!is_pending("shutdown", "09"), "the swarm has given up");
+    }
+
+    #[test]
+    fn one_exit_that_was_reported_late_leaves_its_successor_time_to_outlast_it() {
+        let at = |second: i64| Timestamp::from_second(second).unwrap();
+        let task = |desired: &str, state: &str, created, changed| {
+            let status = json!({ "State": state, "Timestamp": at(changed).to_string() });
+            json!({ "ServiceID": "s", "Slot": 1, "DesiredState": desired, "CreatedAt": at(created).to_string(), "Status": status })
+        };
+        let lab = "format_version = 1\ntitle = 'X'\ncluster = { managers = 1, workers = 0 }\n[[step]]\nid = 'x'\ncheck = [{ kind = 'service', \
+                   name = 'bell', expect = { keeps_running = 1 }, eventually = { timeout = '9s', stable_for = '1s' }, words = 'It runs.' }]";
+        let lab = lab::parse("x.md", "```console {step=x}\nmanager1$ true\n```\n", "x/lab.toml", lab).unwrap();
+
+        let mut swarm = swarm(json!({ "ID": "s", "Spec": { "Name": "bell" } }), json!({}));
+        let mut tasks = vec![task("running", "running", 12, 14), task("shutdown", "complete", 2, 12)];
+        let mut is_pending = |tasks: &[serde_json::Value]| {
+            swarm.tasks = query::TASKS.parse(&tasks.into()).unwrap();
+            retry_in(&swarm, &lab.steps[0].checks, at(10), at(15)).is_some()
+        };
+        assert!(is_pending(&tasks));
+        tasks.push(task("shutdown", "failed", 0, 2));
+        assert!(!is_pending(&tasks), "it has failed again");
     }
 
     #[test]
