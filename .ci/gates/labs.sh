@@ -38,7 +38,7 @@ incidents() {
 }
 
 # Every cause in each of its places, with its repairs and the blind recipes, and every pair of causes.
-incidents_are_proven() { "$release" verify incidents --jobs 16; }
+incidents_are_proven() { "$release" verify incidents --jobs 24; }
 
 # Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
 labs_on_docker_engine() {

@@ -23,6 +23,7 @@ macro_rules! pages {
 /// Each of these has a test below.
 const PAGES: &[(&str, &str)] = pages![
     "introduction",
+    "practice",
     "install",
     "workbench",
     "your-work",
@@ -42,6 +43,7 @@ const PAGES: &[(&str, &str)] = pages![
     "editions",
     "course-systems",
     "own-exercises",
+    "own-incidents",
     "authors",
 ];
 
@@ -88,7 +90,7 @@ fn every_reference_page_is_covered() {
 
 #[test]
 fn the_pages_without_a_test_have_no_commands() {
-    for name in ["workbench", "picture", "terminal", "glossary", "timetable", "editions"] {
+    for name in ["practice", "workbench", "picture", "terminal", "glossary", "timetable", "editions"] {
         assert_eq!(Page::new(text(name)).rest(), [] as [&str; 0]);
     }
 }
@@ -103,6 +105,14 @@ fn install() {
         .except("docker run --rm -it", "it needs Docker and a release's image");
 
     Reader::new().follow(page.rest());
+}
+
+#[test]
+fn own_incidents() {
+    let mut page = Page::new(text("own-incidents"));
+    let mut reader = Reader::new();
+    reader.follow(page.rest());
+    assert!(reader.account.home.join("week-7/exercises/incident-2/draws/misnamed-volume/lab.toml").exists());
 }
 
 #[test]
