@@ -15,7 +15,7 @@ const LENGTH: usize = 7;
 const SEED_BITS: u32 = 14;
 /// The number of seeds.
 pub(crate) const SEEDS: u16 = 1 << SEED_BITS;
-/// What stands in the place of a hidden cause at level 2.
+/// The value that replaces a hidden cause's number at level 2.
 const WITH_ODDITIES: u8 = u8::MAX;
 /// The numbers that a cause may have.
 pub(crate) const NUMBERS: core::ops::Range<u8> = 1..WITH_ODDITIES;

@@ -194,7 +194,7 @@ fn hints(placed: &[Placed<'_>]) -> Vec<String> {
     let of = |one: &Placed<'_>, index: usize| one.draw.fill(one.cause.hints[index].trim());
     let hint = |index| match placed {
         [front, _] if index == 0 => {
-            format!("{} When you have mended that, start over: a second cause hides behind it.", of(front, 0))
+            format!("{} When you have fixed that, start over: a second cause hides behind it.", of(front, 0))
         }
         [front, hidden] => format!("{} After that: {}", of(front, index), of(hidden, index)),
         _ => of(&placed[0], index),

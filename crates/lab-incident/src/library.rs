@@ -61,11 +61,6 @@ impl Library {
         if found.is_empty() { Ok(library) } else { Err(found) }
     }
 
-    /// Returns the application's title.
-    pub fn title(&self) -> &str {
-        &self.application.title
-    }
-
     /// Returns the causes, by their numbers.
     pub fn causes(&self) -> &[Cause] {
         &self.causes
@@ -95,7 +90,7 @@ impl Library {
         let find = |number| self.causes.iter().find(|cause| cause.number == number);
         let causes: Vec<&Cause> = code.numbers().map(find).collect::<Option<_>>().ok_or(CodeError::Mistyped)?;
         match causes[..] {
-            [front, hidden] if !front.hides.contains(&hidden.name) => Err(CodeError::Mistyped),
+            [front, hidden] if !front.may_hide(hidden) => Err(CodeError::Mistyped),
             _ => Ok(causes),
         }
     }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use versioned_file::FileFormat;
 
 use crate::progress_file;
+pub use crate::progress_file::student::now;
 use lab_cluster::engine::Cluster;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -48,11 +49,6 @@ pub struct OpenIncident {
     began: Option<i64>,
     /// What the application had counted when its cluster was ready.
     counts_before: Counts,
-}
-
-/// Returns the time in seconds since the Unix epoch.
-pub fn now() -> i64 {
-    jiff::Timestamp::now().as_second()
 }
 
 fn directory() -> Result<PathBuf, CliError> {

@@ -12,7 +12,7 @@ const CRASH_LOOP_FAILURES: usize = 2;
 /// power or lost its disk. The replacement task is likely to succeed.
 const NODE_LOSS_ERRORS: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
 
-/// A task that exits after a longer life than this says nothing about its successor. A verdict can't wait for ever.
+/// A task that exits after a longer life than this says nothing about its successor. A verdict can't wait forever.
 const SHORT_LIFE: Duration = Duration::from_secs(30);
 /// Docker's default.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
