@@ -57,6 +57,15 @@ impl Incidents {
     }
 }
 
+/// Fails unless the library has causes in this area.
+pub fn check_area(library: &Library, area: &str) -> Result<(), CliError> {
+    let known = library.areas();
+    if known.contains(&area) {
+        return Ok(());
+    }
+    Err(CliError::usage(format!("no area `{area}`{}", lab::suggestion(area, &known))))
+}
+
 fn files_of(content: &Content) -> Result<Files, CliError> {
     let directory = format!("labs/{DIRECTORY}/");
     if let Content::Folder(book) = content {

@@ -13,7 +13,7 @@ use crate::{freeze, scaffold};
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::incidents::Incidents;
+use lab_runner::incidents::{Incidents, check_area};
 use lab_runner::output::{Batch, Kind, OutputDir};
 
 /// Returns an exercise for each of `areas`, in which students draw an incident of that area and level.
@@ -24,11 +24,8 @@ pub fn incidents(content: &Content, areas: &[String], level: Level) -> Result<Ve
     }
 
     let Incidents { library, fixtures } = Incidents::of(content)?;
-    let known = library.areas();
     for (index, area) in areas.iter().map(|area| area.trim()).enumerate() {
-        if !known.contains(&area) {
-            return Err(CliError::usage(format!("no area `{area}`{}", lab::suggestion(area, &known))));
-        }
+        check_area(&library, area)?;
         if areas[..index].iter().any(|earlier| earlier.trim() == area) {
             return Err(CliError::usage(format!(
                 "`{area}` is listed twice; an assignment has one incident for each area"

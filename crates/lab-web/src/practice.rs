@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use lab_incident::Library;
+use lab::Lab;
+use lab_incident::{Code, Library};
 use serde_json::{Value, json};
 
 use crate::homework::text;
@@ -22,6 +23,8 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub struct Practice {
     library: Option<Library>,
+    /// The open incident's lab, which takes too long to parse for every poll.
+    lab: Option<(Code, Lab)>,
     counted: Option<Instant>,
 }
 
@@ -63,15 +66,25 @@ impl Practice {
         }
 
         let incident = incident.filter(|incident| incident.attempt(&record).is_some());
-        let incident = incident.map(|incident| incident_view(incident, &record, progress_file)).transpose()?;
+        let incident = match incident {
+            Some(incident) => Some(incident_view(incident, self.lab_of(incident)?, &record, progress_file)?),
+            None => None,
+        };
         Ok(json!({ "incident": incident, "headline": summary.sentence(), "areas": areas }))
+    }
+
+    fn lab_of(&mut self, incident: &OpenIncident) -> Result<&Lab, CliError> {
+        let known = match self.lab.take().filter(|(code, _)| *code == incident.code()) {
+            Some(known) => known,
+            None => (incident.code(), incident.content().lab(practice::LAB)?.1),
+        };
+        Ok(&self.lab.insert(known).1)
     }
 }
 
 /// Has only the hints that were taken, and the debrief only once the incident is over.
-fn incident_view(incident: &OpenIncident, record: &Record, progress_file: &ProgressFile) -> Result<Value, CliError> {
-    let (_, lab) = incident.content().lab(practice::LAB)?;
-    let step = lab_runner::steps::find_step(&lab, lab_incident::EXERCISE)?;
+fn incident_view(incident: &OpenIncident, lab: &Lab, record: &Record, progress_file: &ProgressFile) -> Result<Value, CliError> {
+    let step = lab_runner::steps::find_step(lab, lab_incident::EXERCISE)?;
     let taken = progress_file.hints_taken(&lab.id, &step.id).min(step.hints.len());
     let debrief = incident.debrief(record);
 

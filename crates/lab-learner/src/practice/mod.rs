@@ -19,7 +19,7 @@ use crate::progress_file::ProgressFile;
 use lab_cluster::engine;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::incidents::Incidents;
+use lab_runner::incidents::{self, Incidents};
 use lab_runner::outline::sittings_of;
 pub use summary::{Summary, days_until};
 
@@ -95,10 +95,7 @@ fn choose(
         };
     }
 
-    let areas = library.areas();
-    if let Some(area) = request.area.filter(|area| !areas.contains(area)) {
-        return Err(CliError::usage(format!("no area `{area}`{}", lab::suggestion(area, &areas))));
-    }
+    request.area.map(|area| incidents::check_area(library, area)).transpose()?;
     let wish = Wish {
         studied: &studied(content)?,
         can_run: &|cause| obstacle(cause).is_none(),
