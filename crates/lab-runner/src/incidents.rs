@@ -216,7 +216,11 @@ impl<'p> Prover<'p> {
 
         let lacks = |feature: &str| self.engine.lacks(feature);
         let executor = Executor::for_grading(&*cluster, &lacks).with_transcript();
-        let result = Run { executor, lab: &lab }.prove(trial, incident, &mut || *set_up = began.elapsed());
+        let result = Run { executor, lab: &lab, is_on_docker: self.engine.name() == "dockerd" }.prove(
+            trial,
+            incident,
+            &mut || *set_up = began.elapsed(),
+        );
 
         // The next boot removes any leftovers.
         let _ = cluster.shutdown();
@@ -228,6 +232,7 @@ impl<'p> Prover<'p> {
 struct Run<'r> {
     executor: Executor<'r>,
     lab: &'r Lab,
+    is_on_docker: bool,
 }
 
 impl Run<'_> {
@@ -310,9 +315,8 @@ impl Run<'_> {
 
     /// Judges as the grader does, and returns the check that fails.
     fn verdict(&self, exercise: &Step) -> Option<CheckReport> {
-        self.executor
-            .judge_with(exercise, replay::wait_policy(exercise), Haste::Verdict, &mut |_| {})
-            .failure()
-            .cloned()
+        // Docker Engine's gossip can take a minute to catch up, of which its API shows nothing.
+        let policy = if self.is_on_docker { WaitPolicy::Timeouts } else { replay::wait_policy(exercise) };
+        self.executor.judge_with(exercise, policy, Haste::Verdict, &mut |_| {}).failure().cloned()
     }
 }

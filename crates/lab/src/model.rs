@@ -12,7 +12,7 @@ pub const ENGINES: &[&str] = &["embedded", "docker", "dockerd", "remote"];
 
 /// Optional engine features. If a step or check `requires` a feature that the engine lacks, it's skipped, and the
 /// engine supplies the reason.
-pub const FEATURES: &[&str] = &["vip", "delay", "encryption", "user-ids"];
+pub const FEATURES: &[&str] = &["vip", "delay", "encryption", "user-ids", "small-disk"];
 
 /// The name that stands for the learner's own machine, which is outside the cluster. It's used in prompts, as in `lab$
 /// swarmlab fault ...`.

@@ -50,6 +50,9 @@ impl Engine for Dockerd {
             "encryption" => (!has_module("esp4")).then(|| {
                 "Docker Engine needs IPsec (ESP) for encrypted networks, and this kernel doesn't support it".to_owned()
             }),
+            "small-disk" => Some(
+                "Docker Engine keeps a copy of the images on each node, which doesn't fit on a small disk".to_owned(),
+            ),
             // The remaining features belong to the network between the nodes, which has the same kernel requirements on
             // every engine.
             other => super::lacks_image(self.name(), other).or_else(|| machine::kernel_lacks(other)),
