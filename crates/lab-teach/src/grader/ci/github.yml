@@ -17,10 +17,10 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v7
-      - uses: actions/cache@v6 # Reuse the replays of earlier runs.
+      - uses: actions/cache/restore@v6 # Reuse the replays of earlier runs.
         with:
           path: grades/replays
-          key: replays-${{ github.run_id }}
+          key: replays-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: replays-
       - name: Allow user namespaces, which Ubuntu restricts
         run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
@@ -31,6 +31,11 @@ jobs:
           TOKEN: ${{ secrets.CLASSROOM_TOKEN }}
         # Limiting a cluster's resources requires root.
         run: sudo --preserve-env=REPOSITORIES,SWARMLAB_URL,TOKEN sh grade.sh
+      - uses: actions/cache/save@v6 # An open question fails the job, but its replays are good.
+        if: always()
+        with:
+          path: grades/replays
+          key: replays-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v7
         if: always()
         with:

@@ -18,6 +18,7 @@ grade:
   cache: # Reuse the replays of earlier runs.
     key: replays
     paths: [grades/replays]
+    when: always # An open question fails the job, but its replays are good.
   artifacts:
     when: always
     paths: [grades]
