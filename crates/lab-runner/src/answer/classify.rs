@@ -113,6 +113,9 @@ fn reads(call: &Call) -> bool {
         ["docker", "exec" | "run" | "rm" | "stop" | "kill" | "start" | "restart", ..] => false,
         ["journalctl" | "df" | "du", ..] | ["systemctl", "status" | "is-active" | "is-enabled", ..] => true,
         ["curl", args @ ..] => !args.iter().any(|arg| is_sending_option(arg)),
+        ["docker", "swarm", "unlock-key" | "join-token", options @ ..] => {
+            !options.iter().any(|one| one.starts_with("--rotate"))
+        }
         ["docker", verbs @ ..] => verbs.iter().take(2).any(|verb| DOCKER_READS.contains(verb)),
         _ => READERS.contains(&call.program()),
     }
@@ -126,6 +129,34 @@ fn is_sending_option(arg: &str) -> bool {
             letters.trim_start_matches(['s', 'S', 'f', 'i', 'k', 'L', 'v']).starts_with(['d', 'F', 'T', 'X'])
         }),
     }
+}
+
+/// Returns whether a line selects lines by their position or at random. Docker orders logs by arrival, and many lists by random IDs.
+pub(crate) fn picks_by_position(line: &str) -> bool {
+    let calls = shell::calls(line);
+    let parts = calls
+        .iter()
+        .flat_map(|call| &call.words)
+        .flat_map(|word| word.split(|c: char| c.is_whitespace() || "|;()`'\"".contains(c)));
+    let words = Vec::from_iter(parts.filter(|word| !word.is_empty()));
+
+    let is_line_number =
+        |word: &&str| word.strip_suffix(['p', 'q']).is_some_and(|at| at == "$" || at.parse::<u32>().is_ok());
+    let picks = |at: usize| {
+        let mut options = words[at + 1..].iter().take(2);
+        match words[at] {
+            "head" | "tail" => {
+                !options.any(|word| word.starts_with("-c") || word.starts_with("-f") || word.contains('+'))
+            }
+            "sed" => options.any(is_line_number),
+            "grep" => options.any(|word| word.starts_with("-m") || word.starts_with("--max-count")),
+            "shuf" | "--tail" | "--last" | "--latest" => true,
+            word => {
+                word.contains("$RANDOM") || word.starts_with("NR==") || (word == "NR" && options.next() == Some(&"=="))
+            }
+        }
+    };
+    (0..words.len()).any(picks)
 }
 
 /// Returns whether a line runs until it is interrupted. Such programs often exit with 0 on Ctrl-C.
@@ -249,13 +280,31 @@ mod tests {
         );
         assert_classifies(
             only_reads,
-            &["docker node ls | grep a", "cat a", "curl -sf -o/dev/null shop"],
+            &["docker node ls | grep a", "cat a", "curl -sf -o/dev/null shop", "docker swarm unlock-key -q"],
             &[
+                "docker swarm join-token --rotate worker",
                 "curl -sd tea=assam shop",
                 "curl --json {} shop",
                 "docker service rm a",
                 "swarmlab fault heal",
                 "echo > a",
+            ],
+        );
+        assert_classifies(
+            picks_by_position,
+            &[
+                "a | head -1 > b",
+                "a | tail -n 1 >b",
+                "docker rm $(docker ps -q | sed -n 2p)",
+                "a | awk 'NR == 1'",
+                "grep -m1 a b",
+            ],
+            &[
+                "head -c 9 /dev/urandom > a",
+                "a | tail -n +2",
+                "sed -i s/a/p/ b",
+                "cat > a <<E\nhead -1\nE",
+                "docker run a tail -f b",
             ],
         );
         assert_classifies(

@@ -41,6 +41,9 @@ impl Difference {
                 Some(Self { command, what: "failed in the lab, but not in the replay".to_owned(), did_more: true })
             }
             (_, Some(0), end) if *end != End::Exit(0) => did_less(format!("failed in the replay: {}", failure(ran))),
+            _ if classify::picks_by_position(&ran.command) => {
+                did_less("picks lines by their position, and their order can differ from cluster to cluster".to_owned())
+            }
             _ => None,
         }
     }
